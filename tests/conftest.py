@@ -1,24 +1,17 @@
-"""Runs coroutine tests, with asyncio's debug checks, and removes time limits from property tests.
+"""Removes time limits from property tests, and loads the plugins of the test suite.
 
 A failed test shows the last log lines of its federation's processes.
-
-A test that leaves a connection open fails. Otherwise Python would warn when it next collects
-garbage, during some other test.
 """
 
-import asyncio
 import gc
-import inspect
 import os
-import selectors
-import socket
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 from tools.parts import is_built
 
-pytest_plugins = ["tests.repeats"]
+pytest_plugins = ["tests.coroutines", "tests.repeats"]
 
 settings.register_profile(
     "mcs",
@@ -31,7 +24,6 @@ settings.load_profile("mcs")
 for name in ("COLUMNS", "LINES"):  # set by readline in pytest, inherited by its workers
     os.environ.pop(name, None)
 
-CLOSING_S = 5.0  # for closed connections to disappear, on a busy machine
 LONGEST = (  # minutes each; those that mostly wait run beside those that need a core
     "tests/containers/test_same_pod.py",
     "tests/seeds/test_seeds.py",
@@ -57,22 +49,6 @@ def pytest_runtest_setup(item):
         pytest.skip(f"not built: `{command}` does it, in up to ten minutes each")
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem):
-    if not inspect.iscoroutinefunction(pyfuncitem.obj):
-        return None
-    names = inspect.signature(pyfuncitem.obj).parameters
-    arguments = {name: pyfuncitem.funcargs[name] for name in names}
-    selector = selectors.DefaultSelector()
-    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(selector)) as runner:
-        runner.get_loop()  # creates the loop
-        own = set(selector.get_map())  # the loop's own pipe
-        runner.run(pyfuncitem.obj(**arguments))
-        left = runner.run(still_open(selector, own))
-    assert not left, f"the test left these open: {left}"
-    return True
-
-
 def pytest_runtest_teardown(item):
     """Collect a test's garbage while its own filter for warnings still applies."""
     if any("Unraisable" in mark.args[0] for mark in item.iter_markers("filterwarnings")):
@@ -87,20 +63,3 @@ def pytest_runtest_makereport(item, call):
             if hasattr(value, "tails"):
                 report.sections.append((f"last log lines of {name}", value.tails()))
     return report
-
-
-async def still_open(selector, own):
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + CLOSING_S
-    while (left := set(selector.get_map()) - own) and loop.time() < deadline:
-        await asyncio.sleep(0.01)
-    return [described(each) for each in left]
-
-
-def described(number):
-    try:
-        found = socket.socket(fileno=socket.dup(number))
-    except OSError:
-        return f"file {number}"
-    with found:
-        return str(found)

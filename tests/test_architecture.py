@@ -53,6 +53,21 @@ FILES = sorted((ROOT / "mcs").rglob("*.py"))
 SIMULATOR = sorted((ROOT / "simulator").rglob("*.py"))
 ALONE = ("simulator.checkers", "simulator.nats")
 """Parts that import nothing else of the simulator."""
+TESTS_AND_TOOLS = sorted([*(ROOT / "tests").rglob("*.py"), *(ROOT / "tools").rglob("*.py")])
+POLLING = ROOT / "tools/polling.py"
+WAITER_NAME = re.compile(r"_*(wait_)?(until|eventually)(_.*)?")
+LOOPS_THAT_MAY_SLEEP = {
+    # These programs run in a container or in another environment, and cannot import `tools`.
+    "tests/containers/ring.py",
+    "tests/controllers/airflow_parts.py",
+    # These loops do periodic work in the background until they are stopped.
+    "tests/control_planes/pod_recorder.py",
+    "tools/load_balancer.py",
+    # This loop advances virtual time to a computed moment.
+    "tests/scenarios/federation.py",
+    # This loop measures latency for as long as another task runs.
+    "tests/services/peers/test_sealed_streams.py",
+}
 
 
 def layer_of(path):
@@ -229,3 +244,55 @@ def test_tests_mirror_the_modules():
             wrong.append(str(test.relative_to(ROOT)))
 
     assert wrong == []
+
+
+def is_polling_loop(node):
+    """Return whether the node is a loop that sleeps and ends when a condition is met."""
+    if not isinstance(node, ast.While | ast.For):
+        return False
+    inside = list(ast.walk(node))
+    calls = [ast.unparse(each.func) for each in inside if isinstance(each, ast.Call)]
+    has_condition = isinstance(node, ast.While) and not isinstance(
+        node.test, ast.Constant | ast.NamedExpr
+    )
+    has_exit = any(isinstance(each, ast.Return | ast.Break) for each in inside)
+    return any(call.endswith("sleep") for call in calls) and (has_condition or has_exit)
+
+
+def find_waiters(source):
+    """Return the line numbers of polling loops, and of functions that are named like waiters."""
+    return [
+        node.lineno
+        for node in ast.walk(ast.parse(source))
+        if is_polling_loop(node)
+        or (
+            isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+            and WAITER_NAME.fullmatch(node.name)
+        )
+    ]
+
+
+def test_tests_and_tools_wait_only_with_the_shared_helper():
+    waiters = {
+        name_of(path): lines
+        for path in TESTS_AND_TOOLS
+        if path != POLLING and (lines := find_waiters(path.read_text()))
+    }
+
+    private = {name: lines for name, lines in waiters.items() if name not in LOOPS_THAT_MAY_SLEEP}
+    assert private == {}, "use tools.polling.eventually to wait at these lines"
+    assert waiters.keys() >= LOOPS_THAT_MAY_SLEEP, "remove the exemptions that are no longer needed"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "async def until(condition): ...",
+        "def _eventually_ready(): ...",
+        "while not ready(): time.sleep(1)",
+        "while True:\n  if ready(): break\n  await asyncio.sleep(1)",
+        "for _ in range(9):\n  if ready(): return\n  await clock.sleep(1)",
+    ],
+)
+def test_a_private_waiter_is_detected(source):
+    assert find_waiters(source) == [1]

@@ -7,7 +7,6 @@ loop of the test that started it.
 
 import asyncio
 import json
-import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,7 @@ import urllib3
 import yaml
 
 from tools.certificates import Pair
-from tools.polling import pause
+from tools.polling import eventually, retry
 
 Object = dict[str, Any]
 _FIELD_MANAGER = "mcs-tools"
@@ -31,8 +30,8 @@ class ApiError(RuntimeError):
         self.status = status
 
 
-class Timeout(RuntimeError):
-    """A condition was not met in time; the message shows the object's last state."""
+def _has_status(status: int) -> Callable[[Exception], bool]:
+    return lambda error: isinstance(error, ApiError) and error.status == status
 
 
 class Api:
@@ -57,14 +56,9 @@ class Api:
         """GET a path such as `/api/v1/namespaces/default/pods/a`; again while the API server is
         busy, as it is for the first list of a new kind.
         """
-        began_s = time.monotonic()
-        while True:
-            try:
-                return await self._ask("GET", path)
-            except ApiError as error:
-                if error.status != 429 or time.monotonic() > began_s + _KIND_TIMEOUT_S:
-                    raise
-            await pause(began_s)
+        return await retry(
+            lambda: self._ask("GET", path), ignoring=_has_status(429), timeout_s=_KIND_TIMEOUT_S
+        )
 
     async def items(self, path: str) -> list[Object]:
         """The items of a list."""
@@ -95,33 +89,42 @@ class Api:
         self, path: str, until: Callable[[Object], bool], timeout_s: float = 60.0
     ) -> Object:
         """Return the object once the condition holds; it may not exist yet."""
-        began_s = time.monotonic()
         last: Object = {}
-        while True:
-            try:
-                last = await self.get(path)
-                if until(last):
-                    return last
-            except ApiError as error:
-                if error.status != 404:
-                    raise
-            if time.monotonic() > began_s + timeout_s:
-                raise Timeout(f"{path} after {timeout_s:g} s:\n{json.dumps(last, indent=1)}")
-            await pause(began_s)
+
+        async def fetch() -> Object:
+            nonlocal last
+            last = await self.get(path)
+            return last
+
+        return await eventually(
+            fetch,
+            accept=until,
+            what=path,
+            timeout_s=timeout_s,
+            ignoring=_has_status(404),
+            details=lambda: json.dumps(last, indent=1),
+        )
 
     async def wait_gone(self, path: str, timeout_s: float = 60.0) -> None:
         """Return once the object no longer exists."""
-        began_s = time.monotonic()
-        while True:
+        last: Object = {}
+
+        async def is_gone() -> bool:
+            nonlocal last
             try:
                 last = await self.get(path)
             except ApiError as error:
                 if error.status == 404:
-                    return
+                    return True
                 raise
-            if time.monotonic() > began_s + timeout_s:
-                raise Timeout(f"{path} is still there:\n{json.dumps(last, indent=1)}")
-            await pause(began_s)
+            return False
+
+        await eventually(
+            is_gone,
+            what=f"the deletion of {path}",
+            timeout_s=timeout_s,
+            details=lambda: json.dumps(last, indent=1),
+        )
 
     async def wait_pod(
         self, name: str, phase: str, *, namespace: str = "default", timeout_s: float = 60.0
@@ -164,21 +167,21 @@ class Api:
         return await self._ask("PATCH", path + query, item, "application/apply-patch+yaml")
 
     async def _plural(self, version: str, kind: str) -> tuple[str, bool]:
-        deadline = time.monotonic() + _KIND_TIMEOUT_S
-        while (version, kind) not in self._plurals:
+        async def discover() -> bool:
             root = f"/api/{version}" if "/" not in version else f"/apis/{version}"
-            try:
-                for resource in (await self.get(root))["resources"]:
-                    if "/" not in resource["name"]:
-                        found = (resource["name"], resource["namespaced"])
-                        self._plurals[version, resource["kind"]] = found
-            except ApiError as error:
-                if error.status != 404:
-                    raise
-            if time.monotonic() > deadline:
-                raise Timeout(f"the API server does not serve {kind} in {version}")
-            if (version, kind) not in self._plurals:
-                await asyncio.sleep(0.05)
+            for resource in (await self.get(root))["resources"]:
+                if "/" not in resource["name"]:
+                    found = (resource["name"], resource["namespaced"])
+                    self._plurals[version, resource["kind"]] = found
+            return (version, kind) in self._plurals
+
+        if (version, kind) not in self._plurals:
+            await eventually(
+                discover,
+                what=f"the API server to serve {kind} in {version}",
+                timeout_s=_KIND_TIMEOUT_S,
+                ignoring=_has_status(404),
+            )
         return self._plurals[version, kind]
 
     async def _ask(

@@ -37,7 +37,7 @@ from tools.machine import Machine
 from tools.members import Members
 from tools.nats import NatsServer
 from tools.nats_cluster import NatsCluster
-from tools.polling import pause
+from tools.polling import eventually
 from tools.processes import Process
 from tools.silent_link import SilentLink
 from tools.started import Started
@@ -179,19 +179,19 @@ class Federation(Started):
 
     async def wait(self, what: str, condition: Callable[[], Any], timeout_s: float = 60.0) -> Any:
         """Poll until `condition()` (awaited if needed) is true; returns its result."""
-        began_s = time.monotonic()
-        while True:
-            asked_s = time.monotonic()
+
+        async def check() -> Any:
+            began_s = time.monotonic()
             found = condition()
             if asyncio.iscoroutine(found):
                 found = await found
-            if found:
-                return found
-            if time.monotonic() > began_s + timeout_s:
-                raise TimeoutError(f"{what}: not within {timeout_s:g} s\n{self.tails()}")
-            # A command of mcs would take a core all the time from what it waits for.
-            await asyncio.sleep(time.monotonic() - asked_s)
-            await pause(began_s)
+            if not found:
+                # Many conditions run an mcs command. Without this pause, they would occupy a
+                # whole core and slow down the processes that they wait for.
+                await asyncio.sleep(time.monotonic() - began_s)
+            return found
+
+        return await eventually(check, what=what, timeout_s=timeout_s, details=self.tails)
 
     def tails(self, parts: Iterable[str] = ()) -> str:
         """The last log lines of the processes of mcs."""

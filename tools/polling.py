@@ -1,22 +1,20 @@
-"""Paces the polls of programs that do not report when they are done."""
+"""Waits for conditions that no event reports. All tests and tools poll through this module."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 T = TypeVar("T")
 
-_SHORTEST_S, _LONGEST_S = 0.02, 0.25
+Ignored = tuple[type[Exception], ...] | Callable[[Exception], bool]
+"""Exception types, or a function that returns true for each exception to ignore."""
+
+_SHORTEST_PAUSE_S, _LONGEST_PAUSE_S = 0.005, 0.25
+_ATTEMPT_LIMIT_S = 60.0
 
 
-async def pause(began_s: float) -> None:
-    """Sleep for a tenth of the time since `began_s`, of the monotonic clock, within limits.
-
-    So a short wait ends at once, and a long one leaves the CPU to the program that it waits for.
-    """
-    waited_s = time.monotonic() - began_s
-    await asyncio.sleep(min(max(_SHORTEST_S, waited_s / 10), _LONGEST_S))
+class WaitTimeout(TimeoutError):
+    """The condition of `eventually` was not met in time."""
 
 
 async def eventually(
@@ -24,36 +22,70 @@ async def eventually(
     *,
     what: str = "",
     timeout_s: float = 60.0,
-    ignoring: tuple[type[Exception], ...] = (),
+    ignoring: Ignored = (),
+    accept: Callable[[T], object] = bool,
+    interval_s: float | None = None,
+    details: Callable[[], str] | None = None,
 ) -> T:
     """Poll a condition until it returns a true value, and return that value.
 
     The timeout uses the clock of the running event loop, so it also works on virtual time.
+    Synchronous code calls `asyncio.run(eventually(...))`.
 
     Args:
         condition: A function or coroutine function without arguments.
         what: A description of the awaited state, for the error message.
-        timeout_s: How long to poll.
-        ignoring: Exception types that mean that the condition is not met yet.
+        timeout_s: How long to poll. An attempt that is still running at that time may finish,
+            but a single attempt is cancelled after this time or a minute, whichever is longer.
+        ignoring: The exceptions that mean that the condition is not met yet.
+        accept: A test for the returned value, to use instead of its truth value.
+        interval_s: A fixed pause between attempts. By default, the pause is a tenth of the time
+            waited so far, so that short waits end promptly and long waits use little CPU.
+        details: A function that returns more text for the error message, such as log lines.
 
     Raises:
-        TimeoutError: The condition was not met in time.
+        WaitTimeout: The condition was not met in time. This is a `TimeoutError`.
     """
     loop = asyncio.get_running_loop()
     began_s = loop.time()
     while True:
-        ignored: Exception | None = None
+        outcome: object
         try:
-            result = condition()
-            value = await result if isinstance(result, Awaitable) else result
-            if value:
+            async with asyncio.timeout(max(timeout_s, _ATTEMPT_LIMIT_S)) as attempt:
+                result = condition()
+                value = await result if isinstance(result, Awaitable) else result
+            if accept(value):
                 return value
-        except ignoring as error:
-            ignored = error
+            outcome = value
+        except Exception as error:
+            if not attempt.expired() and not _is_ignored(error, ignoring):
+                raise
+            outcome = error
         waited_s = loop.time() - began_s
-        if waited_s >= timeout_s:
-            description = what or getattr(condition, "__qualname__", repr(condition))
-            raise TimeoutError(
-                f"timed out after {timeout_s:g} s while waiting for: {description}"
-            ) from ignored
-        await asyncio.sleep(min(max(_SHORTEST_S, waited_s / 10), _LONGEST_S))
+        if waited_s >= timeout_s or attempt.expired():
+            message = (
+                f"timed out after {timeout_s:g} s while waiting for: {what or _name(condition)}\n"
+                + (details() if details else f"the last attempt gave {outcome!r}")
+            )
+            raise WaitTimeout(message) from (outcome if isinstance(outcome, Exception) else None)
+        growing_s = min(max(_SHORTEST_PAUSE_S, waited_s / 10), _LONGEST_PAUSE_S)
+        await asyncio.sleep(growing_s if interval_s is None else interval_s)
+
+
+async def retry(
+    call: Callable[[], Awaitable[T]], *, ignoring: Ignored, timeout_s: float = 60.0
+) -> T:
+    """Repeat a call while it raises an ignored exception, and return its result, even if false.
+
+    Raises:
+        WaitTimeout: The call still failed after `timeout_s`.
+    """
+    return await eventually(call, ignoring=ignoring, timeout_s=timeout_s, accept=lambda _: True)
+
+
+def _is_ignored(error: Exception, ignoring: Ignored) -> bool:
+    return isinstance(error, ignoring) if isinstance(ignoring, tuple) else ignoring(error)
+
+
+def _name(condition: object) -> str:
+    return getattr(condition, "__qualname__", repr(condition))

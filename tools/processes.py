@@ -15,12 +15,11 @@ import ctypes
 import os
 import signal
 import subprocess
-import time
 import weakref
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
-from tools.polling import pause
+from tools.polling import WaitTimeout, eventually
 
 _PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -104,14 +103,18 @@ class Process:
 
     async def wait_ready(self) -> None:
         """Return when the probe succeeds."""
-        began_s = time.monotonic()
-        while not await asyncio.to_thread(self._ready):
-            if not self.running:
+
+        async def probe() -> bool:
+            ready = await asyncio.to_thread(self._ready)
+            if not ready and not self.running:
                 raise StartFailed(f"{self.name} ended with {self.exit_code}:\n{self.tail()}")
-            if time.monotonic() > began_s + self._ready_timeout_s:
-                text = f"{self.name} was not ready within {self._ready_timeout_s:g} s"
-                raise StartFailed(f"{text}:\n{self.tail()}")
-            await pause(began_s)
+            return ready
+
+        try:
+            await eventually(probe, timeout_s=self._ready_timeout_s)
+        except WaitTimeout:
+            text = f"{self.name} was not ready within {self._ready_timeout_s:g} s"
+            raise StartFailed(f"{text}:\n{self.tail()}") from None
 
     def kill(self) -> None:
         """Send SIGKILL. What the process wrote stays in the kernel's cache."""

@@ -28,6 +28,7 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.nats_server import embedded_server
 from tests.decisions.placements import ID, placed
 from tools.free_ports import reserve_port
+from tools.polling import eventually
 from tools.silent_link import SilentLink
 
 LEASE = LeaseSettings(namespace="default", duration_s=2, renew_s=1.5, retry_s=0.2)
@@ -76,15 +77,19 @@ class Running:
 
     async def says(self, path, status, text):
         """Wait for this answer, and return its whole text."""
-        found = None
-        async with asyncio.timeout(60), aiohttp.ClientSession() as session:
-            while found is None or found[0] != status or text not in found[1]:
-                assert not self.task.done(), self.task
-                with contextlib.suppress(aiohttp.ClientError):
-                    async with session.get(f"http://127.0.0.1:{self.port.port}{path}") as answer:
-                        found = answer.status, await answer.text()
-                await asyncio.sleep(0.05)
-        return found[1]
+
+        async def fetch():
+            assert not self.task.done(), self.task
+            async with session.get(f"http://127.0.0.1:{self.port.port}{path}") as answer:
+                return answer.status, await answer.text()
+
+        async with aiohttp.ClientSession() as session:
+            _, body = await eventually(
+                fetch,
+                accept=lambda found: found[0] == status and text in found[1],
+                ignoring=(aiohttp.ClientError,),
+            )
+        return body
 
 
 async def test_a_new_agent_without_nats_is_ready_only_if_no_other_one_leads(monkeypatch):

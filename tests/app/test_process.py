@@ -1,6 +1,5 @@
 """`mcs scheduler` and `mcs agent` start in any order, and stop while they wait for NATS."""
 
-import asyncio
 import re
 import sys
 
@@ -13,6 +12,7 @@ from mcs.deployment.nats_accounts import Member, Role
 from tools.free_ports import reserve_port
 from tools.members import Members
 from tools.nats import NatsServer
+from tools.polling import eventually
 from tools.processes import Process
 
 pytestmark = pytest.mark.live
@@ -30,10 +30,8 @@ def program(tmp_path, name, *arguments, said):
 
 
 async def says(process, text):
-    async with asyncio.timeout(60):
-        while text not in process.tail():
-            assert process.running, process.tail()
-            await asyncio.sleep(0.02)
+    await eventually(lambda: text in process.tail() or not process.running, details=process.tail)
+    assert text in process.tail()
 
 
 async def test_a_scheduler_waits_for_nats_and_its_streams_and_then_begins(tmp_path):

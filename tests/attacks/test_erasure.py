@@ -14,7 +14,7 @@ from mcs.services.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from tests.attacks.federation import CLUSTERS, OPERATOR, SCHEDULER, running_server
 from tests.log_builder import World, delegate, node, proxy
-from tests.services.members import until
+from tools.polling import eventually
 
 PERSONAL = "ann@example.com"
 
@@ -57,7 +57,7 @@ async def test_what_an_operator_has_erased_is_gone_from_nats(tmp_path):
             storage=log,
         )
         running = asyncio.create_task(scheduler.run())
-        await until(lambda: "u1.1" in scheduler.state.ledger.placements)
+        await eventually(lambda: "u1.1" in scheduler.state.ledger.placements)
         before = len(world.observations)
         world.delegates("cluster1", "cluster1", delegate("u1.1", problem=PERSONAL))
         gone = DelegateGone(placement="u1.1", end=End.FAILED, namespace="default", name="d")

@@ -19,9 +19,10 @@ from mcs.services.log.placement_ledger import PlacementLedger
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, placed
 from tests.log_builder import node, proxy
-from tests.services.members import Log, running, until
+from tests.services.members import Log, running
 from tests.services.scheduler.test_scheduler import Agents, scheduler
 from tests.services.scheduler.test_scheduler import running as schedulers
+from tools.polling import eventually
 
 FRAME = DecisionFrame(
     term=1,
@@ -49,19 +50,19 @@ async def test_schedulers_and_agents_go_on_after_a_foreign_decision_i8(data):
     first, _ = scheduler(broker)
     agent = ClusterStatus(broker.connect())
     async with schedulers(first, agent) as tasks:
-        await until(lambda: first.active)
+        await eventually(lambda: first.active)
         agents.join("c1", node(), proxies=[proxy("u1")])
-        await until(lambda: first.state.ledger.placements)
+        await eventually(lambda: first.state.ledger.placements)
         sequence = broker.store([(subjects.GLOBAL_DECISIONS, data)])
         agents.proxies("c1", proxy("u2"))
-        await until(lambda: len(first.state.ledger.placements) == 2 or tasks[0].done())
-        await until(lambda: agent.last.sequence > sequence + 1 or tasks[1].done())
+        await eventually(lambda: len(first.state.ledger.placements) == 2 or tasks[0].done())
+        await eventually(lambda: agent.last.sequence > sequence + 1 or tasks[1].done())
         assert [task.exception() for task in tasks if task.done()] == []
         assert agent.removed == {}
         assert first.state.skipped["foreign decision"].sequence == sequence
     second, _ = scheduler(broker, "s2")
     async with schedulers(second) as (task,):
-        await until(lambda: second.active or task.done())
+        await eventually(lambda: second.active or task.done())
         assert sorted(second.state.ledger.placements) == ["u1.1", "u2.1"]
 
     found = await verify(broker.connect(), now_s=0)
@@ -75,7 +76,7 @@ async def test_a_log_that_ends_in_a_foreign_decision_is_taken_over():
     broker.store([(subjects.GLOBAL_DECISIONS, FOREIGN["of another chain"])])
     subject, _ = scheduler(broker)
     async with schedulers(subject) as (task,):
-        await until(lambda: subject.state.ledger.placements or task.done())
+        await eventually(lambda: subject.state.ledger.placements or task.done())
         assert not task.done()
 
 
@@ -85,9 +86,9 @@ async def test_a_chain_that_continues_from_a_foreign_decision_is_a_loss_i6():
     agents = Agents(broker)
     first, _ = scheduler(broker)
     async with schedulers(first):
-        await until(lambda: first.active)
+        await eventually(lambda: first.active)
         agents.join("c1", node(), proxies=[proxy("u1")])
-        await until(lambda: len(broker.streams[Stream.DECISIONS].messages) > 6)
+        await eventually(lambda: len(broker.streams[Stream.DECISIONS].messages) > 6)
     messages = broker.streams[Stream.DECISIONS].messages
     changed = messages[3].data.replace(b'"state_digest":"', b'"state_digest":"0')
     messages[3] = msgspec.structs.replace(messages[3], data=changed)
@@ -140,7 +141,7 @@ async def test_a_foreign_placement_that_was_carried_out_stops_the_agent_once():
     run = asyncio.create_task(followed.run())
     await followed.caught_up()
     forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())
-    await until(lambda: followed.ledger.placements)
+    await eventually(lambda: followed.ledger.placements)
     log.decide(placed(), target="c2", source="c1")
     log.decide(placed(3), target="c2", source="c1")
     with pytest.raises(ExceptionGroup) as caught:

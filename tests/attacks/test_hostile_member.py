@@ -27,9 +27,10 @@ from mcs.services.peers.resyncs import answer_resyncs
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, observed, placed
 from tests.log_builder import World, delegate, node, proxy
-from tests.services.members import Log, running, until
+from tests.services.members import Log, running
 from tests.services.scheduler.test_scheduler import Agents, of, scheduler
 from tests.services.scheduler.test_scheduler import running as schedulers
+from tools.polling import eventually
 
 NAMED = {"namespace": "default", "name": "pod-u1"}
 LIES = {
@@ -99,20 +100,20 @@ async def test_a_heartbeat_that_names_a_decision_of_the_future_stops_no_schedule
     second, _ = scheduler(broker, "s2")
     lie = ClusterHeartbeat(nodes=7, decision=LogPosition(sequence=1_000_000_000, digest="x"))
     async with schedulers(first) as (task,):
-        await until(lambda: first.active)
+        await eventually(lambda: first.active)
         agents.join("c3")
         agents.observe("c3", subjects.CLUSTER, lie)
         agents.join("c1", node(), proxies=[proxy("u1")])
-        await until(lambda: of(broker, PodPlaced) or task.done())
+        await eventually(lambda: of(broker, PodPlaced) or task.done())
         assert not task.done()
         skipped = first.state.skipped
         assert skipped["heartbeat that names a decision which is not in the log"].subject == (
             "mcs.obs.c3.cluster"
         )
     async with schedulers(second) as (task,):  # at the next start, too
-        await until(lambda: second.active or task.done())
+        await eventually(lambda: second.active or task.done())
         agents.proxies("c1", proxy("u2"))
-        await until(lambda: len(of(broker, PodPlaced)) == 2 or task.done())
+        await eventually(lambda: len(of(broker, PodPlaced)) == 2 or task.done())
         assert not task.done()
 
 
@@ -130,7 +131,7 @@ async def test_a_source_believes_only_the_target_of_a_placement_i8():
         assert followed.ledger.placements[ID].stage is DECIDED
 
         log.observe("c2", channel, observed(phase=Phase.RUNNING))
-        await until(lambda: followed.ledger.placements[ID].phase is Phase.RUNNING)
+        await eventually(lambda: followed.ledger.placements[ID].phase is Phase.RUNNING)
 
     assert [subject for subject, _ in heard] == ["mcs.dec.c2.c1", "mcs.obs.c2.delegate.c1"]
 
@@ -148,7 +149,7 @@ async def test_of_what_was_observed_before_its_decision_was_read_only_the_target
         assert followed.ledger.placements == {}
 
         log.decide(placed(), target="c2", source="c1")
-        await until(lambda: followed.ledger.placements)
+        await eventually(lambda: followed.ledger.placements)
         assert followed.ledger.placements[ID].phase is Phase.RUNNING
 
 
@@ -186,7 +187,7 @@ async def test_only_schedulers_make_a_cluster_list_everything_again():
         return True
 
     answering = asyncio.create_task(answer_resyncs(connection, "c1", ask))
-    await until(lambda: connection.answering)
+    await eventually(lambda: connection.answering)
 
     assert await connection.ask("mcs.ctl.c1.c3.resync", b"proxy") == b"later"
     assert await connection.ask("mcs.ctl.c1._scheduler.resync", b"capacity") == b"accepted"

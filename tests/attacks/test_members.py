@@ -19,6 +19,7 @@ from mcs.deployment.nats_accounts import (
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import Stream
 from tests.attacks.federation import CLUSTERS, SCHEDULER, SOON_S, running_server
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
@@ -44,11 +45,9 @@ async def test_who_may_not_read_hears_of_it(tmp_path, caplog):
     async with running_server(tmp_path) as federation:
         member = await federation.connect(CLUSTERS[0])
         await member.read(Stream.DECISIONS)
-        async with asyncio.timeout(SOON_S):
-            while not (
-                warnings := [each for each in caplog.records if each.levelname == "WARNING"]
-            ):
-                await asyncio.sleep(0.05)
+        warnings = await eventually(
+            lambda: [each for each in caplog.records if each.levelname == "WARNING"]
+        )
 
     assert "reading DECISIONS: " in warnings[0].getMessage()
     assert "has no responders" in warnings[0].getMessage()
@@ -66,9 +65,10 @@ async def test_headers_that_look_like_a_status_deceive_no_reader(tmp_path):
             line = f"HPUB {subject} {len(header)} {len(header)}\r\n".encode()
             await attacker.client._send_command(line + header + b"\r\n")
             await attacker.client.flush()
-            async with asyncio.timeout(SOON_S):
-                while (await log.info(Stream.OBSERVATIONS)).last < number:
-                    await asyncio.sleep(0.01)
+            await eventually(
+                lambda: log.info(Stream.OBSERVATIONS),
+                accept=lambda info, number=number: info.last >= number,
+            )
 
             last = await log.last(Stream.OBSERVATIONS, "mcs.obs.*.delegate.cluster1")
             assert (last.sequence, last.subject, last.data) == (number, subject, b"")

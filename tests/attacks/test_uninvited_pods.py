@@ -11,7 +11,8 @@ from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
 from tests.decisions.placements import DELEGATE
 from tests.services.executor.test_executor import Target, placed
-from tests.services.members import USER_POD, Home, until
+from tests.services.members import USER_POD, Home
+from tools.polling import eventually
 
 ENABLED = {"multicluster-scheduler": "enabled"}
 FROM_C1 = {"from.multicluster-scheduler/c1": "enabled"}
@@ -25,7 +26,7 @@ def sends(**spec):
 
 async def rejection(target, attempt=1):
     target.decide(placed(attempt, home=target.home))
-    found = await until(lambda: target.published(DelegateRejected))
+    found = await eventually(lambda: target.published(DelegateRejected))
     assert await target.pod(DELEGATE) is None
     return found[-1]
 
@@ -38,7 +39,7 @@ async def test_a_scheduler_that_ignores_a_namespaces_labels_places_nothing_there
 
         await target.cluster.patch(NAMESPACES, "default", {"metadata": {"labels": FROM_C1}})
         target.decide(placed(2, home=target.home))
-        assert await until(lambda: target.pod(DELEGATE))
+        assert await eventually(lambda: target.pod(DELEGATE))
 
 
 @pytest.mark.parametrize(
@@ -60,7 +61,7 @@ async def test_a_pod_uses_only_objects_of_the_target_that_are_open_to_its_cluste
         opened = {"metadata": {"labels": FROM_C1}}
         await target.cluster.patch(kind, "x", opened, namespace="default")
         target.decide(placed(2, home=home))
-        assert await until(lambda: target.pod(DELEGATE))
+        assert await eventually(lambda: target.pod(DELEGATE))
 
 
 async def test_a_pod_uses_no_devices_that_are_claimed_in_the_target():

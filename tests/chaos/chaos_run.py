@@ -24,6 +24,7 @@ from tests.chaos.traffic import Traffic
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
+from tools.polling import retry
 
 SETTLED_S = 240.0  # the create of a killed agent may still be in flight, for up to 65 s
 DECIDED_S = 30.0
@@ -101,15 +102,15 @@ class Run:
 
     async def _check_waiting(self, waiting):
         """Check repeatedly: the scheduler may still have to decide on new observations."""
-        deadline = time.monotonic() + DECIDED_S
-        while True:
+
+        async def check():
             state = await check_log(self.federation, skipped=await self._skipped())
-            try:
-                return verdict.check_waiting(state, waiting)
-            except AssertionError:
-                if time.monotonic() > deadline:
-                    raise
-            await asyncio.sleep(0.2)
+            verdict.check_waiting(state, waiting)
+
+        def is_outdated_reason(error):
+            return isinstance(error, AssertionError) and "waited for a reason" in str(error)
+
+        await retry(check, ignoring=is_outdated_reason, timeout_s=DECIDED_S)
 
     async def _judge(self):
         federation = self.federation

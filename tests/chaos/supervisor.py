@@ -8,9 +8,9 @@ is a failure.
 import asyncio
 import contextlib
 import re
-import time
 from dataclasses import dataclass
 
+from tools.polling import retry
 from tools.processes import StartFailed
 
 ALLOWED = {1, 3}
@@ -85,15 +85,7 @@ class Supervisor:
     async def heal(self):
         """Wait until all processes run and are ready."""
         for name, part in self._parts.items():
-            deadline = time.monotonic() + 120
-            while True:
-                try:
-                    await part.wait_ready()
-                    break
-                except StartFailed:
-                    if time.monotonic() > deadline:
-                        raise
-                    await asyncio.sleep(AGAIN_S)
+            await retry(part.wait_ready, ignoring=(StartFailed,), timeout_s=120)
             if name.startswith("api-"):
                 await self._wake_kube_scheduler(name.removeprefix("api-"))
 

@@ -33,6 +33,7 @@ from mcs.views.log_lines import LogFormatter, as_json
 from mcs.views.overview import overview
 from mcs.views.status_table import status_view
 from tests.log_builder import delegate, namespace, node, proxy
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
@@ -48,12 +49,6 @@ OTHERS = [
     *["mcs.obs.BAD.cluster", "mcs.obs._.cluster", "mcs.obs.good.capacity", "mcs.obs.good.x.y.z"],
     *["mcs.obs.good.cluster", "mcs.obs.good.delegate.bad", "mcs.obs.é.cluster"],
 ]
-
-
-async def until(condition):
-    async with asyncio.timeout(BOUND_S):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 @contextlib.asynccontextmanager
@@ -165,21 +160,21 @@ async def test_bad_observations_are_skipped_and_delay_no_other_cluster_i8(tmp_pa
         ]
         services = [scheduler.run(), *words, *[reader.run() for reader in readers]]
         async with working(*services):
-            await until(lambda: scheduler.active)
+            await eventually(lambda: scheduler.active)
             await good.account("capacity", node("n1", cpu=100_000), namespace())
             await good.account("proxy")
             await bad.account("capacity", node("n1", cpu=0), namespace())
             await good.words.publish("cluster", ClusterHeartbeat(nodes=1))
             sent = await _intrude(server.url, log, good, bad)
-            await until(lambda: len(scheduler.state.ledger.placements) == PODS)
+            await eventually(lambda: len(scheduler.state.ledger.placements) == PODS)
             end = (await log.info(Stream.OBSERVATIONS)).last
-            await until(lambda: scheduler.state.observed.sequence >= end)
+            await eventually(lambda: scheduler.state.observed.sequence >= end)
             for number in range(3):
                 observed = delegate(f"u{number}.1", node="n1")
                 await good.words.publish("delegate.good", observed)
             for reader in readers[:2]:  # each reads independently
-                await until(lambda each=reader: seen(each.ledger, "u2.1"))
-            await until(lambda: scheduler.state.cycle > 5)  # heartbeats are cycles too
+                await eventually(lambda each=reader: seen(each.ledger, "u2.1"))
+            await eventually(lambda: scheduler.state.cycle > 5)  # heartbeats are cycles too
 
             skipped = sum(entry.count for entry in scheduler.state.skipped.values())
             assert skipped >= sent * 0.8
@@ -257,7 +252,7 @@ async def decided_log(tmp_path):
         async with working(scheduler.run(), await good.join()):
             await good.account("capacity", node("n1"), namespace())
             await good.account("proxy", proxy("u1"))
-            await until(lambda: scheduler.state.ledger.placements)
+            await eventually(lambda: scheduler.state.ledger.placements)
         yield log
 
 
@@ -294,8 +289,8 @@ async def test_a_foreign_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_p
         scheduler = Scheduler(log, log, SystemClock(), QUICK, draw_id=lambda: "s2")
         status, placements = ClusterStatus(log), PlacementLedger.of_target(log, "good")
         async with working(scheduler.run(), status.run(), placements.run()):
-            await until(lambda: scheduler.active)
-            await until(lambda: status.last.sequence > end)
+            await eventually(lambda: scheduler.active)
+            await eventually(lambda: status.last.sequence > end)
             await placements.caught_up()
             assert scheduler.state.skipped["foreign decision"].count == 2
             assert list(placements.ledger.placements) == ["u1.1"]
@@ -313,8 +308,9 @@ async def test_malformed_requests_do_not_stop_later_ones(tmp_path):
 
         async with working(answer_resyncs(log, "good", ask)):
             with contextlib.suppress(Unavailable):
-                while not await log.ask("mcs.ctl.good._scheduler.resync", b"x", timeout_s=1):
-                    pass
+                await eventually(
+                    lambda: log.ask("mcs.ctl.good._scheduler.resync", b"x", timeout_s=1)
+                )
             for data in (b"", b"\xff\xfe", b"\x00" * 10_000, b"[" * 100_000, b"proxy" * 1000):
                 intruder.put("mcs.ctl.good.bad.resync", data)  # without a reply subject
                 answer = await log.ask("mcs.ctl.good.bad.resync", data, timeout_s=BOUND_S)

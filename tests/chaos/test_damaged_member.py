@@ -5,7 +5,6 @@ with a gap, which mcs must report as a loss. With that server's store deleted, i
 from the others.
 """
 
-import asyncio
 import contextlib
 import json
 import shutil
@@ -19,6 +18,7 @@ from mcs.ports import Stream
 from tests.chaos.conftest import ALWAYS
 from tests.chaos.damage import cut
 from tools.nats_cluster import NatsCluster
+from tools.polling import eventually, retry
 
 pytestmark = [
     pytest.mark.live,
@@ -33,11 +33,11 @@ SOON_S = 90.0
 async def test_a_truncated_member_is_detected_and_restored_by_the_others(tmp_path):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster:
         log = await connect(cluster.url)
-        await eventually(lambda: apply_streams(log, replicas=3))
+        await retry_during_election(lambda: apply_streams(log, replicas=3))
         for number in range(COUNT):
-            await eventually(lambda after=number: append(log, after))
+            await retry_during_election(lambda after=number: append(log, after))
         last = range(COUNT - 4, COUNT + 1)
-        tail = [await eventually(lambda each=each: log.get(DEC, each)) for each in last]
+        tail = [await retry_during_election(lambda each=each: log.get(DEC, each)) for each in last]
         first = await elected(log)
         victim = next(server for server in cluster.servers if server.name != first)
 
@@ -46,28 +46,25 @@ async def test_a_truncated_member_is_detected_and_restored_by_the_others(tmp_pat
         await victim.start()
         await lead(log, victim)
         with pytest.raises(LogLost, match=r"has sequences 1 to 30, but \d of these messages"):
-            await eventually(lambda: log.info(DEC))
+            await retry_during_election(lambda: log.info(DEC))
 
         victim.kill()
         shutil.rmtree(victim.store / "jetstream")
         await victim.start()
         await lead(log, victim)
-        assert (await eventually(lambda: log.info(DEC))).last == COUNT
-        found = [await eventually(lambda each=each: log.get(DEC, each)) for each in last]
+        assert (await retry_during_election(lambda: log.info(DEC))).last == COUNT
+        found = [await retry_during_election(lambda each=each: log.get(DEC, each)) for each in last]
         assert found == tail
         await log.close()
 
 
-async def eventually(call):
-    """Retry while the cluster has no leader."""
-    async with asyncio.timeout(SOON_S):
-        while True:
-            try:
-                return await call()
-            except LogLost:
-                raise
-            except (LogError, BadSettings):
-                await asyncio.sleep(0.1)
+async def retry_during_election(call):
+    """Repeat a call while the cluster has no leader."""
+
+    def is_temporary(error):
+        return isinstance(error, LogError | BadSettings) and not isinstance(error, LogLost)
+
+    return await retry(call, ignoring=is_temporary, timeout_s=SOON_S)
 
 
 async def append(log, after):
@@ -81,10 +78,7 @@ async def append(log, after):
 
 async def elected(log):
     """The server that leads DECISIONS; waits until there is one."""
-    async with asyncio.timeout(SOON_S):
-        while not (found := await leader(log)):
-            await asyncio.sleep(0.1)
-    return found
+    return await eventually(lambda: leader(log), timeout_s=SOON_S)
 
 
 async def leader(log):
@@ -98,8 +92,12 @@ async def leader(log):
 async def lead(log, server):
     """Make this server the leader of DECISIONS, which needs it to have caught up."""
     wish = json.dumps({"placement": {"preferred": server.name}}).encode()
-    async with asyncio.timeout(SOON_S):
-        while await leader(log) != server.name:
-            with contextlib.suppress(LogError):
-                await log.connection.request("$JS.API.STREAM.LEADER.STEPDOWN.DECISIONS", wish)
-            await asyncio.sleep(0.5)
+
+    async def leads_or_request_election():
+        if await leader(log) == server.name:
+            return True
+        with contextlib.suppress(LogError):
+            await log.connection.request("$JS.API.STREAM.LEADER.STEPDOWN.DECISIONS", wish)
+        return False
+
+    await eventually(leads_or_request_election, timeout_s=SOON_S, interval_s=0.5)

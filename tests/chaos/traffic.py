@@ -5,6 +5,7 @@ import base64
 
 from tests.control_planes.pods import path, pod
 from tools.api import ApiError
+from tools.polling import eventually
 
 AGAIN_S = 0.3
 PATIENCE_S = 240.0  # a create that fails for so long fails the run
@@ -39,17 +40,21 @@ class Traffic:
         """Delete a proxy, retrying until it succeeds."""
         uid = self.created[name]
         self.deleted.add(uid)
-        async with asyncio.timeout(PATIENCE_S):
-            while not (self._recorder.records[uid].deleting or self._recorder.records[uid].gone):
-                try:
-                    async with self._few:
-                        await self._api.delete(path(self.namespace, name))
-                except ApiError as error:
-                    if error.status == 404:
-                        return
-                except Exception:  # noqa: BLE001 (many kinds of outage; the timeout reports them)
-                    pass
-                await asyncio.sleep(AGAIN_S)
+
+        async def try_to_delete():
+            if self._recorder.records[uid].deleting or self._recorder.records[uid].gone:
+                return True
+            try:
+                async with self._few:
+                    await self._api.delete(path(self.namespace, name))
+            except ApiError as error:
+                return error.status == 404
+            return False
+
+        # Outages raise many kinds of errors. The timeout reports the last one.
+        await eventually(
+            try_to_delete, ignoring=(Exception,), timeout_s=PATIENCE_S, interval_s=AGAIN_S
+        )
 
     def records(self):
         return self._recorder.proxies(self.namespace)
@@ -62,18 +67,19 @@ class Traffic:
 
     async def _create(self, planned):
         body = self._manifest(planned)
-        async with asyncio.timeout(PATIENCE_S):
-            while not (uid := self._uid(planned.name)):
-                try:
-                    async with self._few:
-                        made = await self._api.create(path(self.namespace), body)
-                    uid = made["metadata"]["uid"]
-                    break
-                except Exception:  # noqa: BLE001 (as above; the recorder sees pods that exist already)
-                    await asyncio.sleep(AGAIN_S)
-            self.created[planned.name] = uid
-            while uid not in self._recorder.records:
-                await asyncio.sleep(AGAIN_S)
+
+        async def try_to_create():
+            # An earlier attempt may have created the pod although it failed.
+            if uid := self._uid(planned.name):
+                return uid
+            async with self._few:
+                return (await self._api.create(path(self.namespace), body))["metadata"]["uid"]
+
+        uid = await eventually(
+            try_to_create, ignoring=(Exception,), timeout_s=PATIENCE_S, interval_s=AGAIN_S
+        )
+        self.created[planned.name] = uid
+        await eventually(lambda: uid in self._recorder.records, timeout_s=PATIENCE_S)
 
     def _uid(self, name):
         return next((record.uid for record in self.records() if record.name == name), "")

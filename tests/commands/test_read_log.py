@@ -15,6 +15,7 @@ from mcs.app.log_source import LogSource
 from mcs.commands.read_log import Selection, log
 from mcs.testing.nats_server import embedded_server
 from tests.log_builder import World, node, proxy
+from tools.polling import eventually
 
 RECORDED = Path(__file__).parents[1] / "histories/exports/5ecdc32/whole"
 URI = re.compile(r"[a-z][a-z0-9+.-]*:(//)?([\w.~!$&'()*+,;=:@/?-]|%[0-9A-F]{2})+", re.ASCII)
@@ -72,15 +73,16 @@ async def test_new_decisions_are_printed_as_they_come(tmp_path, capsys):
             await connection.append([(subject, data)])
         selection = Selection.of(pod="", since="", follow=True, cloudevents=True)
         task = asyncio.create_task(log(LogSource(url=server.url), selection))
-        async with asyncio.timeout(30):
-            while "proxy.observed" not in text:
-                await asyncio.sleep(0.05)
-                text += capsys.readouterr().out
-            world.cycle()
-            await connection.append([(subject, data) for _, subject, data, _ in world.decisions])
-            while "pod.placed" not in text:
-                await asyncio.sleep(0.05)
-                text += capsys.readouterr().out
+
+        def read_output():
+            nonlocal text
+            text += capsys.readouterr().out
+            return text
+
+        await eventually(lambda: "proxy.observed" in read_output())
+        world.cycle()
+        await connection.append([(subject, data) for _, subject, data, _ in world.decisions])
+        await eventually(lambda: "pod.placed" in read_output())
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
         await connection.close()

@@ -20,6 +20,7 @@ from tests.services.logs import WorldLog
 from tests.views.pod_lives import born, whole_life
 from tests.views.test_pod_trace import spans_of
 from tools.free_ports import reserve_port
+from tools.polling import eventually
 
 
 @pytest.fixture
@@ -104,13 +105,14 @@ async def test_with_follow_spans_wait_for_the_collector(tmp_path, monkeypatch, c
         for _, subject, _, data in world.observations:
             await log.append([(subject, data)])
         await log.append([(subject, data) for _, subject, data, _ in world.decisions])
-        async with asyncio.timeout(30):
-            while "sending traces" not in caplog.text:
-                await log.append([(TICKS, b"{}")])
-                await asyncio.sleep(0.1)
-            with collecting(lease.port) as collector:
-                while names(collector) != ["waiting"]:
-                    await asyncio.sleep(0.05)
+
+        async def tick_and_check_log():
+            await log.append([(TICKS, b"{}")])
+            return "sending traces" in caplog.text
+
+        await eventually(tick_and_check_log, interval_s=0.1)
+        with collecting(lease.port) as collector:
+            await eventually(lambda: names(collector) == ["waiting"])
         task.cancel()
         await asyncio.wait({task})
         await log.close()

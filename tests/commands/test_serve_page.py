@@ -54,7 +54,7 @@ async def ask(client, what, **parameters):
         return answer.status, await answer.json()
 
 
-async def until(client, holds):
+async def read_matching_news(client, holds):
     """Follow the news until they are as expected; returns them."""
     async with asyncio.timeout(60), client.get("/api/live") as answer:
         async for line in answer.content:
@@ -67,7 +67,7 @@ async def test_an_exported_log_tells_who_held_what_and_is_not_live(tmp_path):
     with open_archive(tmp_path / "log", SystemClock()) as archive:
         await export(WorldLog(history()).connection, archive)
     async with served("--log", str(tmp_path / "log")) as client:
-        news = await until(client, lambda news: news["read"] == 1)
+        news = await read_matching_news(client, lambda news: news["read"] == 1)
         assert (news["live"], news["missing"]) == (False, "")
 
         status, usage = await ask(client, "usage", **{"from": "2023-11-14T22:33:20Z"})
@@ -133,13 +133,13 @@ async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
     log = await store(server, history())
     try:
         async with served("--nats", server.url) as client:
-            news = await until(client, lambda news: news["read"] == 1)
+            news = await read_matching_news(client, lambda news: news["read"] == 1)
             assert (news["live"], news["missing"]) == (True, "")
             await server.stop()
-            news = await until(client, lambda news: news["missing"])
+            news = await read_matching_news(client, lambda news: news["missing"])
             assert not news["live"]
             await server.start()
-            await until(client, lambda news: not news["missing"])
+            await read_matching_news(client, lambda news: not news["missing"])
             assert (await ask(client, "moment", at="obs:5"))[0] == 200
 
             ends = [(await log.info(stream)).last for stream in Stream]
@@ -147,7 +147,7 @@ async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
                 await log.trim(stream, last + 1)
             status, answer = await ask(client, "moment", at="obs:5")
             assert (status, answer["error"]) == (400, "the log has no observation 5: it has none")
-            await until(client, lambda news: news["picture"]["observation"] == ends[0])
+            await read_matching_news(client, lambda news: news["picture"]["observation"] == ends[0])
     finally:
         await log.close()
         await server.stop()
@@ -160,7 +160,7 @@ async def test_another_log_in_its_place_is_shown(tmp_path):
     await log.close()
     try:
         async with served("--nats", server.url) as client:
-            await until(client, lambda news: news["read"] == 1)
+            await read_matching_news(client, lambda news: news["read"] == 1)
             await server.stop()
             server = NatsServer(store=tmp_path / "two", port=server.port)
             await server.start()
@@ -169,7 +169,7 @@ async def test_another_log_in_its_place_is_shown(tmp_path):
             world.mark()
             log = await store(server, world)
             await log.close()
-            await until(client, lambda news: news["picture"].get("names") == ["other"])
+            await read_matching_news(client, lambda news: news["picture"].get("names") == ["other"])
             assert (await ask(client, "moment", at="obs:2"))[0] == 200
     finally:
         await server.stop()

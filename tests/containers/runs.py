@@ -1,7 +1,7 @@
 """Runs each pod three times: plainly, elected in another cluster, and elected where it runs."""
 
 import asyncio
-import time
+import contextlib
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -10,6 +10,7 @@ from mcs.names import PodKey, delegate_name
 from tests.containers import views
 from tests.containers.pods import HOME, NAMESPACE, TEMPLATES, pod
 from tools.api import ApiError
+from tools.polling import WaitTimeout, eventually
 
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 ELECTED = {f"{views.OURS}elect": "", f"{views.OURS}clustername": "target"}
@@ -94,17 +95,23 @@ async def _run(source, target, name):
         await run.create(name)
     if any(run.refused for run in runs):
         return runs
-    limit, agree = time.monotonic() + LIMIT_S, None
-    while time.monotonic() < min(limit, agree or limit):
-        await asyncio.sleep(POLL_S)
+
+    async def have_settled():
         for run in runs:
             await run.look(name)
-        if all(views.settled(run.pod, TEMPLATES[name].get("stays")) for run in runs):
-            for run in others:
-                run.compare(plain)
-            if not any(run.differs for run in others):
-                break
-            agree = agree or time.monotonic() + AGREE_S
+        return all(views.settled(run.pod, TEMPLATES[name].get("stays")) for run in runs)
+
+    async def agree():
+        if not await have_settled():
+            return False
+        for run in others:
+            run.compare(plain)
+        return not any(run.differs for run in others)
+
+    # After a timeout, the tests report the differences that remain.
+    with contextlib.suppress(WaitTimeout):
+        await eventually(have_settled, timeout_s=LIMIT_S, interval_s=POLL_S)
+        await eventually(agree, timeout_s=AGREE_S, interval_s=POLL_S)
     for run in others:
         run.compare(plain)
     await _read_output(target, *runs)
@@ -117,12 +124,12 @@ async def _read_output(target, *runs):
     key = PodKey(NAMESPACE, runs[0].pod["metadata"]["name"])
     named = f"fieldSelector=metadata.name={delegate_name('source', key)}"
     delegate = await target.api.items(f"{PODS}?{named}")
-    limit = time.monotonic() + AGREE_S
-    while True:
+
+    def outputs_agree():
         for run in runs:
             for item in [run.pod] if run.plane is target else delegate:
                 run.seen = views.lines(views.container_output(logs, item), run.names())
-        same = not any(run.unlike(runs[0]) for run in runs)
-        if same or not delegate or time.monotonic() > limit:
-            return
-        await asyncio.sleep(POLL_S)
+        return not delegate or not any(run.unlike(runs[0]) for run in runs)
+
+    with contextlib.suppress(WaitTimeout):
+        await eventually(outputs_agree, timeout_s=AGREE_S, interval_s=POLL_S)

@@ -96,7 +96,7 @@ def example(name, **fields):
     return workflow
 
 
-async def until(federation, workflow, container, state):
+async def wait_for_container(federation, workflow, container, state):
     """Wait until a container of the workflow's pod in the other cluster is in this state."""
     plane = federation.federation.planes["away"]
 
@@ -128,7 +128,7 @@ async def test_a_step_keeps_its_outputs_until_an_agent_is_back(federation):
     await federation.federation.wait("the step has begun", lambda: plane.api.items(begun), LIMIT_S)
     agent.kill()
     try:
-        await until(federation, workflow, "wait", "terminated")
+        await wait_for_container(federation, workflow, "wait", "terminated")
     finally:
         await agent.start()
     check_outputs(await running)
@@ -139,10 +139,10 @@ async def test_a_step_that_begins_while_no_agent_answers_tries_again(federation)
     agent = federation.federation.agents["away"]
 
     running = asyncio.create_task(federation.run(workflow))
-    await until(federation, workflow, "slow", "running")
+    await wait_for_container(federation, workflow, "slow", "running")
     agent.pause()
     try:
-        await until(federation, workflow, "wait", "running")
+        await wait_for_container(federation, workflow, "wait", "running")
         await asyncio.sleep(TIMEOUT_S + 2)  # the API server gives up on the webhook
     finally:
         agent.resume()

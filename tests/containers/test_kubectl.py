@@ -5,6 +5,7 @@ Each command runs twice: in `target` on a plain pod, and in `source` on an elect
 
 import asyncio
 import fcntl
+import functools
 import os
 import re
 import shlex
@@ -22,6 +23,7 @@ from tests.containers.views import ENDED
 from tools import parts
 from tools.free_ports import reserve_port
 from tools.kube_proxy import kube_proxy
+from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -106,8 +108,10 @@ def clusters(federation):
                 await plane.api.create(PODS, manifest(name, spec, annotations))
         for plane in planes:
             await plane.api.wait(f"{PODS}/talk", ready)
-            while "oops" not in await plane.kubectl("logs", "talk", "-c=main", f"-n={NAMESPACE}"):
-                await asyncio.sleep(0.2)
+            read_log = functools.partial(
+                plane.kubectl, "logs", "talk", "-c=main", f"-n={NAMESPACE}"
+            )
+            await eventually(read_log, accept=lambda text: "oops" in text)
             await plane.api.wait(f"{PODS}/again", restarted)
             await plane.api.wait(f"{PODS}/ended", lambda pod: pod["status"]["phase"] == "Failed")
 

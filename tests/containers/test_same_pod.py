@@ -5,7 +5,6 @@ public workloads: Kubernetes' own examples, Argo, Tekton, Kubeflow, Spark, Helm 
 """
 
 import asyncio
-import time
 
 import pytest
 
@@ -14,6 +13,7 @@ from tests.containers.python import with_python
 from tests.containers.runs import AGREE_S, ELECTED, LIMIT_S, PODS, POLL_S, all_runs
 from tools.cluster_dns import cluster_dns
 from tools.controlplane import KubectlFailed
+from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -54,8 +54,7 @@ def test_a_container_that_ran_out_of_memory_says_so(runs, name):
 
 
 def test_warnings_about_a_pod_are_shown_where_it_was_created(federation, runs):
-    missing = asyncio.run(until_empty(lambda: hidden_warnings(federation, placed(runs))))
-    assert not missing
+    assert_becomes_empty(lambda: hidden_warnings(federation, placed(runs)))
 
 
 def test_kubectl_get_prints_the_same_columns(federation, runs):
@@ -67,7 +66,7 @@ def test_kubectl_get_prints_the_same_columns(federation, runs):
         differing.difference_update([name for name in runs if source.get(name) == target.get(name)])
         return differing
 
-    assert not asyncio.run(until_empty(still_differing))
+    assert_becomes_empty(still_differing)
 
 
 @pytest.mark.parametrize(
@@ -169,9 +168,8 @@ async def columns(plane):
     return {line.split()[0]: line.split()[1:4] for line in table.splitlines()}
 
 
-async def until_empty(find):
-    """What `find` still returns at the end of the time in which proxies show changes."""
-    deadline = time.monotonic() + AGREE_S
-    while (found := await find()) and time.monotonic() < deadline:
-        await asyncio.sleep(POLL_S)
-    return found
+def assert_becomes_empty(find):
+    """Fail if `find` still returns something after the time in which proxies show changes."""
+    asyncio.run(
+        eventually(find, accept=lambda found: not found, timeout_s=AGREE_S, interval_s=POLL_S)
+    )

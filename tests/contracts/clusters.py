@@ -96,14 +96,6 @@ async def take(events, number):
     raise AssertionError(f"the watch ended after {found}")
 
 
-async def eventually(condition):
-    """Wait until the coroutine function ``condition`` returns something true."""
-    async with asyncio.timeout(PATIENCE_S):
-        while not (found := await condition()):
-            await asyncio.sleep(0.05)
-    return found
-
-
 @asynccontextmanager
 async def stopped(world):
     await world.stop()

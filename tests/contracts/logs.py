@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Self
@@ -20,6 +19,7 @@ from mcs.services.audit.export import export
 from mcs.testing.event_log import MemoryBroker, MemoryLog
 from mcs.testing.snapshots import MemorySnapshots
 from simulator.nats.server import MemoryNats
+from tools.polling import eventually, retry
 
 SOON_S = 60.0  # a server that takes longer is broken
 
@@ -166,16 +166,12 @@ class NatsWorld:
         """Create the streams. Shortly after deleting streams of these names, a server may fail
         until their files are deleted.
         """
-        async with asyncio.timeout(SOON_S):
-            while True:
-                try:
-                    await apply_streams(self._admin)
-                except Unavailable as error:
-                    if "creating store" not in str(error):
-                        raise
-                    await asyncio.sleep(0.05)
-                else:
-                    return
+        await retry(
+            lambda: apply_streams(self._admin),
+            ignoring=lambda error: (
+                isinstance(error, Unavailable) and "creating store" in str(error)
+            ),
+        )
 
     async def __aexit__(self, *_: object) -> None:
         await self._open.aclose()
@@ -237,11 +233,11 @@ class NatsWorld:
     async def _made_again(self, stream: Stream, **changes: object) -> None:
         found = await call_api(self._admin.connection, f"STREAM.INFO.{stream}", _Config)
         await self.remove(stream)
-        async with asyncio.timeout(SOON_S):
-            while (
-                await self._api(f"STREAM.CREATE.{stream}", {**found.config, **changes})
-            ).error is not None:
-                await asyncio.sleep(0.05)  # as in ``_make``
+        # The first attempts may fail, as in ``_make``.
+        await eventually(
+            lambda: self._api(f"STREAM.CREATE.{stream}", {**found.config, **changes}),
+            accept=lambda answer: answer.error is None,
+        )
 
     async def replace(self, stream: Stream) -> None:
         await self.remove(stream)

@@ -7,7 +7,8 @@ import pytest
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS, SECRETS, WEBHOOKS
 from mcs.ports import Patch
-from tests.contracts.clusters import bind, eventually, pod
+from tests.contracts.clusters import PATIENCE_S, bind, pod
+from tools.polling import eventually
 
 
 def lease(name="a", **metadata):
@@ -356,7 +357,7 @@ async def test_a_deleted_namespace_is_removed_once_it_is_empty(api):
             found = await api.cluster.get(PODS, "stuck", namespace=api.namespace)
             return found.metadata.deletion_timestamp
 
-        await eventually(terminating)
+        await eventually(terminating, timeout_s=PATIENCE_S)
         with pytest.raises(Forbidden, match="because it is being terminated"):
             await api.cluster.create(PODS, pod("late"), namespace=api.namespace)
         await api.cluster.delete(PODS, "stuck", namespace=api.namespace, grace_s=0)
@@ -365,7 +366,7 @@ async def test_a_deleted_namespace_is_removed_once_it_is_empty(api):
             listed = await api.cluster.list(NAMESPACES, fields=f"metadata.name={api.namespace}")
             return not listed.items
 
-        await eventually(gone)
+        await eventually(gone, timeout_s=PATIENCE_S)
 
 
 async def test_a_namespace_is_labelled_with_its_name(api):

@@ -9,7 +9,8 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Expired, Unreachable
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.services.informers.reflector import Reflector
-from tests.contracts.clusters import PATIENCE_S, bind, eventually, pod, stopped, take
+from tests.contracts.clusters import PATIENCE_S, bind, pod, stopped, take
+from tools.polling import eventually
 
 
 async def create(api, name, **metadata):
@@ -208,7 +209,7 @@ async def test_a_reflector_survives_a_restart(api):
         async def true():
             return seen.names == {"b", "c"}
 
-        await eventually(true)
+        await eventually(true, timeout_s=PATIENCE_S)
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
 

@@ -10,6 +10,7 @@ import pytest
 from mcs.adapters.nats.append_limits import HEADER_RESERVE, MAX_PAYLOAD
 from mcs.errors import AppendRejected, BadSubject, LogLost, TooLarge, Unavailable, Uncertain
 from mcs.ports import Stored, Stream, StreamInfo
+from tools.polling import retry
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
 SOON_S = 30.0  # a limit for what happens at once, on a machine that may stall
@@ -352,13 +353,7 @@ async def test_a_disconnect_is_counted_before_the_next_request(world):
         await observe(log, b"before")
         assert log.disconnects == 0
         await world.break_connections()
-        async with asyncio.timeout(SOON_S):
-            while True:
-                try:
-                    await observe(log, b"after")
-                    break
-                except (Unavailable, Uncertain):
-                    await asyncio.sleep(0.01)
+        await retry(lambda: observe(log, b"after"), ignoring=(Unavailable, Uncertain))
         assert log.disconnects == 1
 
 

@@ -44,7 +44,7 @@ def federation():
         for each in federation.planes.values():
             await each.add_nodes(3)
         async with replayed_log(federation) as log:
-            await log.until(
+            await log.read_to(
                 "all nodes",
                 lambda state: all(len(nodes(state, name)) == 3 for name in federation.planes),
             )

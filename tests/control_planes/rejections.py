@@ -1,10 +1,9 @@
 """Ways to make a target reject a delegate, each with the expected message of its API server."""
 
-import asyncio
-
 from mcs.names import OPEN_NAMESPACE
 from tests.control_planes.pods import path, plain
 from tools.api import ApiError
+from tools.polling import eventually
 
 OPTED_IN = OPEN_NAMESPACE
 
@@ -43,9 +42,7 @@ async def refused(target, namespace, words):
             return words in str(error)
         return False
 
-    async with asyncio.timeout(30):
-        while not await so():
-            await asyncio.sleep(0.05)
+    await eventually(so, what=f"a rejection with {words!r}")
 
 
 def named(namespace, **labels):

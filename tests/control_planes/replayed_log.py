@@ -6,7 +6,6 @@ also checks that replay gives the scheduler's states (invariant I3) and its deci
 """
 
 import contextlib
-import time
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import PodPlaced
@@ -14,6 +13,7 @@ from mcs.services.audit.reader import Ends
 from mcs.services.log.merged_streams import MergedStreams
 from simulator.checkers.replay import CheckedState
 from simulator.checkers.violations import Violations
+from tools.polling import eventually
 
 
 class ReplayedState(CheckedState):
@@ -36,7 +36,7 @@ class ReplayedState(CheckedState):
 
 
 class ReplayedLog:
-    """The state after the last decision that was read; ``until`` reads on."""
+    """The state after the last decision that was read; ``read_to`` reads on."""
 
     def __init__(self, log):
         self.state = ReplayedState()
@@ -51,14 +51,15 @@ class ReplayedLog:
     async def close(self):
         await self._history.close()
 
-    async def until(self, what, condition, timeout_s=60.0):
-        """Read on until ``condition(state)`` is true; returns its result."""
-        deadline = time.monotonic() + timeout_s
-        while not (found := condition(self.state)):
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"{what}: not in the log within {timeout_s:g} s")
-            await self._history.follow(timeout_s=1.0)
-        return found
+    async def read_to(self, what, condition, timeout_s=60.0):
+        """Read the log until ``condition(state)`` is true, and return its result."""
+
+        async def check_or_read():
+            if not (found := condition(self.state)):
+                await self._history.follow(timeout_s=1.0)
+            return found
+
+        return await eventually(check_or_read, what=what, timeout_s=timeout_s, interval_s=0)
 
     def epoch(self, cluster):
         return self.state.membership.members[cluster].epoch

@@ -22,6 +22,7 @@ from mcs.services.webhook.registration import Registration
 from mcs.services.webhook.webhook import WebhookController
 from tools.api import ApiError
 from tools.controlplane import ControlPlane
+from tools.polling import eventually
 
 KEYS = Keys()
 ELECTED = {KEYS.elect: ""}
@@ -137,8 +138,8 @@ def webhook(plane):
     serving = Serving(plane)
     try:
         serving.call(serving.start())
-        asyncio.run(until(plane, is_proxy))
-        asyncio.run(until_refused(plane, forged("probe"), "default"))  # where no webhook is asked
+        asyncio.run(wait_admitted(plane, is_proxy))
+        asyncio.run(wait_refused(plane, forged("probe"), "default"))  # where no webhook is asked
         yield serving
     finally:
         serving.close()
@@ -171,23 +172,22 @@ async def dry(plane, body, namespace="elected"):
     return await plane.api.create(f"{pods(namespace)}?dryRun=All", body)
 
 
-async def until(plane, wanted, body=None, *, patience=600):
+async def wait_admitted(plane, wanted, body=None):
     """Wait until a new pod is admitted as ``wanted``: a registration takes a moment."""
-    for _ in range(patience):
-        try:
-            if wanted(await dry(plane, body or pod("probe", annotations=ELECTED))):
-                return
-        except ApiError:
-            pass
-        await asyncio.sleep(0.05)
-    raise AssertionError("the registration never took effect")
+    await eventually(
+        lambda: dry(plane, body or pod("probe", annotations=ELECTED)),
+        accept=wanted,
+        ignoring=(ApiError,),
+        what="the webhook's registration to take effect",
+    )
 
 
-async def until_refused(plane, body, namespace="elected", *, patience=600):
-    for _ in range(patience):
+async def wait_refused(plane, body, namespace="elected"):
+    async def is_refused():
         try:
             await dry(plane, body, namespace)
         except ApiError:
-            return
-        await asyncio.sleep(0.05)
-    raise AssertionError("the policy never took effect")
+            return True
+        return False
+
+    await eventually(is_refused, what="the admission policy to take effect")

@@ -34,7 +34,7 @@ def federation():
         await made.planes["c1"].add_nodes(2)
         await made.planes["c2"].add_nodes(3)
         async with replayed_log(made) as log:
-            await log.until("all nodes", lambda state: _nodes(state) == {"c1": 2, "c2": 3})
+            await log.read_to("all nodes", lambda state: _nodes(state) == {"c1": 2, "c2": 3})
 
     asyncio.run(start())
     yield made
@@ -58,7 +58,7 @@ async def _emptied(federation, name):
     for plane in federation.planes.values():
         await plane.kubectl("delete", "namespace", name, "--wait=false")
     async with replayed_log(federation) as log:
-        await log.until("all room is free", lambda state: not state.inventory.charges)
+        await log.read_to("all room is free", lambda state: not state.inventory.charges)
 
 
 async def reasons(log, namespace, name, expected):
@@ -68,7 +68,7 @@ async def reasons(log, namespace, name, expected):
         waiting = proxy(state, "c1", namespace, name)
         return waiting is not None and waiting.deferred == expected
 
-    await log.until(f"{name} waits for {expected}", deferred)
+    await log.read_to(f"{name} waits for {expected}", deferred)
 
 
 async def placed(federation, namespace):
@@ -89,7 +89,7 @@ async def test_a_burst_fills_all_capacity_of_both_clusters(federation, namespace
             waiting = [state.backlog.proxies[uid] for *_, uid in state.backlog.queue.waiting]
             return len(waiting) == 1 and len(state.ledger.placements) == 10 and waiting[0]
 
-        late = await log.until("ten have a place, one waits", full)
+        late = await log.read_to("ten have a place, one waits", full)
         nothing = {"c1": Insufficient(resource="cpu"), "c2": Insufficient(resource="cpu")}
         await reasons(log, namespace, late.name, nothing)
         targets = await placed(federation, namespace)
@@ -154,7 +154,7 @@ async def test_a_pod_runs_only_on_nodes_that_match_its_constraints(federation, n
         extra_nodes(target, "ssd", labels=labels, taints=[taint]),
         replayed_log(federation) as log,
     ):
-        await log.until("the node", lambda state: _nodes(state)["c2"] == 4)
+        await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
         for name, spec in asked.items():
             await source.apply(pod(name, namespace=namespace, cluster="", **spec))
 
@@ -205,7 +205,7 @@ async def test_a_tainted_node_gets_only_pods_that_tolerate_it(federation, namesp
         extra_nodes(target, "gpu", taints=taints, extended={"x.io/gpu": "2"}),
         replayed_log(federation) as log,
     ):
-        await log.until("the node", lambda state: _nodes(state)["c2"] == 4)
+        await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
         # the other nodes lack the resource but are eligible, so they count with 0
         await source.apply(pod("intolerant", namespace=namespace, **gpu))
         lacks = Insufficient(resource="x.io/gpu")
@@ -222,7 +222,7 @@ async def test_the_number_of_pods_on_a_node_is_a_limit(federation, namespace):
         extra_nodes(target, "few", pods=3, labels={"few": ""}),
         replayed_log(federation) as log,
     ):
-        await log.until("the node", lambda state: _nodes(state)["c2"] == 4)
+        await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
         await target.apply(plain("other", namespace, nodeName="few-0"))
         few = {"namespace": namespace, "nodeSelector": {"few": ""}}
         await both_run(source, **few)
@@ -262,7 +262,7 @@ async def test_a_cordoned_node_or_cluster_gets_no_new_pods(federation, namespace
     async with replayed_log(federation) as log:
         for number in range(3):
             await target.kubectl("cordon", f"node-{number}")
-        await log.until(
+        await log.read_to(
             "cordons", lambda state: all(n.cordoned for n in state.inventory.nodes["c2"].values())
         )
         await source.apply(pod("p", namespace=namespace, cluster="c2"))
@@ -277,7 +277,7 @@ async def test_a_cordoned_node_or_cluster_gets_no_new_pods(federation, namespace
         await source.api.wait_pod("p", "Running", namespace=namespace)
 
         await source.kubectl("cordon", "mcs-c2")
-        await log.until(
+        await log.read_to(
             "its cordon", lambda state: state.membership.members["c1"].cordons.get("c2")
         )
         await source.apply(pod("q", namespace=namespace, cluster="c2"))
@@ -294,7 +294,7 @@ async def test_pods_are_placed_by_priority_then_by_age(federation, namespace):
     for plane in (source, target):
         await plane.apply([_priority("high", 1000), _priority("low", -1000)])
     async with extra_nodes(target, "one", labels={"one": ""}), replayed_log(federation) as log:
-        await log.until("the node", lambda state: _nodes(state)["c2"] == 4)
+        await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
         common = {"namespace": namespace, "nodeSelector": {"one": ""}, "cpu": "3"}
         await source.apply(pod("first", **common))
         await source.api.wait_pod("first", "Running", namespace=namespace)
@@ -328,7 +328,7 @@ async def test_an_urgent_pod_gets_the_room_of_a_less_important_one(federation, n
     for plane in (source, target):
         await plane.apply([yaml.safe_load(urgent)])
     async with extra_nodes(target, "gpu", labels={"gpu": ""}), replayed_log(federation) as log:
-        await log.until("the node", lambda state: _nodes(state)["c2"] == 4)
+        await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
         common = {"namespace": namespace, "nodeSelector": {"gpu": ""}, "cpu": "3"}
         await source.apply(pod("batch", **common))
         await source.api.wait_pod("batch", "Running", namespace=namespace)

@@ -13,6 +13,7 @@ from mcs.ports import Stream
 from mcs.services.agent.leader_election import LeaderElector
 from mcs.services.log.checked_log import KnownLog
 from mcs.settings import LeaseSettings
+from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -29,9 +30,10 @@ async def test_a_lease_is_renewed_released_taken_over_and_lost(federation, names
         waiting = asyncio.create_task(second.acquire())
         first.known[Stream.DECISIONS] = KnownLog("log-1", 42)
         version = (await lease(cluster, settings)).metadata.resource_version
-        async with asyncio.timeout(30):
-            while (await lease(cluster, settings)).metadata.resource_version == version:
-                await asyncio.sleep(0)
+        await eventually(
+            lambda: lease(cluster, settings),
+            accept=lambda found: found.metadata.resource_version != version,
+        )
         assert first.is_leader()
         assert not waiting.done()
 

@@ -37,7 +37,9 @@ async def test_a_node_is_observed_with_everything_that_placement_needs(federatio
         extra_nodes(plane, "rich", taints=[taint], **options),
         replayed_log(federation) as log,
     ):
-        seen = await log.until("the node", lambda state: settled(nodes(state, "c2").get("rich-0")))
+        seen = await log.read_to(
+            "the node", lambda state: settled(nodes(state, "c2").get("rich-0"))
+        )
         assert seen.allocatable == {"cpu": 4000, "memory": 16 * GI, "pods": 7, "x.io/gpu": 2}
         assert seen.labels["disk"] == "ssd"
         assert seen.labels["kubernetes.io/hostname"] == "rich-0"
@@ -45,20 +47,20 @@ async def test_a_node_is_observed_with_everything_that_placement_needs(federatio
         assert (seen.ready, seen.cordoned) == (True, False)
 
         await plane.kubectl("cordon", "rich-0")
-        await log.until("its cordon", lambda state: nodes(state, "c2")["rich-0"].cordoned)
+        await log.read_to("its cordon", lambda state: nodes(state, "c2")["rich-0"].cordoned)
         await plane.api.merge(node, {"metadata": {"labels": {"disk": "nvme"}}})
-        await log.until(
+        await log.read_to(
             "its label", lambda state: nodes(state, "c2")["rich-0"].labels["disk"] == "nvme"
         )
         await plane.kubectl("taint", "node", "rich-0", "only-", "new=:NoExecute")
         new = Taint(key="new", effect="NoExecute")
-        await log.until("its taint", lambda state: new in nodes(state, "c2")["rich-0"].taints)
+        await log.read_to("its taint", lambda state: new in nodes(state, "c2")["rich-0"].taints)
         await plane.api.merge(f"{node}/status", {"status": {"allocatable": {"cpu": "2500m"}}})
-        await log.until(
+        await log.read_to(
             "its room", lambda state: nodes(state, "c2")["rich-0"].allocatable["cpu"] == 2500
         )
     async with replayed_log(federation) as log:
-        await log.until("its end", lambda state: "rich-0" not in nodes(state, "c2"))
+        await log.read_to("its end", lambda state: "rich-0" not in nodes(state, "c2"))
 
 
 async def test_a_node_is_ready_while_its_kubelet_reports(federation):
@@ -67,16 +69,16 @@ async def test_a_node_is_ready_while_its_kubelet_reports(federation):
     await plane.api.create("/api/v1/nodes", body)
     try:
         async with replayed_log(federation) as log:
-            await log.until("the node", lambda state: "silent" in nodes(state, "c2"))
+            await log.read_to("the node", lambda state: "silent" in nodes(state, "c2"))
             assert not nodes(log.state, "c2")["silent"].ready
 
             condition = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
             status = {"status": {"conditions": [condition]}}
             await plane.api.merge("/api/v1/nodes/silent/status", status)
-            await log.until("readiness", lambda state: nodes(state, "c2")["silent"].ready)
+            await log.read_to("readiness", lambda state: nodes(state, "c2")["silent"].ready)
             condition["status"] = "Unknown"
             await plane.api.merge("/api/v1/nodes/silent/status", status)
-            await log.until("its loss", lambda state: not nodes(state, "c2")["silent"].ready)
+            await log.read_to("its loss", lambda state: not nodes(state, "c2")["silent"].ready)
     finally:
         await plane.kubectl("delete", "node", "silent")
 
@@ -89,14 +91,14 @@ async def test_a_node_pool_is_read_from_any_of_four_labels(federation):
                 extra_nodes(plane, name, labels={label: f"pool-{name}"})
             )
         await stack.enter_async_context(extra_nodes(plane, "bare"))
-        await log.until("all nodes", lambda state: "bare-0" in nodes(state, "c2"))
+        await log.read_to("all nodes", lambda state: "bare-0" in nodes(state, "c2"))
 
         for name in POOLS.values():
             assert nodes(log.state, "c2")[f"{name}-0"].pool == f"pool-{name}"
         assert nodes(log.state, "c2")["bare-0"].pool == "default"
         label = next(iter(POOLS))
         await plane.kubectl("label", "node", "aks-0", f"{label}=pool-ours")
-        await log.until(
+        await log.read_to(
             "our own label wins", lambda state: nodes(state, "c2")["aks-0"].pool == "pool-ours"
         )
         lines = await federation.events("--cluster", "c2", "--since", "5m")
@@ -112,7 +114,7 @@ async def test_a_node_pool_is_read_from_any_of_four_labels(federation):
 async def test_local_pods_use_capacity_until_they_end(federation, namespace):
     plane = federation.planes["c2"]
     async with extra_nodes(plane, "shared") as (node,), replayed_log(federation) as log:
-        await log.until("the node", lambda state: node in nodes(state, "c2"))
+        await log.read_to("the node", lambda state: node in nodes(state, "c2"))
         await plane.apply(
             [
                 plain("stays", namespace, nodeName=node, cpu="300m"),
@@ -123,10 +125,12 @@ async def test_local_pods_use_capacity_until_they_end(federation, namespace):
         )
 
         amounts = {"cpu": 800, "pods": 3}
-        await log.until("their use", lambda state: used(state, "c2", node) == amounts)
-        await log.until("an end", lambda state: used(state, "c2", node) == {"cpu": 300, "pods": 2})
+        await log.read_to("their use", lambda state: used(state, "c2", node) == amounts)
+        await log.read_to(
+            "an end", lambda state: used(state, "c2", node) == {"cpu": 300, "pods": 2}
+        )
         await plane.kubectl("delete", "pod", "stays", "asks-nothing", "-n", namespace)
-        await log.until("their deletion", lambda state: used(state, "c2", node) == {})
+        await log.read_to("their deletion", lambda state: used(state, "c2", node) == {})
 
 
 async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, namespace):
@@ -134,9 +138,9 @@ async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, na
     await source.apply([pod("p", namespace=namespace, cluster="c2", cpu="700m")])
     await source.api.wait_pod("p", "Running", namespace=namespace)
     async with replayed_log(federation) as log:
-        seen = await log.until("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
+        seen = await log.read_to("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
         # Until its delegate is observed on a node, it is charged to the node that mcs assumed.
-        await log.until("its delegate", lambda state: on_a_node(state.ledger.latest(seen.uid)))
+        await log.read_to("its delegate", lambda state: on_a_node(state.ledger.latest(seen.uid)))
 
         assert not [name for name in nodes(log.state, "c1") if name.startswith("mcs-")]
         uses = [charge for charge in log.state.inventory.charges if charge.endswith(seen.uid)]
@@ -157,8 +161,10 @@ async def test_a_heartbeat_contains_the_clusters_totals(federation, namespace):
     busy = plain("busy", namespace, nodeName="node-0", cpu="1500m")
     await plane.apply([busy])
     async with replayed_log(federation) as log:
-        await log.until("its use", lambda state: used(state, "c2", "node-0").get("cpu", 0) >= 1500)
-        beat = await log.until("a heartbeat that knows it", lambda state: _true(state, "c2"))
+        await log.read_to(
+            "its use", lambda state: used(state, "c2", "node-0").get("cpu", 0) >= 1500
+        )
+        beat = await log.read_to("a heartbeat that knows it", lambda state: _true(state, "c2"))
 
         assert beat.allocatable == {"cpu": 12_000, "memory": 48 * GI, "pods": 330}
         assert (beat.nodes, beat.kubernetes) == (3, plane.version)
@@ -196,7 +202,7 @@ async def test_a_proxy_is_observed_with_the_users_requests_and_constraints(feder
     )
     await source.apply([asked])
     async with replayed_log(federation) as log:
-        seen = await log.until("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
+        seen = await log.read_to("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
         assert (seen.gates, seen.pinned_to, seen.requests) == (
             ("example.com/wait",),
             "c2",
@@ -211,7 +217,7 @@ async def test_a_proxy_is_observed_with_the_users_requests_and_constraints(feder
         assert "only" in keys
 
         await source.api.merge(path(namespace, "p"), {"spec": {"schedulingGates": []}})
-        await log.until("it waits", lambda state: proxy(state, "c1", namespace, "p").waits)
+        await log.read_to("it waits", lambda state: proxy(state, "c1", namespace, "p").waits)
     events = await federation.events("--pod", f"{namespace}/p")
     observed = next(line["event"] for line in events if line["event"]["type"] == "proxy.observed")
     assert {"kind": "ConfigMap", "name": "settings"} in observed["dependencies"]

@@ -161,9 +161,9 @@ async def test_our_sum_of_requests_equals_kube_schedulers(federation, places, ca
         )
     async with replayed_log(federation) as log:
         exact = f"{case}-exact-0"
-        await log.until("the node", lambda state: exact in nodes(state, "c2"))
+        await log.read_to("the node", lambda state: exact in nodes(state, "c2"))
         taken = amounts | {"pods": 1}
-        await log.until("what it takes", lambda state: used(state, "c2", exact) == taken)
+        await log.read_to("what it takes", lambda state: used(state, "c2", exact) == taken)
 
 
 def refusal(item):

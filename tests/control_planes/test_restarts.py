@@ -28,6 +28,7 @@ pytestmark = [
 SEED = int(os.environ.get("MCS_TEST_SEED", "1"))
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/mcs-system/leases/mcs-agent"
 SETTLED_S = 120.0  # the create of a killed agent may still be in flight, for up to 65 s
+REACHED_S = 90.0  # for a pod to reach the phase in which a process is killed
 
 
 @pytest.fixture(scope="module")
@@ -112,10 +113,6 @@ class Stream:
     def records(self):
         return self._recorder.proxies(self._namespace)
 
-    async def until(self, what, condition, timeout_s=90.0):
-        """Poll at short intervals, to catch the moment for a kill."""
-        await self._federation.wait(what, condition, timeout_s)
-
     async def settle(self):
         """Wait until I2 holds for every pod; then check the other invariants."""
         try:
@@ -167,20 +164,30 @@ async def reach(moment, federation, recorder, stream):
         case "created":
             return None
         case "delegate":
-            await stream.until("a delegate", delegates)
+            await federation.wait("a delegate", delegates, REACHED_S)
         case "bound":
-            await stream.until("a bound delegate", lambda: any(each.node for each in delegates()))
+            await federation.wait(
+                "a bound delegate", lambda: any(each.node for each in delegates()), REACHED_S
+            )
         case "running":
             # On a busy machine it may have run and ended between two polls.
             started = ("Running", "Succeeded")
-            await stream.until("a running proxy", lambda: recorder.records[uid].phase in started)
+            await federation.wait(
+                "a running proxy", lambda: recorder.records[uid].phase in started, REACHED_S
+            )
         case "ending":
-            await stream.until("an ended delegate", lambda: any(each.ended for each in delegates()))
+            await federation.wait(
+                "an ended delegate", lambda: any(each.ended for each in delegates()), REACHED_S
+            )
         case "deleting":
-            await stream.until("a running proxy", lambda: recorder.records[uid].phase == "Running")
+            await federation.wait(
+                "a running proxy", lambda: recorder.records[uid].phase == "Running", REACHED_S
+            )
             await stream.delete(uid)
-            await stream.until(
-                "a delegate being deleted", lambda: any(each.deleting for each in delegates())
+            await federation.wait(
+                "a delegate being deleted",
+                lambda: any(each.deleting for each in delegates()),
+                REACHED_S,
             )
     return None
 
@@ -196,7 +203,7 @@ async def reach_placed(federation, stream):
             each["event"]["type"] == "pod.placed" and each["event"]["uid"] == uid for each in found
         )
 
-    await stream.until("placed", decided)
+    await federation.wait("placed", decided, REACHED_S)
 
 
 async def expire(federation, cluster):

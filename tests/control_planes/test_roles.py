@@ -62,7 +62,7 @@ async def test_two_sources_share_the_capacity_of_a_target(federation):
             late = proxy(state, "right", NAMESPACE, "late")
             return late is not None and late.deferred == expected
 
-        await log.until("it waits, and nobody names the source that runs nothing", waits)
+        await log.read_to("it waits, and nobody names the source that runs nothing", waits)
     await left.kubectl("delete", "pod", "large", "-n", NAMESPACE)
     await right.api.wait_pod("late", "Running", namespace=NAMESPACE)
     await right.kubectl("delete", "pod", "late", "-n", NAMESPACE)

@@ -88,18 +88,18 @@ async def test_a_restarted_agent_sends_a_full_resync_in_a_new_epoch(alone):
     agent = alone.agents["c1"]
     async with replayed_log(alone) as log:
         async with changed_behind(alone, "epoch"):
-            await log.until("the state before", lambda state: before(state, "epoch"))
+            await log.read_to("the state before", lambda state: before(state, "epoch"))
             epoch = log.epoch("c1")
             agent.kill()
         # a proxy that is deleted while its agent is down waits for its release
         await agent.start()
-        await log.until("the state after", lambda state: after(state, "epoch"))
+        await log.read_to("the state after", lambda state: after(state, "epoch"))
 
         assert log.epoch("c1") > epoch
         # The resync with these changes need not be the last one to end.
-        channels = await log.until("both resyncs", _completed)
+        channels = await log.read_to("both resyncs", _completed)
         assert all(channels[name].resync > log.epoch("c1") for name in ("capacity", "proxy"))
-        await log.until("heartbeats name the resyncs", lambda state: _named(state, channels))
+        await log.read_to("heartbeats name the resyncs", lambda state: _named(state, channels))
 
 
 def _completed(state):
@@ -118,13 +118,13 @@ async def test_no_change_is_missed_when_an_api_server_is_killed(alone):
     plane = alone.planes["c1"]
     async with replayed_log(alone) as log:
         async with changed_behind(alone, "killed"):
-            await log.until("the state before", lambda state: before(state, "killed"))
+            await log.read_to("the state before", lambda state: before(state, "killed"))
             epoch = log.epoch("c1")
             away = Away()
             plane.processes["apiserver"].kill()
             await plane.processes["apiserver"].start()
         away.end()
-        await log.until("the state after", lambda state: after(state, "killed"))
+        await log.read_to("the state after", lambda state: after(state, "killed"))
 
         assert away.too_long or log.epoch("c1") == epoch, "the agent kept its epoch"
 
@@ -133,7 +133,7 @@ async def test_an_expired_watch_is_replaced_by_a_new_list(alone):
     plane, agent = alone.planes["c1"], alone.agents["c1"]
     async with replayed_log(alone) as log:
         async with changed_behind(alone, "expired"):
-            await log.until("the state before", lambda state: before(state, "expired"))
+            await log.read_to("the state before", lambda state: before(state, "expired"))
             epoch, expired = log.epoch("c1"), _expired(agent)
             away = Away()
             plane.processes["apiserver"].kill()
@@ -142,7 +142,7 @@ async def test_an_expired_watch_is_replaced_by_a_new_list(alone):
         await _compact(plane)
         agent.resume()
         away.end()
-        await log.until("the state after", lambda state: after(state, "expired"))
+        await log.read_to("the state after", lambda state: after(state, "expired"))
 
         assert _expired(agent) > expired, "some watch was answered 410"
         assert away.too_long or log.epoch("c1") == epoch, "the agent kept its epoch"

@@ -20,7 +20,7 @@ from tests.control_planes.served_webhook import (
     is_proxy,
     pod,
     pods,
-    until,
+    wait_admitted,
 )
 from tools.api import ApiError
 from tools.controlplane import KubectlFailed
@@ -220,7 +220,7 @@ async def test_reinvocation_keeps_what_another_webhook_added(plane, webhook):
         await plane.apply(injector(server.url_port, data["ca.crt"]))
         try:
             asked = pod("twice", annotations={**ELECTED, "inject": ""}, nodeSelector={"a": "b"})
-            await until(plane, lambda made: len(made["spec"]["containers"]) == 2, asked)
+            await wait_admitted(plane, lambda made: len(made["spec"]["containers"]) == 2, asked)
             webhook.asked.clear()
 
             made = await dry(plane, asked)
@@ -262,7 +262,7 @@ async def test_a_deleted_or_changed_registration_is_repaired(plane, webhook):
     await plane.api.merge(path, {"webhooks": []})
     webhook.call(webhook.webhook.step())
     assert without_words(await plane.api.get(path)) == without_words(before)
-    await until(plane, is_proxy)
+    await wait_admitted(plane, is_proxy)
     assert webhook.call(webhook.cluster.get(WEBHOOKS, WEBHOOK)).metadata.name == WEBHOOK
 
 

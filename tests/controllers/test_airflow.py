@@ -57,7 +57,7 @@ async def end(process):
     return process.returncode, json.loads(lines[-1]) if process.returncode == 0 else None, text
 
 
-async def until(process, text):
+async def read_to_line(process, text):
     """Read the log of a process up to the line with this text."""
     seen = []
     async with asyncio.timeout(LIMIT_S):
@@ -81,7 +81,7 @@ async def test_a_task_elsewhere_outlives_a_restart_and_returns_its_result(contai
     await allow_exec(containers.planes["target"])
     script = f"""{BEGUN}; sleep 3; echo '{{"loss": 0.5}}' >/airflow/xcom/return.json; echo ended"""
     first = await airflow.task("a-run", script, "push")
-    await until(first, "began")
+    await read_to_line(first, "began")
     first.kill()
     await first.communicate()
 
@@ -96,7 +96,7 @@ async def test_a_task_elsewhere_outlives_a_restart_and_returns_its_result(contai
 async def test_failed_and_cancelled_tasks_leave_no_pods(containers, airflow):
     failing = await airflow.task("fails", "echo disk full; exit 3")
     cancelled = await airflow.task("is-cancelled", f"trap exit TERM; {BEGUN}; sleep 600 & wait")
-    await until(cancelled, "began")
+    await read_to_line(cancelled, "began")
     cancelled.send_signal(signal.SIGTERM)
 
     code, _, log = await end(failing)

@@ -47,8 +47,8 @@ def full(*priorities):
     return [pod(f"p{n}", "n1", 1000, priority=each) for n, each in enumerate(priorities)]
 
 
-def until(world, kind):
-    """The first event of a kind, within 40 cycles."""
+def cycle_to_event(world, kind):
+    """Run up to 40 cycles, and return the first event of this kind."""
     for _ in range(40):
         if found := [event for event in world.cycle() if isinstance(event, kind)]:
             return found[0]
@@ -173,7 +173,7 @@ def test_each_cluster_has_its_turn_though_nothing_changes(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_PODS", 4)
     world = federation(full(2000, 2000, 0, 2000), full(2000, 2000, 2000, 0), full(0, 0, 0, 2000))
     world.proxies("c1", urgent())
-    assert until(world, PodPlaced).target == "c3"
+    assert cycle_to_event(world, PodPlaced).target == "c3"
 
 
 def test_a_cycle_looks_at_a_limited_number_of_nodes_but_places_whole_groups(monkeypatch):
@@ -189,7 +189,7 @@ def test_urgent_pods_that_no_room_can_be_made_for_do_not_stop_those_behind_them(
     monkeypatch.setattr(preemption, "MAX_NODES", 1)
     world = federation(full(2000, 2000, 0, 2000), full(2000, 2000, 2000, 0))
     world.proxies("c1", *hopeless(), urgent("b", 1000))
-    assert until(world, PodPlaced).uid == "b"
+    assert cycle_to_event(world, PodPlaced).uid == "b"
 
 
 def test_what_is_moved_does_not_depend_on_earlier_cycles_without_decisions(monkeypatch):
@@ -216,4 +216,4 @@ def test_nor_do_they_stop_a_pod_that_cannot_start(monkeypatch):
     world.delegates("c1", "c1", delegate("u.1", problem="No preemption victims found"))
     world.proxies("c1", *hopeless())
     world.tick(31)
-    assert until(world, PlacementWithdrawn).uid == "u"
+    assert cycle_to_event(world, PlacementWithdrawn).uid == "u"

@@ -20,6 +20,7 @@ from mcs.events.decisions import PodPlaced
 from mcs.services.audit.reader import Ends, TracingState, chronicle, fold
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 from mcs.views.log_lines import LogFormatter
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 SPEED = 20.0
@@ -160,9 +161,9 @@ async def playing(tmp_path, monkeypatch):
     monkeypatch.setattr(demo_folder, "embedded_server", remembered)
     console = Console(file=io.StringIO(), width=120, color_system=None)
     task = asyncio.create_task(demo(DemoSettings(folder=tmp_path, plain=True), console))
-    async with asyncio.timeout(BOUND_S):
-        while "alone-step-1" not in console.file.getvalue() and not task.done():
-            await asyncio.sleep(0.01)
+    await eventually(
+        lambda: "alone-step-1" in console.file.getvalue() or task.done(), interval_s=0.01
+    )
     try:
         yield task, console.file, servers[0]
     finally:

@@ -18,6 +18,7 @@ from tools import parts
 from tools.chart.__main__ import CHART, files
 from tools.chart.values import WITHOUT_VALUE, values_schema
 from tools.controlplane import ControlPlane
+from tools.polling import eventually
 
 ROLES = {"source": ["--source"], "target": ["--target"], "source,target": []}
 SWITCHES = {  # the chart's value → options of `mcs manifests agent`
@@ -221,9 +222,10 @@ async def keep_certificate(plane):
         *(sys.executable, "-m", "mcs", "cert-controller", f"--kubeconfig={login}")
     )
     try:
-        async with asyncio.timeout(60):
-            while not all("caBundle" in each["clientConfig"] for each in await webhooks(plane)):
-                await asyncio.sleep(0.1)
+        await eventually(
+            lambda: webhooks(plane),
+            accept=lambda found: all("caBundle" in each["clientConfig"] for each in found),
+        )
     finally:
         keeper.terminate()
         await keeper.wait()

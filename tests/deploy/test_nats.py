@@ -22,6 +22,7 @@ from mcs.errors import AppendRejected, BadSettings, LogError
 from mcs.ports import Stream
 from mcs.testing.nats_server import NatsServer, embedded_server
 from tools.free_ports import reserve_port
+from tools.polling import eventually, retry
 
 # Python 3.11 forgets a connection that is made while nats-py is told to stop connecting.
 FORGOTTEN = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
@@ -154,14 +155,13 @@ def tls(values, folder):
     return {key: str(folder / name) for key, name in files.items()} | values["merge"]
 
 
-async def eventually(call):
-    """A cluster needs a moment to elect; until then it says that it is not ready."""
-    async with asyncio.timeout(SOON_S):
-        while True:
-            try:
-                return await call()
-            except (LogError, BadSettings):
-                await asyncio.sleep(0.1)
+async def retry_during_election(call):
+    """Repeat a call while the cluster elects a leader and reports that it is not ready."""
+
+    def is_temporary(error):
+        return isinstance(error, LogError | BadSettings) and not isinstance(error, AppendRejected)
+
+    return await retry(call, ignoring=is_temporary)
 
 
 async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, nats):
@@ -176,7 +176,7 @@ async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, 
         member = await log_in(nats, C1, url)
         stack.push_async_callback(log.close)
         stack.push_async_callback(member.close)
-        applied = await eventually(lambda: apply_streams(admin, replicas=3))
+        applied = await retry_during_election(lambda: apply_streams(admin, replicas=3))
         assert all(not stream.differences for stream in applied.streams)
         reader = await log.read(DEC)
         part = await member.read(DEC, subject="mcs.dec.c1.*")
@@ -191,32 +191,23 @@ async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, 
         assert await everything(part, of_part[-1].sequence) == of_part
         await servers[0].start()
         with pytest.raises(AppendRejected):
-            await eventually_refused(log, last - 1)
+            await retry_during_election(
+                lambda: log.append([("mcs.dec.a.s", b"")], expected_last=last - 1)
+            )
 
 
 async def fenced(log, last, round):
     """One decision or a batch of two, settled: stored once, whatever the answer was."""
     messages = [("mcs.dec.a.s", b"%d" % round), ("mcs.dec.c1.s", b"%d" % round)][: 1 + round % 2]
-    async with asyncio.timeout(SOON_S):
-        while True:
-            try:
-                return await log.append(messages, expected_last=last)
-            except AppendRejected:  # by our own append, whose answer was lost
-                if (await eventually(lambda: log.info(DEC))).last == last + len(messages):
-                    return last + len(messages)
-            except LogError:
-                await asyncio.sleep(0.05)
 
+    async def append():
+        try:
+            return await log.append(messages, expected_last=last)
+        except AppendRejected:  # by our own append, whose answer was lost
+            stored = (await retry_during_election(lambda: log.info(DEC))).last
+            return stored if stored == last + len(messages) else None
 
-async def eventually_refused(log, expected):
-    async with asyncio.timeout(SOON_S):
-        while True:
-            try:
-                return await log.append([("mcs.dec.a.s", b"")], expected_last=expected)
-            except AppendRejected:
-                raise
-            except LogError:
-                await asyncio.sleep(0.05)
+    return await eventually(append, ignoring=(LogError,))
 
 
 async def everything(reader, last):
@@ -261,6 +252,4 @@ async def test_a_member_cannot_join_the_servers(tmp_path, nats):
             await server.start()
             stack.push_async_callback(server.stop)
         log = tmp_path / "store-0" / "nats-server.log"
-        async with asyncio.timeout(SOON_S):
-            while "authentication error" not in log.read_text():
-                await asyncio.sleep(0.05)
+        await eventually(lambda: "authentication error" in log.read_text())

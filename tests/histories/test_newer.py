@@ -19,7 +19,7 @@ from mcs.testing.event_log import MemoryBroker
 from mcs.views.log_lines import LogFormatter
 from tests.histories.record import fold, histories, read
 from tests.services.members import running as at_work
-from tests.services.members import until
+from tools.polling import eventually
 
 QUICK = SchedulerSettings(silence_s=0.02, mark_s=0.02, rest_s=0.02, retry_s=0.01)
 NEW = {"mood": {"deep": [1, {"x": None}]}, "temperature": 10**30}
@@ -151,7 +151,7 @@ async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so
     scheduler = Scheduler(connection, connection, SystemClock(), QUICK, draw_id=lambda: "x")
     refused = "not claiming: unknown decisions (placement.doubted)"
     async with at_work(scheduler):
-        await until(lambda: scheduler.active or refused in caplog.text)
+        await eventually(lambda: scheduler.active or refused in caplog.text)
 
     assert (decided.last > before) is (decision is None)
     assert (refused in caplog.text) is (decision is not None)

@@ -41,18 +41,6 @@ USER_POD = {
 }
 
 
-async def until(condition):
-    """Wait for a condition, which may be a coroutine function."""
-    async with asyncio.timeout(BOUND_S):
-        while True:
-            found = condition()
-            if asyncio.iscoroutine(found):
-                found = await found
-            if found:
-                return found
-            await asyncio.sleep(0.002)
-
-
 async def settled():
     """Run the event loop for 20 ms, so that all tasks that can make progress do so."""
     for _ in range(200):

@@ -18,7 +18,8 @@ from mcs.services.event_recorder import (
     event_name,
 )
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.services.members import running, settled, until
+from tests.services.members import running, settled
+from tools.polling import eventually
 
 POD = PodKey("default", "a")
 PLACED = Notice(type="Normal", reason="Placed", message="to run in cluster c2", about="u.1")
@@ -83,7 +84,7 @@ async def test_an_event_recorded_twice_is_written_once():
     async with running(world.recorder):
         world.record()
         world.record()
-        await until(world.events)
+        await eventually(world.events)
         await settled()
 
         assert len(await world.events()) == 1
@@ -98,10 +99,10 @@ async def test_an_event_that_happens_again_gets_the_new_count():
         world.record(msgspec.structs.replace(failed, count=5))
 
         async def counted():
-            (event,) = await until(world.events)
+            (event,) = await eventually(world.events)
             return event.count == 5
 
-        await until(counted)
+        await eventually(counted)
 
 
 async def test_a_rejected_event_does_not_block_the_next():
@@ -115,7 +116,7 @@ async def test_a_rejected_event_does_not_block_the_next():
     async with running(world.recorder):
         world.record()
         world.record(Notice(type="Warning", reason="Deferred", message="no room"))
-        (only,) = await until(world.events)
+        (only,) = await eventually(world.events)
 
         assert only.reason == "Deferred"
         assert COUNTERS == {("events_dropped", "Forbidden"): 1}
@@ -138,7 +139,7 @@ async def test_a_warning_is_written_at_once_and_before_a_normal_event(monkeypatc
     async with running(world.recorder):
         world.record()
         world.record(Notice(type="Warning", reason="Deferred", message="no room"))
-        (only,) = await until(world.events)
+        (only,) = await eventually(world.events)
 
         assert only.reason == "Deferred"
 

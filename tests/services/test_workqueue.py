@@ -10,7 +10,8 @@ from mcs.services import workqueue
 from mcs.services.counters import COUNTERS
 from mcs.services.workqueue import QUEUES, WorkQueue
 from tests.services.clocks import HandClock
-from tests.services.members import running, settled, until
+from tests.services.members import running, settled
+from tools.polling import eventually
 
 
 class Worker:
@@ -40,7 +41,7 @@ async def test_keys_are_processed_in_order_and_each_once():
     for key in "abca":
         worker.queue.add(key)
     async with running(worker.queue):
-        await until(lambda: len(worker.seen) == 3)
+        await eventually(lambda: len(worker.seen) == 3)
         await settled()
 
     assert worker.seen == ["a", "b", "c"]
@@ -51,14 +52,14 @@ async def test_a_key_added_while_it_is_processed_is_processed_once_more():
     worker.gate.clear()
     async with running(worker.queue):
         worker.queue.add("a")
-        await until(lambda: worker.seen)
+        await eventually(lambda: worker.seen)
         worker.queue.add("a")
         worker.queue.add("a")
         await settled()
         assert worker.seen == ["a"]
 
         worker.gate.set()
-        await until(lambda: len(worker.seen) == 2)
+        await eventually(lambda: len(worker.seen) == 2)
         await settled()
         assert worker.seen == ["a", "a"]
 
@@ -74,7 +75,7 @@ async def test_the_number_of_workers_is_limited():
         assert len(worker.queue) == 10
 
         worker.gate.set()
-        await until(lambda: len(worker.seen) == 10)
+        await eventually(lambda: len(worker.seen) == 10)
     assert worker.most == 3
 
 
@@ -85,7 +86,7 @@ async def test_a_queue_says_what_waits_as_client_go_counts_it():
     async with running(worker.queue):
         for key in "abc":
             worker.queue.add(key)
-        await until(lambda: worker.seen == ["a"])
+        await eventually(lambda: worker.seen == ["a"])
         queue = QUEUES["test"]
         assert queue.depth == 2  # "a" is processed now
         worker.queue.add("a")
@@ -96,7 +97,7 @@ async def test_a_queue_says_what_waits_as_client_go_counts_it():
         assert waited_s >= 0.0
 
         worker.gate.set()
-        await until(lambda: worker.seen == ["a", "b", "c", "a"])
+        await eventually(lambda: worker.seen == ["a", "b", "c", "a"])
         await settled()
         assert queue.depth == 0
         assert queue.oldest is None
@@ -117,7 +118,7 @@ async def test_a_key_is_processed_again_after_the_returned_delay():
     worker = Worker(outcomes=[0.01, None])
     async with running(worker.queue):
         worker.queue.add("a")
-        await until(lambda: worker.seen == ["a", "a"])
+        await eventually(lambda: worker.seen == ["a", "a"])
         await settled()
 
     assert worker.seen == ["a", "a"]
@@ -131,7 +132,7 @@ async def test_the_shortest_of_several_delays_counts():
         worker.queue.add_after("a", 0.01)
         worker.queue.add_after("a", 30.0)
 
-        await until(lambda: worker.seen == ["a"])
+        await eventually(lambda: worker.seen == ["a"])
 
 
 @pytest.mark.parametrize(
@@ -146,7 +147,7 @@ async def test_a_failed_key_is_retried_and_delays_no_other(error, monkeypatch):
         worker.queue.add("a")
         worker.queue.add("b")
 
-        await until(lambda: worker.seen == ["a", "b", "a"])
+        await eventually(lambda: worker.seen == ["a", "b", "a"])
     assert COUNTERS == {("workqueue_retries", "test"): 1}
 
 

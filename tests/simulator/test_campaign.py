@@ -1,15 +1,16 @@
 """Campaigns run every seed once, and resume after an interruption."""
 
+import asyncio
 import logging
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from simulator.campaign import BLOCK, Block, run_block, run_seeds, silenced
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
 from tests.testing.small_cluster import FastClock
+from tools.polling import eventually
 
 
 def test_a_block_has_the_sums_of_its_runs():
@@ -37,25 +38,17 @@ def test_workers_end_with_their_parent():
     command = [sys.executable, "-m", "simulator", "--seeds", "500", "--jobs", "2"]
     killed = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        workers = eventually(lambda: len(found := children(killed.pid)) == 2 and found)
+        workers = asyncio.run(eventually(lambda: len(found := children(killed.pid)) == 2 and found))
     finally:
         killed.kill()
         killed.wait()
-    eventually(lambda: not any(Path(f"/proc/{each}").exists() for each in workers))
+    asyncio.run(eventually(lambda: not any(Path(f"/proc/{each}").exists() for each in workers)))
 
 
 def children(pid):
     """The workers of a process: those of its children that run seeds."""
     found = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     return [each for each in found if b"spawn_main" in Path(f"/proc/{each}/cmdline").read_bytes()]
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 60
-    while not (found := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return found
 
 
 def test_blocks_add_up():

@@ -2,10 +2,15 @@
 
 import asyncio
 
+import pytest
+
 from mcs.errors import Unreachable
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.testing.kubelet import RUN_FOR
 from tests.testing.small_cluster import SmallCluster
+from tools.polling import eventually
+
+pytestmark = pytest.mark.virtual_time
 
 
 async def bound(world, name):
@@ -22,7 +27,7 @@ async def test_pods_spread_by_free_cpu():
     async with world.running():
         for number in range(6):
             await world.create(f"p{number}")
-            await world.until(lambda name=f"p{number}": bound(world, name))
+            await eventually(lambda name=f"p{number}": bound(world, name))
         nodes = [await bound(world, f"p{number}") for number in range(6)]
 
     assert nodes == ["node-0", "node-1", "node-2"] * 2
@@ -33,7 +38,7 @@ async def test_no_node_is_overfilled_by_a_burst():
     async with world.running():
         for number in range(9):
             await world.create(f"p{number}")
-        await world.until(lambda: refused(world, "p8"))
+        await eventually(lambda: refused(world, "p8"))
         nodes = [pod.spec.node_name for pod in await world.pods() if pod.spec.node_name]
 
     assert sorted(nodes) == ["node-0", "node-0", "node-1", "node-1", "node-2", "node-2"]
@@ -43,16 +48,16 @@ async def test_an_unschedulable_pod_gets_a_message():
     world = SmallCluster()
     async with world.running():
         await world.create("a", cpu="2")
-        condition = await world.until(lambda: refused(world, "a"))
+        condition = await eventually(lambda: refused(world, "a"))
         assert condition.reason == "Unschedulable"
         assert condition.message == "0/3 nodes are available: 3 Insufficient cpu."
         for number in range(3):
             await world.create(f"full{number}", cpu="900m", annotations={RUN_FOR: "10"})
         await world.create("later", cpu="800m")
-        await world.until(lambda: refused(world, "later"))
+        await eventually(lambda: refused(world, "later"))
         await world.reaches("later", "Running")
 
-    assert world.clock.elapsed > 10
+    assert world.clock.monotonic() > 10
 
 
 async def test_each_reason_is_counted():
@@ -62,12 +67,12 @@ async def test_each_reason_is_counted():
         taint = {"key": "k", "value": "v", "effect": "NoSchedule"}
         await world.cluster.patch(NODES, "node-1", {"spec": {"taints": [taint]}})
         await world.create("a", cpu="2")
-        condition = await world.until(lambda: refused(world, "a"))
+        condition = await eventually(lambda: refused(world, "a"))
         tolerated = {"key": "k", "operator": "Equal", "value": "v", "effect": "NoSchedule"}
         await world.create("b", tolerations=[tolerated])
         await world.create("c", nodeSelector={"kubernetes.io/hostname": "node-9"})
-        unselected = await world.until(lambda: refused(world, "c"))
-        await world.until(lambda: bound(world, "b"))
+        unselected = await eventually(lambda: refused(world, "c"))
+        await eventually(lambda: bound(world, "b"))
 
     assert condition.message == (
         "0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had untolerated taint(s), "
@@ -82,13 +87,13 @@ async def test_only_pods_of_the_default_scheduler_are_bound():
         await world.create("other", schedulerName="mcs")
         await world.create("gated", schedulingGates=[{"name": "mcs.test/wait"}])
         await world.create("mine")
-        await world.until(lambda: bound(world, "mine"))
+        await eventually(lambda: bound(world, "mine"))
         assert not await bound(world, "other")
         assert not await bound(world, "gated")
         await world.cluster.patch(
             PODS, "gated", {"spec": {"schedulingGates": None}}, namespace="default"
         )
-        await world.until(lambda: bound(world, "gated"))
+        await eventually(lambda: bound(world, "gated"))
 
 
 async def test_a_failed_binding_is_retried():
@@ -104,22 +109,22 @@ async def test_a_failed_binding_is_retried():
     world.cluster.before = fail
     async with world.running():
         await world.create("a")
-        await world.until(lambda: bound(world, "a"))
+        await eventually(lambda: bound(world, "a"))
 
     assert failing == 0
 
 
 async def test_pods_with_higher_priority_are_bound_first():
     world = SmallCluster(nodes=0)
-    async with world.running(world.scheduler, world.clock):
+    async with world.running(world.scheduler):
         for name, priority in (("low", 1), ("high", 2)):
             await world.create(name, cpu="600m", priority=priority)
-        await world.until(lambda: refused(world, "low"))
+        await eventually(lambda: refused(world, "low"))
         await asyncio.sleep(0)
         ready = {"conditions": [{"type": "Ready", "status": "True"}]}
         status = {**ready, "allocatable": {"cpu": "1", "memory": "1Gi", "pods": "9"}}
         await world.cluster.create(NODES, {"metadata": {"name": "n"}, "status": status})
-        await world.until(lambda: bound(world, "high"))
+        await eventually(lambda: bound(world, "high"))
         assert not await bound(world, "low")
 
 
@@ -130,7 +135,7 @@ async def test_the_least_important_pods_leave_for_one_that_fits_nowhere():
             await world.create(f"p{number}", priority=priority)
             await world.reaches(f"p{number}", "Running")
         await world.create("equal", priority=1)
-        await world.until(lambda: refused(world, "equal"))
+        await eventually(lambda: refused(world, "equal"))
         await world.create("urgent", priority=5)
         await world.reaches("urgent", "Running")
         left = sorted(pod.metadata.name for pod in await world.pods())

@@ -9,6 +9,9 @@ from mcs.errors import Unreachable
 from mcs.kubernetes.kinds import EVENTS, PODS
 from mcs.testing.kubelet import EXIT_CODE, MAX_STOP_S, RUN_FOR, SIGTERM, UNKNOWN, Kubelet, Trouble
 from tests.testing.small_cluster import SmallCluster
+from tools.polling import eventually
+
+pytestmark = pytest.mark.virtual_time
 
 
 def state(pod):
@@ -29,12 +32,12 @@ async def test_a_pod_runs_for_its_time():
     async with world.running():
         await world.create("a", annotations={RUN_FOR: "10"})
         running = await world.reaches("a", "Running")
-        begun = world.clock.elapsed
+        begun = world.clock.monotonic()
         assert "running" in state(running)
         assert {c.type: c.status for c in running.status.conditions}["Ready"] == "True"
         ended = await world.reaches("a", "Succeeded")
 
-    assert 9.9 <= world.clock.elapsed - begun <= 10.2
+    assert 9.9 <= world.clock.monotonic() - begun <= 10.2
     assert state(ended)["terminated"]["exitCode"] == 0
     assert {c.type: c.status for c in ended.status.conditions}["Ready"] == "False"
 
@@ -56,13 +59,13 @@ async def test_a_pod_without_a_time_runs_until_it_is_deleted():
         await world.clock.sleep(3600)
         assert (await world.get("a")).status == running.status
         await delete(world, "a")
-        begun = world.clock.elapsed
+        begun = world.clock.monotonic()
         async with world.cluster.watch(PODS, since=running.metadata.resource_version) as events:
             async for event in events:
                 if event.change == "DELETED":
                     break
 
-    assert MAX_STOP_S <= world.clock.elapsed - begun <= MAX_STOP_S + 0.5
+    assert MAX_STOP_S <= world.clock.monotonic() - begun <= MAX_STOP_S + 0.5
     assert event.object.status.phase == "Failed"
     assert state(event.object)["terminated"]["exitCode"] == SIGTERM
 
@@ -72,11 +75,11 @@ async def test_a_deletion_with_grace_zero_is_immediate():
     async with world.running():
         await world.create("a")
         await world.reaches("a", "Running")
-        begun = world.clock.elapsed
+        begun = world.clock.monotonic()
         await delete(world, "a", grace_s=0)
-        await world.until(lambda: gone(world, "a"))
+        await eventually(lambda: gone(world, "a"))
 
-    assert world.clock.elapsed - begun < 0.5
+    assert world.clock.monotonic() - begun < 0.5
 
 
 async def test_an_ended_pod_keeps_its_phase_when_deleted():
@@ -106,21 +109,21 @@ async def test_a_restarted_kubelet_continues_running_pods():
     async with world.running():
         await world.create("a", annotations={RUN_FOR: "100"})
         await world.reaches("a", "Running")
-        begun = world.clock.elapsed
+        begun = world.clock.monotonic()
     again = Kubelet(world.cluster, world.clock, world.nodes)
-    tasks = [asyncio.create_task(part.run()) for part in (world.clock, again)]
+    tasks = [asyncio.create_task(again.run())]
     await world.reaches("a", "Succeeded")
     for task in tasks:
         task.cancel()
 
-    assert 98 <= world.clock.elapsed - begun <= 102
+    assert 98 <= world.clock.monotonic() - begun <= 102
 
 
 async def test_an_outage_only_delays_status_updates():
     world = SmallCluster()
 
     async def fail(request):
-        if request.verb == "patch" and world.clock.elapsed < 50:
+        if request.verb == "patch" and world.clock.monotonic() < 50:
             raise Unreachable("not now")
 
     world.cluster.before = fail
@@ -128,7 +131,7 @@ async def test_an_outage_only_delays_status_updates():
         await world.create("a", annotations={RUN_FOR: "1"})
         await world.reaches("a", "Succeeded")
 
-    assert 50 <= world.clock.elapsed <= 53
+    assert 50 <= world.clock.monotonic() <= 53
 
 
 @pytest.mark.parametrize(

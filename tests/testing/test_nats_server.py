@@ -14,6 +14,7 @@ from mcs.ports import Stream
 from mcs.testing import nats_server
 from mcs.testing.nats_server import NatsServer, embedded_server, find_binary
 from tools.free_ports import reserve_port
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
@@ -93,9 +94,7 @@ async def test_the_server_ends_with_its_killed_parent(tmp_path):
     assert is_alive(server)
     parent.send_signal(signal.SIGKILL)
     await parent.wait()
-    async with asyncio.timeout(60):
-        while is_alive(server):
-            await asyncio.sleep(0.01)
+    await eventually(lambda: not is_alive(server))
 
 
 def thread_states(pid):

@@ -2,10 +2,15 @@
 
 import asyncio
 
+import pytest
+
 from mcs.kubernetes.kinds import PODS
 from mcs.testing.kubelet import EXIT_CODE
 from mcs.testing.workflows import Step, run_steps
 from tests.testing.small_cluster import SmallCluster
+from tools.polling import eventually
+
+pytestmark = pytest.mark.virtual_time
 
 
 async def run(world, steps, **options):
@@ -67,7 +72,7 @@ async def test_a_step_whose_pod_is_removed_is_gone():
     world = SmallCluster(nodes=0)
     async with world.running():
         running = asyncio.create_task(run(world, [Step(name="a")]))
-        await world.until(world.pods)
+        await eventually(world.pods)
         await world.cluster.delete(PODS, "w-a", namespace="default")
         (outcome,) = await running
 

@@ -4,7 +4,6 @@ import asyncio
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from tools import parts
 from tools.api import Api, ApiError
 from tools.controlplane import ControlPlane, KubectlFailed, Options
+from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes
 
@@ -73,9 +73,8 @@ async def test_a_service_account_may_do_only_what_it_was_granted(plane):
     )
     kubeconfig = await plane.kubeconfig_for("default/reader")
     assert kubeconfig.stat().st_mode & 0o077 == 0
-    async with asyncio.timeout(30):
-        while not await may_list_pods(plane, kubeconfig):  # an API server watches its own roles
-            await asyncio.sleep(0.1)
+    # An API server applies new roles only when its own watch reports them.
+    await eventually(lambda: may_list_pods(plane, kubeconfig))
     with pytest.raises(KubectlFailed, match="cannot list resource"):
         await plane.kubectl(f"--kubeconfig={kubeconfig}", "get", "secrets")
 
@@ -202,10 +201,7 @@ def test_nothing_outlives_a_parent_that_was_killed(tmp_path, monkeypatch):
         children = [int(text) for text in parent.stdout.readline().split()]
         parent.send_signal(signal.SIGKILL)
     assert len(children) == 5
-    deadline = time.monotonic() + 30
-    while any(_runs(child) for child in children) and time.monotonic() < deadline:
-        time.sleep(0.05)
-    assert not any(_runs(child) for child in children)
+    asyncio.run(eventually(lambda: not any(_runs(child) for child in children)))
 
 
 def _runs(child):

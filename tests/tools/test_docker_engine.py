@@ -1,6 +1,5 @@
 """The official NATS image runs by its name, through testcontainers."""
 
-import asyncio
 import os
 
 import nats
@@ -10,6 +9,7 @@ from testcontainers.core.container import DockerContainer
 
 from tools import docker_engine
 from tools.free_ports import reserve_port
+from tools.polling import retry
 
 pytestmark = pytest.mark.docker
 
@@ -38,9 +38,7 @@ async def test_the_official_image_runs_with_the_hosts_network(image):
 
 
 async def connect(url):
-    async with asyncio.timeout(60):
-        while True:
-            try:
-                return await nats.connect(url, allow_reconnect=False, max_reconnect_attempts=0)
-            except (OSError, nats.errors.NoServersError):
-                await asyncio.sleep(0.05)
+    return await retry(
+        lambda: nats.connect(url, allow_reconnect=False, max_reconnect_attempts=0),
+        ignoring=(OSError, nats.errors.NoServersError),
+    )

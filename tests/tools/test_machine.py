@@ -4,13 +4,13 @@ import asyncio
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 
 from tools.controlplane import ControlPlane, NodeOptions
 from tools.machine import Machine, obstacle
+from tools.polling import eventually
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -80,10 +80,9 @@ def test_a_killed_test_leaves_no_process_link_cgroup_or_file_of_its_cluster():
     )
     assert output.returncode == -signal.SIGKILL, output.stderr
     folder, name = output.stdout.split()
-    deadline = time.monotonic() + CLEANING_S
-    while (left := traces(folder, name)) and time.monotonic() < deadline:
-        time.sleep(0.05)
-    assert not left
+    asyncio.run(
+        eventually(lambda: traces(folder, name), accept=lambda left: not left, timeout_s=CLEANING_S)
+    )
 
 
 def traces(folder, name):

@@ -1,25 +1,19 @@
 """Several nats-servers are one JetStream, which a minority's death does not stop."""
 
-import asyncio
-
 import nats
 import pytest
 
 from tools.nats_cluster import NatsCluster
+from tools.polling import retry
 
 pytestmark = pytest.mark.live
 
 ALWAYS = {"jetstream": {"sync_interval": "always"}}
 
 
-async def eventually(call):
-    """A cluster needs a moment to elect; until then it says so, or says nothing."""
-    async with asyncio.timeout(60):
-        while True:
-            try:
-                return await call()
-            except nats.errors.Error:
-                await asyncio.sleep(0.1)
+async def retry_during_election(call):
+    """Repeat a call while the cluster elects a leader and returns errors or nothing."""
+    return await retry(call, ignoring=(nats.errors.Error,))
 
 
 async def test_a_message_survives_the_death_of_its_streams_leader(tmp_path):
@@ -31,9 +25,11 @@ async def test_a_message_survives_the_death_of_its_streams_leader(tmp_path):
         )
         client = await nats.connect(cluster.url.split(","), max_reconnect_attempts=-1)
         stream = client.jetstream()
-        await eventually(lambda: stream.add_stream(name="S", subjects=["s.>"], num_replicas=3))
-        await eventually(lambda: stream.publish("s.a", b"1"))
-        leader = (await eventually(lambda: stream.stream_info("S"))).cluster.leader
+        await retry_during_election(
+            lambda: stream.add_stream(name="S", subjects=["s.>"], num_replicas=3)
+        )
+        await retry_during_election(lambda: stream.publish("s.a", b"1"))
+        leader = (await retry_during_election(lambda: stream.stream_info("S"))).cluster.leader
         cluster.servers[int(leader.removeprefix("nats-"))].kill()
-        assert (await eventually(lambda: stream.get_msg("S", 1))).data == b"1"
+        assert (await retry_during_election(lambda: stream.get_msg("S", 1))).data == b"1"
         await client.close()

@@ -9,6 +9,7 @@ from rich.text import Text
 
 from mcs.views.live_view import LiveView
 from tests.views.test_live_panels import scene
+from tools.polling import eventually
 
 BOUND_S = 60.0
 
@@ -24,8 +25,7 @@ async def test_the_view_is_redrawn_regularly_and_removed_at_the_end():
         return scene() if len(looks) > 2 else None
 
     async with asyncio.timeout(BOUND_S), LiveView(console, look) as view:
-        while len(looks) < 5:
-            await asyncio.sleep(0)
+        await eventually(lambda: len(looks) >= 5)
         assert "the title" in console.file.getvalue()
         view.print("to stay")
         console.file.truncate(0)

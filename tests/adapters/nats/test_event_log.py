@@ -15,6 +15,7 @@ from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncer
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tools.free_ports import reserve_port
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
@@ -126,8 +127,7 @@ async def test_nothing_unsent_is_sent_after_a_reconnect(tmp_path):
         log.connection.client._pending.append(late)  # as if the break interrupted a publish
         log.connection.client._pending_data_size += len(late)
         await server.kill()
-        while log.connection.connected.is_set():  # pytest's timeout limits this
-            await asyncio.sleep(0)
+        await eventually(lambda: not log.connection.connected.is_set(), interval_s=0)
         with pytest.raises(Unavailable):
             await log.append([("mcs.dec.a.b", b"rejected")])
         await server.start()

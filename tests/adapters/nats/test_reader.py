@@ -12,6 +12,7 @@ from mcs.errors import LogError, LogLost
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tools.free_ports import reserve_port
+from tools.polling import eventually, retry
 
 pytestmark = pytest.mark.live
 
@@ -41,13 +42,6 @@ async def read_to(reader, last, *, limit=1000):
         assert some, f"nothing after {found[-1].sequence if found else 'the beginning'}"
         found += some
     return found
-
-
-async def until(condition):
-    """Wait for a condition that has no event."""
-    async with asyncio.timeout(SOON_S):
-        while not condition():
-            await asyncio.sleep(0.005)
 
 
 async def test_fifty_thousand_messages_are_read_once_and_in_order(tmp_path):
@@ -89,13 +83,7 @@ async def fill_up(log, start, count):
 
 
 async def info(log):
-    async with asyncio.timeout(SOON_S):
-        while True:
-            await log.connection.connected.wait()
-            try:
-                return await log.info(DEC)
-            except LogError:
-                await asyncio.sleep(0)
+    return await retry(lambda: log.info(DEC), ignoring=(LogError,))
 
 
 async def test_a_reader_survives_a_paused_server(tmp_path, monkeypatch):
@@ -107,7 +95,9 @@ async def test_a_reader_survives_a_paused_server(tmp_path, monkeypatch):
         await read_to(reader, 1)
         first = reader._consumer
         server.pause()
-        await until(lambda: reader._consumer is not first)  # replaced, since it got no heartbeats
+        await eventually(
+            lambda: reader._consumer is not first
+        )  # replaced, since it got no heartbeats
         server.resume()
         await log.append(batch(2, 3))
         assert [m.sequence for m in await read_to(reader, 4)] == [2, 3, 4]
@@ -173,7 +163,7 @@ async def test_a_filtered_reader_detects_a_trim_of_unread_messages(tmp_path):
         for start in range(0, total, 100):
             frames = [[("mcs.obs.c1.cluster", b"%d" % n)] for n in range(start, start + 100)]
             await asyncio.gather(*map(log.append, frames))
-        await until(lambda: len(reader._buffer) == WINDOW)  # full
+        await eventually(lambda: len(reader._buffer) == WINDOW)  # full
         request = {"seq": WINDOW + 150}
         assert (
             await call_api(log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, request)
@@ -191,12 +181,12 @@ async def test_a_filtered_reader_advances_over_messages_on_other_subjects(tmp_pa
         await read_to(reader, 1)
         for _ in range(5):
             await log.append([("mcs.obs.c2.cluster", b"")])
-        await until(lambda: reader._consumer is not None and reader._consumer.position == 6)
+        await eventually(lambda: reader._consumer is not None and reader._consumer.position == 6)
         await call_api(log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, {"seq": 6})
         await server.kill()
         await server.start()
         async with asyncio.timeout(SOON_S):
-            await until(
+            await eventually(
                 lambda: not log.connection.connected.is_set() or reader._consumer is not None
             )
             await log.connection.connected.wait()
@@ -210,7 +200,7 @@ async def test_the_buffer_is_limited(tmp_path):
         log = await connected(server)
         reader = await log.read(DEC)
         await fill(log, WINDOW + 2_000)
-        await until(lambda: len(reader._buffer) == WINDOW)
+        await eventually(lambda: len(reader._buffer) == WINDOW)
         assert reader._consumer is not None
         assert reader._consumer.pulls.outstanding == 0
         assert len(await read_to(reader, WINDOW + 2_000)) == WINDOW + 2_000
@@ -223,8 +213,8 @@ async def test_the_buffer_is_limited_in_bytes(tmp_path):
         for _ in range(60):
             await log.append([("mcs.dec.a.b", b"x" * 900_000)])
         reader = await log.read(DEC)
-        await until(lambda: reader._buffer)
-        await until(lambda: reader._consumer.pulls.outstanding == 0)  # it requests no more
+        await eventually(lambda: reader._buffer)
+        await eventually(lambda: reader._consumer.pulls.outstanding == 0)  # it requests no more
         assert 8 * 2**20 < reader._buffer_bytes < 21 * 2**20
         assert [m.sequence for m in await read_to(reader, 60)] == list(range(1, 61))
         await log.close()

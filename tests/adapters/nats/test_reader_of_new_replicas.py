@@ -13,22 +13,13 @@ from mcs.events.frames import digest
 from mcs.ports import Stream
 from mcs.services.log.checked_log import CheckedLog, KnownLog
 from tools.nats_cluster import NatsCluster
+from tools.polling import retry
 
 pytestmark = pytest.mark.live
 
 OBS = Stream.OBSERVATIONS
 SLOW = {"jetstream": {"max_outstanding_catchup": 1}}  # as if the log were large
 COUNT = 60_000
-
-
-async def eventually(call):
-    """A cluster needs a moment to elect."""
-    async with asyncio.timeout(60):
-        while True:
-            try:
-                return await call()
-            except Unavailable:
-                await asyncio.sleep(0.1)
 
 
 async def fill(log):
@@ -44,19 +35,21 @@ async def fill(log):
 async def test_growing_from_one_server_to_three_loses_nothing_for_anybody(tmp_path):
     async with NatsCluster(tmp_path, configuration=SLOW) as cluster:
         log = await connect(cluster.url)
-        await eventually(lambda: apply_streams(log))
+        await retry(lambda: apply_streams(log), ignoring=(Unavailable,))
         known = await log.get(OBS, await fill(log))
         identity = (await log.info(OBS)).identity
-        await eventually(lambda: apply_streams(log, replicas=3, change=True))
+        await retry(lambda: apply_streams(log, replicas=3, change=True), ignoring=(Unavailable,))
         incomplete = 0
         for number in range(12):
-            copies = (await eventually(lambda: stream_info(log.connection, OBS))).cluster.replicas
+            copies = (
+                await retry(lambda: stream_info(log.connection, OBS), ignoring=(Unavailable,))
+            ).cluster.replicas
             incomplete += not all(each.current for each in copies)
             subject = known.subject if number % 2 else ""
             mark = digest(known.subject, known.data)
             before = KnownLog(identity, known.sequence, mark, known.time_ns, known.subject)
             agent = CheckedLog(log, SystemClock(), reset="", partial=True, known={OBS: before})
-            await eventually(agent.check)  # it never raises LogLost
+            await retry(agent.check, ignoring=(Unavailable,))  # it never raises LogLost
             reader = await log.read(OBS, after=known.sequence - 1, subject=subject)
             async with asyncio.timeout(30):
                 assert await reader.next(limit=1) == [known]

@@ -17,6 +17,7 @@ from mcs.adapters.nats.tolerant_client import TolerantClient
 from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
+from tools.polling import eventually
 from tools.silent_link import SilentLink
 
 LINES = {
@@ -37,9 +38,7 @@ async def test_a_malformed_message_and_the_next_one_are_read(tmp_path, line):
         with socket.create_connection((parts.hostname, parts.port)) as intruder:
             intruder.sendall(b'CONNECT {"verbose":false,"pedantic":false,"headers":true}\r\n')
             intruder.sendall(line)
-            async with asyncio.timeout(60):
-                while not (await log.info(Stream.OBSERVATIONS)).last:
-                    await asyncio.sleep(0.01)
+            await eventually(lambda: log.info(Stream.OBSERVATIONS), accept=lambda info: info.last)
         await log.append([("mcs.obs.c1.proxy", b"after")])
 
         reader = await log.read(Stream.OBSERVATIONS)

@@ -31,7 +31,8 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.sealing import PlainSealing
 from tests.decisions.placements import placed
 from tests.services.clocks import HandClock, turns
-from tests.services.members import BOUND_S, KEYS, USER_POD, Log, until, webhook
+from tests.services.members import BOUND_S, KEYS, USER_POD, Log, webhook
+from tools.polling import eventually
 
 SETTINGS = AgentSettings(cluster="c1", lease=LeaseSettings(namespace="default"))
 
@@ -65,11 +66,15 @@ class World(Log):
 
     async def leading(self, agent):
         """The agent's context, once its first resync is complete."""
-        async with asyncio.timeout(BOUND_S):
-            while agent.context is None or not agent.context.observer.complete.is_set():
-                if self.runs[agent].done():
-                    self.runs[agent].result()
-                await asyncio.sleep(0)
+
+        def is_leading():
+            if agent.context is not None and agent.context.observer.complete.is_set():
+                return True
+            if self.runs[agent].done():
+                self.runs[agent].result()
+            return False
+
+        await eventually(is_leading)
         return agent.context
 
     async def crash(self, agent):
@@ -151,7 +156,7 @@ async def test_the_first_heartbeat_waits_for_the_first_lists_up_to_a_limit():
 
         world.cluster.before = hold_lists
         agent = world.agent()
-        await until(lambda: agent.context)
+        await eventually(lambda: agent.context)
         await world.beats()
         assert world.cluster_events(ClusterHeartbeat) == []
 
@@ -403,7 +408,7 @@ async def test_a_successor_ends_the_epoch():
         join = ClusterJoined(id="successor", uid=uid)
         frame = ObservationFrame(cluster="c1", channel="cluster", events=(join,))
         world.broker.store([("mcs.obs.c1.cluster", codec.encode(frame))])
-        await until(lambda: agent.context is not member)
+        await eventually(lambda: agent.context is not member)
 
 
 async def test_the_agent_of_a_removed_cluster_joins_again():
@@ -411,7 +416,7 @@ async def test_the_agent_of_a_removed_cluster_joins_again():
         agent = world.agent()
         first = await world.leading(agent)
         world.decide(ClusterRemoved(cluster="c1"), based_on=first.publisher.epoch)
-        await until(lambda: agent.context is not first)
+        await eventually(lambda: agent.context is not first)
         await world.hand.advance(5)
 
         assert (await world.leading(agent)).publisher.epoch > first.publisher.epoch
@@ -507,7 +512,7 @@ async def test_an_agents_crash_deletes_no_delegate_and_loses_none():
             await world.cluster.create(PODS, manifest, namespace="default")
         first = world.agent()
         await world.leading(first)
-        await until(lambda: len(world.published("c1", "delegate.c3")) >= 3)
+        await eventually(lambda: len(world.published("c1", "delegate.c3")) >= 3)
         await world.crash(first)
         await world.cluster.delete(PODS, "a", namespace="default", grace_s=0)
         second = world.agent()
@@ -530,7 +535,7 @@ async def test_a_request_for_a_resync_is_answered_with_one():
         answer = await asker.ask(subjects.control("c1", "_scheduler", "resync"), b"capacity")
         assert answer == b"accepted"
 
-        await until(lambda: member.observer.resyncs["capacity"] > before["capacity"])
+        await eventually(lambda: member.observer.resyncs["capacity"] > before["capacity"])
 
 
 async def test_a_full_backlog_in_a_long_outage_ends_in_a_new_epoch():
@@ -544,7 +549,7 @@ async def test_a_full_backlog_in_a_long_outage_ends_in_a_new_epoch():
             node = {"metadata": {"name": f"n{number}", "labels": labels}}
             await world.cluster.create(NODES, node)
         await world.hand.advance(10)
-        await until(lambda: agent.context is not first)
+        await eventually(lambda: agent.context is not first)
 
         agent.connection.mend()
         for _ in range(60):

@@ -25,6 +25,7 @@ from mcs.testing.kube_scheduler import KubeScheduler
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR, Kubelet
 from mcs.testing.sealing import PlainSealing
 from tests.services.members import KEYS, USER_POD, settled
+from tools.polling import eventually
 
 BOUND_S = 60.0
 AWHILE = "1.5"  # seconds: observed as running even if the machine pauses for one
@@ -32,13 +33,6 @@ NODE = virtual_node("c2")
 DELEGATE = "c1-default-a"
 LEASE = LeaseSettings(namespace="kube-system", retry_s=0.05)
 BRISK = Policy(backoff_s=1)
-
-
-async def until(condition):
-    async with asyncio.timeout(BOUND_S):
-        while not (found := await condition()):
-            await asyncio.sleep(0.005)
-        return found
 
 
 async def _webhook(pod, _namespace):
@@ -144,13 +138,13 @@ class Federation:
             pod = await self.proxy()
             return pod is not None and pod.status.phase == phase and pod
 
-        return await until(shown)
+        return await eventually(shown)
 
     async def both_gone(self):
         async def gone():
             return not await self.proxy() and not await self.delegate()
 
-        await until(gone)
+        await eventually(gone)
 
     def log(self):
         """Tags of the events about placements, in each stream's order."""
@@ -172,7 +166,7 @@ async def test_an_agent_with_both_roles_reads_each_subject_once():
     running = asyncio.create_task(agent.run())
     try:
         (connection,) = world.broker.connections
-        await until(lambda: settled_readers(connection))
+        await eventually(lambda: settled_readers(connection))
         subjects = [reader._subject for reader in connection.readers]
     finally:
         running.cancel()
@@ -256,7 +250,7 @@ async def test_a_rejected_delegate_is_explained_and_retried():
             pod = await world.proxy()
             return any("exceeded quota" in (c.message or "") for c in pod.status.conditions or ())
 
-        await until(explained)
+        await eventually(explained)
         refusing = False
         await world.shows("Running")
 
@@ -292,7 +286,7 @@ async def test_a_restarted_source_agent_shows_the_end_of_its_pods():
         async def ended():
             return (await world.delegate()).status.phase == "Succeeded"
 
-        await until(ended)
+        await eventually(ended)
         world.start("c1")
         await world.shows("Succeeded")
 

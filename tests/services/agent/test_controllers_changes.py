@@ -7,8 +7,9 @@ from mcs.events.decisions import DelegateUpdated
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Patch, Stream
 from mcs.testing.kubelet import RUN_FOR
-from tests.services.agent.test_controllers import DELEGATE, Federation, until
+from tests.services.agent.test_controllers import DELEGATE, Federation
 from tests.services.members import KEYS, settled
+from tools.polling import eventually
 
 GATE = "example.com/ready"
 
@@ -22,7 +23,7 @@ class Changing(Federation):
             pods = await self.proxy(), await self.delegate()
             return all(pod is not None and pod.status.phase == "Running" for pod in pods)
 
-        await until(running)
+        await eventually(running)
 
     async def edit(self, cluster, patch, **options):
         name = "a" if cluster is self.source else DELEGATE
@@ -41,7 +42,7 @@ class Changing(Federation):
             notes = [await self.notes(read) for read in (self.proxy, self.delegate)]
             return all(found.get(key) == wanted[key] for found in notes for key in wanted)
 
-        await until(shown)
+        await eventually(shown)
 
     def updates(self):
         frames = [
@@ -64,7 +65,7 @@ async def test_a_running_pod_gets_what_is_changed_in_its_own_cluster():
         async def replaced():
             return (await world.delegate()).spec.containers[0].image == "busybox:2"
 
-        await until(replaced)
+        await eventually(replaced)
 
 
 async def test_annotations_of_the_target_come_home_without_an_update():

@@ -8,8 +8,9 @@ from mcs.kubernetes.kinds import SECRETS
 from mcs.services.agent.waiting import what_waits
 from mcs.services.observer.missing import WORKERS, MissingObjects
 from mcs.settings import TARGET
-from tests.services.agent.test_controllers import Federation, until
+from tests.services.agent.test_controllers import Federation
 from tests.services.members import Log, Member, running
+from tools.polling import eventually
 
 
 def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
@@ -25,7 +26,7 @@ async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
         async def said():
             return agent.context and what_waits(agent.context)["waits_for"] == text
 
-        await until(said)
+        await eventually(said)
 
     async def listed(request):
         if request.verb == "list":
@@ -69,4 +70,4 @@ async def test_a_queue_names_no_secret_that_a_pod_uses():
             shown = what_waits(None)["queues"].get("references")
             return shown and shown["depth"] == 1 and shown
 
-        assert (await until(queued))["oldest"] == "a Secret in default"
+        assert (await eventually(queued))["oldest"] == "a Secret in default"

@@ -20,9 +20,10 @@ from mcs.ports import Stream
 from mcs.services.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from tests.log_builder import delegate, node, proxy
-from tests.services.scheduler.test_scheduler_processes import Live, until
+from tests.services.scheduler.test_scheduler_processes import Live
 from tests.stream_backup import back_up, restore
 from tools.nats import NatsServer
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
@@ -58,7 +59,7 @@ async def trimmed(folder):
         async def placed():
             return "u1.1" in scheduler.state.ledger.placements
 
-        await until(placed)
+        await eventually(placed)
         agents.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
         await agents.send()
         yield server, log, running
@@ -84,7 +85,7 @@ async def test_commands_say_what_a_trimmed_log_holds(tmp_path):
         async def begins_later():
             return (await log.info(Stream.OBSERVATIONS)).first > 20
 
-        await until(begins_later)
+        await eventually(begins_later)
         server.stop()
         await server.start()
         assert await quiet.next(timeout_s=3) == [], "it had read all that was trimmed"
@@ -113,7 +114,7 @@ async def test_a_backup_of_a_trimmed_log_needs_the_snapshots(tmp_path):
         async def begins_later():
             return (await log.info(Stream.DECISIONS)).first > 1
 
-        await until(begins_later)
+        await eventually(begins_later)
         scheduler.cancel()
         await asyncio.wait({scheduler})
         known = json.loads(await mcs("status", "--nats", server.url, "--json"))

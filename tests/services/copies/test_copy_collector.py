@@ -2,7 +2,8 @@ from mcs.errors import Forbidden
 from mcs.services.copies.copy_collector import CopyCollector
 from mcs.services.copies.copy_table import CopyTable
 from mcs.services.copies.copy_writer import CopyWriter
-from tests.services.members import KEYS, Log, Member, running, until
+from tests.services.members import KEYS, Log, Member, running
+from tools.polling import eventually
 
 
 async def test_a_namespace_without_access_is_reported_once(caplog):
@@ -22,7 +23,7 @@ async def test_a_namespace_without_access_is_reported_once(caplog):
     writer = CopyWriter(member.cluster, KEYS)
     collector = CopyCollector(member.context(), writer, table, lambda _: None)
     async with running(member.namespaces, collector):
-        await until(lambda: lists > 3)
+        await eventually(lambda: lists > 3)
 
     warnings = [each.getMessage() for each in caplog.records if each.levelname == "WARNING"]
     assert warnings == ["unused copies in default are not deleted yet: no access"]

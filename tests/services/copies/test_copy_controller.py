@@ -22,7 +22,8 @@ from mcs.services.peers.manifests import MANIFESTS, ProxyManifests
 from mcs.services.peers.sealed_requests import SealedRequests
 from mcs.testing.sealing import PlainSealing
 from tests.services.executor.test_executor import Target
-from tests.services.members import KEYS, USER_POD, Log, Member, until
+from tests.services.members import KEYS, USER_POD, Log, Member
+from tools.polling import eventually
 
 CONFIG, SECRET = "ConfigMap", "Secret"
 HIDDEN = base64.b64encode(b"what nobody else may see").decode()
@@ -151,7 +152,7 @@ class Pair:
 
     async def rejection(self):
         """The first rejection that the target reports."""
-        return (await until(lambda: self.target.published(DelegateRejected)))[0]
+        return (await eventually(lambda: self.target.published(DelegateRejected)))[0]
 
 
 @pytest.mark.parametrize(
@@ -170,7 +171,7 @@ async def test_a_delegate_starts_with_copies_of_what_it_names(kind, fields):
         await pair.source.put(kind, **fields)
         placed = await pair.source.place(env(kind, "app"))
 
-        pod = await until(lambda: pair.target.pod(placed.delegate))
+        pod = await eventually(lambda: pair.target.pod(placed.delegate))
 
         assert await pair.copy(kind) == fields
         whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
@@ -188,7 +189,7 @@ async def test_a_claim_is_made_from_the_template_that_a_pod_names_at_home(notes)
         spec = {**USER_POD["spec"], "resourceClaims": [claim]}
         placed = await pair.source.place(spec, notes=notes)
 
-        pod = await until(lambda: pair.target.pod(placed.delegate))
+        pod = await eventually(lambda: pair.target.pod(placed.delegate))
 
         assert await pair.copy(CLAIM_TEMPLATE) == template
         whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
@@ -200,20 +201,24 @@ async def test_copies_follow_their_originals():
     async with Pair().running() as pair:
         await pair.source.put(CONFIG, data={"a": "1", "b": "1"})
         await pair.source.place(env(CONFIG, "app"))
-        await until(lambda: pair.copy(CONFIG))
+        await eventually(lambda: pair.copy(CONFIG))
 
         await pair.source.change(CONFIG, data={"a": "2", "b": None})
-        await until(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
+        await eventually(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
 
         await pair.source.remove(CONFIG)
-        await until(lambda: _equals(pair.copy(CONFIG), None))
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
 
         await pair.source.put(CONFIG, data={"a": "3"}, immutable=True)
-        await until(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "3"}, "immutable": True}))
+        await eventually(
+            lambda: _equals(pair.copy(CONFIG), {"data": {"a": "3"}, "immutable": True})
+        )
 
         await pair.source.remove(CONFIG)
         await pair.source.put(CONFIG, data={"a": "4"}, immutable=True)
-        await until(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "4"}, "immutable": True}))
+        await eventually(
+            lambda: _equals(pair.copy(CONFIG), {"data": {"a": "4"}, "immutable": True})
+        )
 
 
 async def test_a_new_pod_never_sees_older_content_than_at_home():
@@ -230,7 +235,7 @@ async def test_a_new_pod_never_sees_older_content_than_at_home():
         for number in range(20):
             await pair.source.change(CONFIG, data={"a": str(number)})
             placed = await pair.source.place(env(CONFIG, "app"), name=f"p{number}")
-            await until(lambda placed=placed: pair.target.pod(placed.delegate))
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
 
     assert seen == [{"data": {"a": str(number)}} for number in range(20)]
 
@@ -239,14 +244,14 @@ async def test_deleted_and_changed_copies_are_repaired():
     async with Pair().running() as pair:
         await pair.source.put(SECRET, data={"a": HIDDEN})
         await pair.source.place(env(SECRET, "app"))
-        original = await until(lambda: pair.copy(SECRET))
+        original = await eventually(lambda: pair.copy(SECRET))
         name, kind = copy_name("c1", "app"), KINDS[SECRET]
 
         await pair.target.cluster.patch(kind, name, {"data": {"a": "AAAA"}}, namespace="default")
-        await until(lambda: _equals(pair.copy(SECRET), original))
+        await eventually(lambda: _equals(pair.copy(SECRET), original))
 
         await pair.target.cluster.delete(kind, name, namespace="default")
-        await until(lambda: _equals(pair.copy(SECRET), original))
+        await eventually(lambda: _equals(pair.copy(SECRET), original))
 
 
 async def test_copies_are_deleted_after_their_last_delegate():
@@ -261,35 +266,35 @@ async def test_copies_are_deleted_after_their_last_delegate():
         first = await pair.source.place(both)
         second = await pair.source.place(env(SECRET, "app"), name="b")
         for placed in (first, second):
-            await until(lambda placed=placed: pair.target.pod(placed.delegate))
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
 
         await pair.withdraw(first)
-        await until(lambda: _equals(pair.copy(CONFIG), None))
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
         await asyncio.sleep(0.2)
         assert await pair.copy(SECRET)
 
         await pair.withdraw(second)
-        await until(lambda: _equals(pair.copies(), {"app"}))
+        await eventually(lambda: _equals(pair.copies(), {"app"}))
 
 
 async def test_copies_stay_while_a_delegate_has_a_list_that_cannot_be_read(caplog):
     async with Pair().running() as pair:
         await pair.source.put(CONFIG, data={"a": "1"})
         first = await pair.source.place(env(CONFIG, "app"))
-        pod = await until(lambda: pair.target.pod(first.delegate))
+        pod = await eventually(lambda: pair.target.pod(first.delegate))
         newer = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
         metadata = newer["metadata"] | {"name": "newer"}
         metadata["labels"] = metadata["labels"] | {KEYS.proxy_uid: "u-newer"}
         metadata["annotations"] = metadata["annotations"] | {KEYS.copies: '{"of": "tomorrow"}'}
         await pair.target.cluster.create(PODS, newer | {"metadata": metadata}, namespace="default")
-        await until(lambda: "pod default/newer cannot be read" in caplog.text)
+        await eventually(lambda: "pod default/newer cannot be read" in caplog.text)
 
         await pair.withdraw(first)
         await asyncio.sleep(0.2)
         assert await pair.copy(CONFIG)
 
         await pair.target.cluster.delete(PODS, "newer", namespace="default", grace_s=0)
-        await until(lambda: _equals(pair.copy(CONFIG), None))
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
 
 
 async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
@@ -302,15 +307,15 @@ async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
             await pair.source.place(env(CONFIG, "other"), name="b"),
         ]
         for each in placed:
-            await until(lambda each=each: pair.target.pod(each.delegate))
+            await eventually(lambda each=each: pair.target.pod(each.delegate))
     await pair.target.cluster.delete(PODS, placed[1].delegate, namespace="default", grace_s=0)
 
     pair.target = Target(pair.log, pair.target.cluster, asker=sealed(pair.log, "c2"))
     async with pair.target.acting(), pair.source.running(pair.source.ledger, pair.source):
         await pair.withdraw(placed[1])
         await pair.source.change(CONFIG, data={"a": "2"})
-        await until(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
-        await until(lambda: _equals(pair.copies(), {copy_name("c1", "app")}))
+        await eventually(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
+        await eventually(lambda: _equals(pair.copies(), {copy_name("c1", "app")}))
 
 
 @pytest.mark.parametrize("reference", [{}, {"optional": True}])
@@ -323,9 +328,9 @@ async def test_a_pod_starts_without_an_object_only_if_it_is_optional(reference):
             assert event.message == 'Secret "app" does not exist in namespace default of c1'
             assert await pair.target.pod(placed.delegate) is None
             return
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         await pair.source.put(SECRET, data={"a": HIDDEN})
-        await until(lambda: pair.copy(SECRET))
+        await eventually(lambda: pair.copy(SECRET))
 
 
 async def test_service_account_tokens_stay_at_home():
@@ -380,14 +385,14 @@ async def test_what_each_cluster_has_for_itself_is_that_of_the_target(kind, name
         await own(pair, kind, name, metadata, {"ca": "Qg=="})
         placed = await pair.source.place(env(kind, name))
 
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         assert await data(pair, kind, name) == {"ca": "Qg=="}
 
         change = {"data": {"ca": "Qw=="}}
         await pair.target.cluster.patch(KINDS[kind], name, change, namespace="default")
-        await until(lambda: _equals(data(pair, kind, name), change["data"]))
+        await eventually(lambda: _equals(data(pair, kind, name), change["data"]))
         await pair.target.cluster.delete(KINDS[kind], name, namespace="default")
-        await until(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
+        await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
 
 
 async def test_a_secret_of_the_target_is_only_used_if_its_owner_says_so():
@@ -398,7 +403,7 @@ async def test_a_secret_of_the_target_is_only_used_if_its_owner_says_so():
 
         placed = await pair.source.place(env(SECRET, "bundle"))
 
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         assert await data(pair, SECRET, "bundle") == {"ca": "QQ=="}
 
 
@@ -409,7 +414,7 @@ async def test_two_sources_with_the_same_names_have_copies_of_their_own():
         for source in (pair.source, other):
             await source.put(CONFIG, data={"from": source.name})
             placed = await source.place(env(CONFIG, "app"))
-            await until(lambda placed=placed: pair.target.pod(placed.delegate))
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
 
         for name in ("c1", "c3"):
             assert await pair.copy(CONFIG, source=name) == {"data": {"from": name}}
@@ -427,7 +432,7 @@ async def test_many_pods_share_one_copy():
             await pair.source.place(env(CONFIG, "app"), name=f"p{number}") for number in range(50)
         ]
         for each in placed:
-            await until(lambda each=each: pair.target.pod(each.delegate))
+            await eventually(lambda each=each: pair.target.pod(each.delegate))
 
     assert made == [copy_name("c1", "app")]
 
@@ -440,11 +445,11 @@ async def test_a_silent_source_delays_only_its_own_pods_i8():
         waiting = await silent.place(env(CONFIG, "app"), name="w")
         await pair.source.put(CONFIG)
         placed = await pair.source.place(env(CONFIG, "app"))
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         assert await pair.target.pod(waiting.delegate) is None
 
         async with silent.running(silent.ledger, silent):
-            await until(lambda: pair.target.pod(waiting.delegate))
+            await eventually(lambda: pair.target.pod(waiting.delegate))
 
 
 async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, caplog):
@@ -460,9 +465,9 @@ async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, c
         for name in ("bad", "good"):
             await pair.source.put(CONFIG, name)
         waiting = await pair.source.place(env(CONFIG, "bad"))
-        await until(lambda: "no copy of ConfigMap default/bad" in caplog.text)
+        await eventually(lambda: "no copy of ConfigMap default/bad" in caplog.text)
         placed = await pair.source.place(env(CONFIG, "good"), name="b")
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         assert await pair.target.pod(waiting.delegate) is None
 
     assert caplog.text.count("no copy of ConfigMap default/bad") == 1
@@ -505,7 +510,7 @@ async def test_a_target_gets_only_what_the_pods_placed_there_name(wanted):
             await pair.source.put(SECRET, name, data={"a": HIDDEN})
         await pair.source.put(SECRET, namespace="kube-system", data={"a": HIDDEN})
         placed = await pair.source.place(env(SECRET, "app"))
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         ok = {"proxy": placed.uid, "namespace": "default", "kind": SECRET, "name": "app"}
 
         async def ask(asker, **fields):

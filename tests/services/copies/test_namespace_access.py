@@ -4,7 +4,8 @@ from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.services.copies import namespace_access
 from mcs.services.copies.namespace_access import BINDINGS, NamespaceAccess
-from tests.services.members import Log, Member, running, settled, until
+from tests.services.members import Log, Member, running, settled
+from tools.polling import eventually
 
 LABELLED = {"metadata": {"labels": {"multicluster-scheduler": "enabled"}}}
 PLAIN = {"metadata": {"labels": {"multicluster-scheduler": None}}}
@@ -23,15 +24,15 @@ async def test_access_comes_and_goes_with_the_label():
     member = Member(Log(), "c1")
     await member.opt_in()
     async with running(access(member)):
-        await until(lambda: _is(bound(member), {"default"}))
+        await eventually(lambda: _is(bound(member), {"default"}))
         await member.cluster.patch(NAMESPACES, "kube-system", LABELLED)
-        await until(lambda: _is(bound(member), {"default", "kube-system"}))
+        await eventually(lambda: _is(bound(member), {"default", "kube-system"}))
         await member.cluster.patch(NAMESPACES, "default", PLAIN)
-        await until(lambda: _is(bound(member), {"kube-system"}))
+        await eventually(lambda: _is(bound(member), {"kube-system"}))
 
     await member.cluster.patch(NAMESPACES, "kube-system", PLAIN)
     async with running(access(member)):
-        await until(lambda: _is(bound(member), set()))
+        await eventually(lambda: _is(bound(member), set()))
 
 
 async def test_a_missing_right_is_reported_and_delays_no_other_namespace(caplog, monkeypatch):
@@ -46,12 +47,12 @@ async def test_a_missing_right_is_reported_and_delays_no_other_namespace(caplog,
     for name in ("default", "kube-system"):
         await member.opt_in(name)
     async with running(access(member)):
-        await until(lambda: _is(bound(member), {"kube-system"}))
+        await eventually(lambda: _is(bound(member), {"kube-system"}))
         await settled()
         assert "apply `mcs manifests agent` again" in caplog.text
 
         member.cluster.validators.remove(refuse)
-        await until(lambda: _is(bound(member), {"default", "kube-system"}))
+        await eventually(lambda: _is(bound(member), {"default", "kube-system"}))
 
 
 async def _is(found, expected):

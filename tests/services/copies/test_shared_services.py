@@ -13,7 +13,8 @@ from mcs.services.copies.shared_services import TOPIC, ServiceController, Servic
 from mcs.services.informers.services import ServiceInformer
 from tests.services.copies.test_copy_controller import Pair, Source, sealed
 from tests.services.executor.test_updates import events
-from tests.services.members import KEYS, USER_POD, Log, Member, settled, until
+from tests.services.members import KEYS, USER_POD, Log, Member, settled
+from tools.polling import eventually
 
 PEERS = {"job": "train"}
 HEADLESS = {"clusterIP": "None", "selector": PEERS}
@@ -78,7 +79,7 @@ class Clusters(Pair):
         return found and msgspec.json.decode(msgspec.json.encode(found.spec))
 
     async def shows(self, spec, name="train"):
-        await until(lambda: _same(self.spec(name), spec))
+        await eventually(lambda: _same(self.spec(name), spec))
 
 
 async def _same(found, wanted):
@@ -98,7 +99,7 @@ async def test_a_service_goes_where_its_pods_are_and_leaves_with_the_last_of_the
 
         await pair.shows(narrowed(publishNotReadyAddresses=True))
         assert await pair.service("other") is None
-        delegate = await until(lambda: pair.target.pod(first.delegate))
+        delegate = await eventually(lambda: pair.target.pod(first.delegate))
         assert delegate.metadata.labels.items() >= narrowed()["selector"].items()
 
         await pair.end(first)
@@ -114,7 +115,7 @@ async def test_a_service_that_comes_later_and_changes_is_followed():
     balancer = {"clusterIP": "10.96.0.7", "type": "LoadBalancer", "ports": [port]}
     async with Clusters().running() as pair:
         placed = await pair.source.run_peer()
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         await pair.source.serve(**balancer)
         plain = {"ports": [copied], "selector": narrowed()["selector"]}
         await pair.shows(plain)
@@ -153,7 +154,7 @@ async def test_what_a_target_has_of_that_name_is_never_touched(metadata):
     async with pair.running():
         await pair.source.serve()
         placed = await pair.source.run_peer()
-        shown = await until(lambda: events(pair.target))
+        shown = await eventually(lambda: events(pair.target))
 
         assert await pair.service() == before
         assert shown.reason == "ServiceNotCopied"
@@ -170,7 +171,7 @@ async def test_a_service_that_was_made_by_hand_for_the_same_pods_is_fine():
     async with pair.running():
         await pair.source.serve()
         placed = await pair.source.run_peer()
-        await until(lambda: pair.target.pod(placed.delegate))
+        await eventually(lambda: pair.target.pod(placed.delegate))
         await settled()
 
         assert await pair.spec() == HEADLESS
@@ -191,7 +192,7 @@ async def test_a_service_that_is_refused_delays_no_other_and_says_why():
         await pair.source.run_peer()
 
         await pair.shows(narrowed(), "b")
-        shown = await until(lambda: events(pair.target))
+        shown = await eventually(lambda: events(pair.target))
         assert "Service a does not exist in cluster c2: exceeded quota" in shown.message
 
 
@@ -213,7 +214,7 @@ async def test_a_change_that_is_refused_delays_no_other_service():
             change = {"spec": {"ports": ports}}
             await pair.source.cluster.patch(SERVICES, name, change, namespace="default")
         await pair.shows(narrowed(ports=ports), "b")
-        shown = await until(lambda: events(pair.target))
+        shown = await eventually(lambda: events(pair.target))
         assert "Service a is out of date in cluster c2: no changes on Fr" in shown.message
 
 

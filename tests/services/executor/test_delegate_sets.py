@@ -9,7 +9,8 @@ from mcs.kubernetes.pods.delegate_sets import delegate_sets
 from mcs.names import PodKey, delegate_name
 from tests.decisions import placements
 from tests.services.executor.test_executor import Target
-from tests.services.members import KEYS, Home, settled, until
+from tests.services.members import KEYS, Home, settled
+from tools.polling import eventually
 
 SETS = delegate_sets(KEYS)
 WEB = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "controller": True}
@@ -54,7 +55,7 @@ async def has(target, count, name=NAME):
     async def equal():
         return await replicas(target, name) == count
 
-    await until(equal)
+    await eventually(equal)
 
 
 async def pods(target):
@@ -78,19 +79,19 @@ async def test_the_number_is_written_before_a_delegate_is_created_and_before_it_
         seen = at_writes(target, "create")
         for number in range(3):
             target.decide(placed(number))
-            await until(lambda number=number: target.pod(delegate(number)))
+            await eventually(lambda number=number: target.pod(delegate(number)))
         assert seen == [1, 2, 3]
 
         seen = at_writes(target, "delete")
         target.decide(withdrawn(1))
-        await until(lambda: seen)
+        await eventually(lambda: seen)
         assert seen == [2]
 
 
 async def test_the_delegate_set_is_the_controller_and_the_namespace_another_owner():
     async with Target().acting() as target:
         target.decide(placed(0))
-        pod = await until(lambda: target.pod(delegate(0)))
+        pod = await eventually(lambda: target.pod(delegate(0)))
 
         first, second = pod.metadata.owner_references
         assert (first.kind, first.name, first.controller) == ("DelegateSet", NAME, True)
@@ -101,14 +102,14 @@ async def test_an_evicted_delegate_is_expected_until_its_replacement_may_have_co
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
         await target.cluster.delete(PODS, delegate(0), namespace="default", grace_s=0)
-        await until(lambda: len(target.pods.delegates) == 1)
+        await eventually(lambda: len(target.pods.delegates) == 1)
         await settled()
         assert await replicas(target) == 2
 
         target.decide(placed(2))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
         assert await replicas(target) == 2
 
 
@@ -118,7 +119,7 @@ async def test_without_a_replacement_the_number_falls_and_another_delegate_is_to
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
         await target.cluster.delete(PODS, delegate(0), namespace="default", grace_s=0)
         await has(target, 1)
 
@@ -126,21 +127,21 @@ async def test_without_a_replacement_the_number_falls_and_another_delegate_is_to
             pod = await target.pod(delegate(1))
             return pod.metadata.annotations.get(KEYS.replicas) == "1"
 
-        await until(touched)
+        await eventually(touched)
 
 
 async def test_a_delegate_is_touched_once_kubernetes_knows_a_new_definition(monkeypatch):
     """Before that, budgets that select the first delegates cannot be computed."""
     monkeypatch.setattr("mcs.services.executor.delegate_sets.DISCOVERY_S", 0.2)
     async with Target().acting() as target:
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         target.decide(placed(0, owner=None))
-        await until(lambda: target.pods.delegates)
+        await eventually(lambda: target.pods.delegates)
 
         async def touched():
             return KEYS.replicas in (await target.pod(delegate(0))).metadata.annotations
 
-        await until(touched)
+        await eventually(touched)
 
 
 async def test_a_restarted_agent_repairs_the_number():
@@ -148,7 +149,7 @@ async def test_a_restarted_agent_repairs_the_number():
     async with target.acting():
         for number in range(2):
             target.decide(placed(number))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
     await target.cluster.patch(SETS, NAME, {"spec": {"replicas": 7}}, namespace="default")
 
     again = Target(target.log, target.cluster)
@@ -160,7 +161,7 @@ async def test_a_delegate_set_goes_some_time_after_its_last_delegate():
     target = Target()
     async with target.acting():
         target.decide(placed(0))
-        await until(lambda: target.pods.delegates)
+        await eventually(lambda: target.pods.delegates)
         target.decide(withdrawn(0))
         await has(target, None)
 
@@ -193,7 +194,7 @@ async def test_pods_without_a_controller_share_a_delegate_set_that_expects_none(
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number, owner=None))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
 
         assert await replicas(target, "c1") == 0
         assert len((await target.cluster.list(SETS)).items) == 1
@@ -202,7 +203,7 @@ async def test_pods_without_a_controller_share_a_delegate_set_that_expects_none(
 async def test_the_pods_of_a_job_have_only_their_namespace():
     async with Target().acting() as target:
         target.decide(placed(0, owner={**WEB, "apiVersion": "batch/v1", "kind": "Job"}))
-        pod = await until(lambda: target.pod(delegate(0)))
+        pod = await eventually(lambda: target.pod(delegate(0)))
 
         assert [owner.kind for owner in pod.metadata.owner_references] == ["Namespace"]
         assert not (await target.cluster.list(SETS)).items
@@ -220,7 +221,7 @@ async def test_without_the_definition_delegates_run_and_a_warning_has_the_remedy
     async with target.acting():
         for number in range(2):
             target.decide(placed(number, owner))
-        await until(lambda: len(target.pods.delegates) == 2)
+        await eventually(lambda: len(target.pods.delegates) == 2)
         pod = await target.pod(delegate(0))
 
     (reference,) = pod.metadata.owner_references

@@ -26,7 +26,8 @@ from mcs.services.peers.manifests import MANIFESTS
 from mcs.testing.event_log import Fate
 from tests.decisions import placements
 from tests.decisions.placements import DELEGATE, ID, UID, observed, released, withdrawn
-from tests.services.members import KEYS, Home, Log, Member, SlowLog, manifest, settled, until
+from tests.services.members import KEYS, Home, Log, Member, SlowLog, manifest, settled
+from tools.polling import eventually
 
 TO_C1 = delegate_channel("c1")
 
@@ -70,7 +71,7 @@ async def test_a_placement_becomes_a_delegate():
     async with Target().acting() as target:
         target.decide(placed())
 
-        pod = await until(lambda: target.pod(DELEGATE))
+        pod = await eventually(lambda: target.pod(DELEGATE))
 
         assert pod.metadata.labels[KEYS.proxy_uid] == UID
         assert pod.metadata.labels[KEYS.attempt] == "1"
@@ -80,9 +81,9 @@ async def test_messages_name_the_pod_that_was_created_and_deleted(caplog):
     caplog.set_level("INFO", "mcs")
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         target.decide(withdrawn())
-        await until(lambda: target.deletes)
+        await eventually(lambda: target.deletes)
         await settled()
 
     messages = [message.partition(": ")[0] for message in caplog.messages]
@@ -94,13 +95,13 @@ async def test_a_restarted_executor_creates_nothing_again():
     target = Target()
     target.decide(placed())
     async with target.acting():
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         target.log.observe("c2", TO_C1, observed(node="n1"))
     await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
 
     again = Target(target.log, target.cluster)
     async with again.acting():
-        await until(again.executor.ready.is_set)
+        await eventually(again.executor.ready.is_set)
         await settled()
 
         assert await again.pod(DELEGATE) is None
@@ -121,20 +122,20 @@ async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, sub
     target = Target(log, connection=slow)
     target.decide(placed())
     async with target.acting():
-        await until(target.pods.synced.is_set)
+        await eventually(target.pods.synced.is_set)
         await settled()
         assert target.creates == 0
 
         slow.gate.set()
-        await until(lambda: target.creates)
+        await eventually(lambda: target.creates)
 
 
 async def test_the_observer_reports_the_end_of_a_delegate_that_a_watch_showed():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: ID in target.pods.delegates)
+        await eventually(lambda: ID in target.pods.delegates)
         await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
-        await until(lambda: ID not in target.pods.delegates)
+        await eventually(lambda: ID not in target.pods.delegates)
         target.decide(withdrawn())
         await settled()
 
@@ -145,7 +146,7 @@ async def test_the_observer_reports_the_end_of_a_delegate_that_a_watch_showed():
 async def test_the_executor_reports_the_end_of_a_delegate_that_no_watch_showed():
     target = Target()
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
 
         async def vanish(request):
             if request.verb == "create" and request.kind is PODS:
@@ -156,7 +157,7 @@ async def test_the_executor_reports_the_end_of_a_delegate_that_no_watch_showed()
 
         target.cluster.after = vanish
         target.decide(placed())
-        (event,) = await until(lambda: target.published(DelegateGone))
+        (event,) = await eventually(lambda: target.published(DelegateGone))
 
         assert event.end is End.UNKNOWN
         assert target.creates == 1
@@ -169,12 +170,12 @@ async def test_an_event_is_not_published_again_before_it_was_read_back():
     on_its_way = True
     target.connection.fate = lambda _: Fate.UNSENT if on_its_way else Fate.DELIVERED
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         for _ in range(3):
             target.decide(withdrawn(grace_s=1))
             await settled()
         on_its_way = False
-        await until(lambda: target.published(DelegateGone))
+        await eventually(lambda: target.published(DelegateGone))
         await settled()
 
         assert len(target.published(DelegateGone)) == 1
@@ -183,24 +184,24 @@ async def test_an_event_is_not_published_again_before_it_was_read_back():
 async def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         await target.bind(DELEGATE, "n1")
         target.decide(withdrawn(grace_s=7))
 
         async def going():
             return (await target.pod(DELEGATE)).metadata.deletion_grace_period_seconds
 
-        assert await until(going) == 7
+        assert await eventually(going) == 7
 
 
 async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         await target.bind(DELEGATE, "n1")
         target.cluster.break_watches()
         target.decide(withdrawn(grace_s=7))
-        await until(lambda: target.deletes)
+        await eventually(lambda: target.deletes)
         target.decide(withdrawn(grace_s=7))
         await settled()
 
@@ -210,7 +211,7 @@ async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
 async def test_a_delegate_that_started_survives_a_conditional_withdrawal():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         await target.bind(DELEGATE, "n1")
         await target.set_status(DELEGATE, phase="Running")
         target.decide(withdrawn(unstarted_only=True))
@@ -222,13 +223,13 @@ async def test_a_delegate_that_started_survives_a_conditional_withdrawal():
 async def test_a_delegate_that_has_not_started_is_deleted_by_a_conditional_withdrawal():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         target.decide(withdrawn(unstarted_only=True))
 
         async def gone():
             return await target.pod(DELEGATE) is None
 
-        await until(gone)
+        await eventually(gone)
 
 
 async def test_a_placement_withdrawn_before_its_creation_is_reported_never_created():
@@ -236,7 +237,7 @@ async def test_a_placement_withdrawn_before_its_creation_is_reported_never_creat
     target.decide(placed())
     target.decide(withdrawn())
     async with target.acting():
-        (event,) = await until(lambda: target.published(DelegateGone))
+        (event,) = await eventually(lambda: target.published(DelegateGone))
 
         assert event.end is End.NEVER_CREATED
         assert target.creates == 0
@@ -249,8 +250,8 @@ async def test_an_earlier_leader_may_have_a_create_in_flight_for_a_withdrawn_pla
     late = manifest()
     begun = target.clock.monotonic()
     async with target.acting():
-        await until(target.executor.ready.is_set)
-        (event,) = await until(lambda: target.published(DelegateGone))
+        await eventually(target.executor.ready.is_set)
+        (event,) = await eventually(lambda: target.published(DelegateGone))
         assert event.end is End.NEVER_CREATED
         assert target.clock.monotonic() - begun >= creations.SETTLE_S / 2
 
@@ -260,29 +261,29 @@ async def test_an_earlier_leader_may_have_a_create_in_flight_for_a_withdrawn_pla
         async def gone():
             return await target.pod(DELEGATE) is None
 
-        await until(gone)
+        await eventually(gone)
 
 
 async def test_namespaces_without_the_label_reject_delegates():
     async with Target().acting(opted_in=False) as target:
         target.decide(placed())
-        (event,) = await until(lambda: target.published(DelegateRejected))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
 
         assert (event.reason, event.placement) == ("NamespaceNotOptedIn", ID)
 
         target.decide(placed(2, namespace="nowhere"))
-        events = await until(lambda: target.published(DelegateRejected)[1:])
+        events = await eventually(lambda: target.published(DelegateRejected)[1:])
         assert events[0].reason == "NamespaceMissing"
 
 
 async def test_a_namespace_labelled_just_before_the_create_accepts_delegates():
     async with Target().acting(opted_in=False) as target:
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         target.cluster.break_watches()  # the executor's view is stale now
         await target.opt_in()
         target.decide(placed())
 
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
 
 
 async def test_a_rejection_is_reported_once_with_the_api_servers_message():
@@ -294,7 +295,7 @@ async def test_a_rejection_is_reported_once_with_the_api_servers_message():
     target.cluster.validators.append(quota)
     async with target.acting():
         target.decide(placed())
-        (event,) = await until(lambda: target.published(DelegateRejected))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
         await settled()
 
         assert (event.reason, event.message) == (
@@ -310,7 +311,7 @@ async def test_what_is_no_pod_is_rejected():
         target.home.pod = {"spec": {"containers": 1}}
         target.decide(placed(home=target.home))
 
-        (event,) = await until(lambda: target.published(DelegateRejected))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
         assert event.reason == "Invalid"
 
 
@@ -319,7 +320,7 @@ async def test_a_foreign_pod_with_the_delegates_name_is_a_rejection():
     await target.create_pod(name=DELEGATE)
     async with target.acting():
         target.decide(placed())
-        (event,) = await until(lambda: target.published(DelegateRejected))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
 
         assert event.reason == "NameTaken"
         assert await target.pod(DELEGATE)
@@ -328,7 +329,7 @@ async def test_a_foreign_pod_with_the_delegates_name_is_a_rejection():
 async def test_a_create_waits_until_an_older_placement_frees_the_name():
     async with Target().acting() as target:
         target.decide(placed())
-        first = await until(lambda: target.pod(DELEGATE))
+        first = await eventually(lambda: target.pod(DELEGATE))
         target.decide(placed(2))
         await settled()
         assert not target.published(DelegateRejected)
@@ -339,7 +340,7 @@ async def test_a_create_waits_until_an_older_placement_frees_the_name():
             pod = await target.pod(DELEGATE)
             return pod and pod.metadata.uid != first.metadata.uid and pod
 
-        pod = await until(replaced)
+        pod = await eventually(replaced)
         assert pod.metadata.labels[KEYS.attempt] == "2"
 
 
@@ -353,7 +354,7 @@ async def test_a_create_whose_answer_was_lost_is_sent_again_and_found():
     target.cluster.after = lose
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         await settled()
 
         assert not target.published(DelegateRejected, DelegateGone)
@@ -365,15 +366,15 @@ async def test_a_delegate_deleted_before_its_create_was_answered_is_not_created_
 
     async def lose(request):
         if request.verb == "create" and request.kind is PODS:
-            await until(lambda: ID in target.pods.delegates)
+            await eventually(lambda: ID in target.pods.delegates)
             await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
-            await until(lambda: ID not in target.pods.delegates)
+            await eventually(lambda: ID not in target.pods.delegates)
             raise Unreachable("connection reset")
 
     target.cluster.after = lose
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.creates)
+        await eventually(lambda: target.creates)
         await settled()
 
         assert target.creates == 1
@@ -388,15 +389,15 @@ async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_del
 
     target.decide(placed())
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         target.cluster.after = lose
-        await until(lambda: target.creates >= 1)
+        await eventually(lambda: target.creates >= 1)
     target.cluster.after = None
     assert await target.pod(DELEGATE)  # it succeeded, and its sender died before the answer
 
     again = Target(target.log, target.cluster)
     async with again.acting():
-        await until(again.executor.ready.is_set)
+        await eventually(again.executor.ready.is_set)
         await settled()
 
         assert again.creates == 0
@@ -415,10 +416,10 @@ async def test_a_withdrawn_placement_is_not_reported_while_its_create_is_open():
     target.cluster.before = refuse
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.creates)
+        await eventually(lambda: target.creates)
         sent = target.clock.monotonic()
         target.decide(withdrawn())
-        (event,) = await until(lambda: target.published(DelegateGone))
+        (event,) = await eventually(lambda: target.published(DelegateGone))
 
         assert event.end is End.NEVER_CREATED
         assert target.clock.monotonic() - sent >= creations.SETTLE_S / 2
@@ -448,7 +449,7 @@ async def test_what_keeps_a_delegate_from_being_created_is_reported(error, said)
     failing(target, error)
     async with target.acting():
         target.decide(placed())
-        (event,) = await until(lambda: target.published(DelegateDelayed))
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
 
         assert (event.placement, event.name, event.message) == (ID, DELEGATE, said)
 
@@ -459,7 +460,7 @@ async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
     async with target.acting():
         waiting = target.placements.waiting
         target.decide(placed())
-        await until(lambda: waiting == {ID: "cluster c1 is asked for the pod"})
+        await eventually(lambda: waiting == {ID: "cluster c1 is asked for the pod"})
 
         hangs = asyncio.Event()
 
@@ -470,14 +471,14 @@ async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
 
         target.cluster.before = hang
         target.home.silent = False
-        await until(lambda: waiting == {ID: NO_ANSWER})
+        await eventually(lambda: waiting == {ID: NO_ANSWER})
         hangs.set()
         failed = "a request to its API server failed (Unreachable): see the output of this agent"
-        await until(lambda: waiting == {ID: failed})
+        await eventually(lambda: waiting == {ID: failed})
 
         target.cluster.before = None
-        await until(lambda: target.pod(DELEGATE))
-        await until(lambda: not waiting)
+        await eventually(lambda: target.pod(DELEGATE))
+        await eventually(lambda: not waiting)
 
 
 class Reticent(Home):
@@ -494,7 +495,7 @@ async def test_copies_that_cannot_be_made_are_reported():
     home = Reticent(spec=spec)
     async with Target(asker=home).acting() as target:
         target.decide(placed(home=home))
-        (event,) = await until(lambda: target.published(DelegateDelayed))
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
 
         assert event.message == "no copies of its ConfigMaps and Secrets: no answer"
         assert target.placements.waiting == {ID: "its ConfigMaps and Secrets are being copied"}
@@ -508,7 +509,7 @@ async def test_a_name_that_stays_taken_by_an_earlier_attempt_is_reported():
     await target.cluster.create(PODS, old, namespace="default")
     async with target.acting():
         target.decide(placed(attempt=2))
-        (event,) = await until(lambda: target.published(DelegateDelayed))
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
 
         assert event.placement.endswith(".2")
         assert "of an earlier attempt is still being deleted" in event.message
@@ -520,7 +521,7 @@ async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(mon
     failing(target, ClusterError("the answer is no pod", code=200))
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.creates)
+        await eventually(lambda: target.creates)
         target.decide(withdrawn())
         await settled()
 
@@ -533,9 +534,9 @@ async def test_a_pod_that_a_webhook_kept_out_can_leave_at_once(monkeypatch):
     failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.creates)
+        await eventually(lambda: target.creates)
         target.decide(withdrawn())
-        (event,) = await until(lambda: target.published(DelegateGone))
+        (event,) = await eventually(lambda: target.published(DelegateGone))
 
         assert event.end is End.NEVER_CREATED
 
@@ -543,13 +544,13 @@ async def test_a_pod_that_a_webhook_kept_out_can_leave_at_once(monkeypatch):
 async def test_a_create_is_retried_when_the_api_server_is_unreachable():
     target = Target()
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         target.cluster.stop()
         target.decide(placed())
         await settled()
         target.cluster.start()
 
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
 
 
 async def test_a_delegate_of_a_placement_that_is_not_in_the_log_is_kept():
@@ -558,7 +559,7 @@ async def test_a_delegate_of_a_placement_that_is_not_in_the_log_is_kept():
     delegate = msgspec.json.decode(manifest())
     await target.cluster.create(PODS, delegate, namespace="default")
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         await settled()
 
         assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
@@ -575,7 +576,7 @@ async def test_a_released_placements_late_delegate_is_deleted_at_once():
         async def gone():
             return await target.pod(DELEGATE) is None
 
-        await until(gone)
+        await eventually(gone)
 
 
 async def test_placements_from_before_a_clusters_removal_are_not_created():
@@ -583,18 +584,18 @@ async def test_placements_from_before_a_clusters_removal_are_not_created():
     target.decide(placed())
     target.log.decide(ClusterRemoved(cluster="c2"))
     async with target.acting():
-        await until(target.executor.ready.is_set)
+        await eventually(target.executor.ready.is_set)
         await settled()
         assert target.creates == 0
 
         target.decide(placed(2))
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
 
 
 async def test_an_ended_and_released_placement_is_dropped_after_a_delay():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         target.decide(released())
         target.log.observe(
             "c2",
@@ -603,7 +604,7 @@ async def test_an_ended_and_released_placement_is_dropped_after_a_delay():
             DelegateGone(placement=ID, namespace="default", name=DELEGATE, end=End.SUCCEEDED),
         )
 
-        await until(lambda: not target.placements.ledger.placements)
+        await eventually(lambda: not target.placements.ledger.placements)
 
 
 async def test_a_terminating_namespace_gets_no_delegates():
@@ -623,6 +624,6 @@ async def test_a_terminating_namespace_gets_no_delegates():
     await target.cluster.delete(NAMESPACES, "going")
     async with target.acting():
         target.decide(placed(namespace="going"))
-        (event,) = await until(lambda: target.published(DelegateRejected))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
 
         assert event.reason == "NamespaceTerminating"

@@ -6,7 +6,8 @@ from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import EVENTS, PODS
 from tests.decisions.placements import DELEGATE, ID, updated
 from tests.services.executor.test_executor import Target, placed
-from tests.services.members import KEYS, USER_POD, manifest, until
+from tests.services.members import KEYS, USER_POD, manifest
+from tools.polling import eventually
 
 GATE = "example.com/ready"
 NEW_IMAGE = {"containers": [{"name": "main", "image": "busybox:2"}]}
@@ -40,13 +41,13 @@ async def shows(target, **annotations):
             return None
         return pod if pod.metadata.annotations.get(KEYS.updated) == target.home.digest else None
 
-    return await until(check)
+    return await eventually(check)
 
 
 async def test_every_kind_of_change_reaches_the_delegate():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         gpu = {"key": "gpu", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 5}
         change(
             target,
@@ -97,7 +98,7 @@ async def test_a_pod_that_was_changed_before_its_creation_starts_as_it_is():
 async def test_a_longer_time_limit_replaces_that_of_the_same_toleration():
     async with Target().acting() as target:
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         for number, seconds in enumerate((5, 60, None)):
             limit = {} if seconds is None else {"tolerationSeconds": seconds}
             gpu = {"key": "gpu", "operator": "Exists", "effect": "NoExecute", **limit}
@@ -154,7 +155,7 @@ async def test_a_restarted_executor_makes_the_changes_that_the_one_before_it_mis
     target = Target()
     async with target.acting():
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
     change(target, annotations={"note": "1"})
 
     again = Target(target.log, target.cluster)
@@ -173,10 +174,10 @@ async def test_a_change_that_the_target_refuses_keeps_no_other_away():
     async with target.acting():
         target.cluster.validators.append(refuse)
         target.decide(placed())
-        await until(lambda: target.pod(DELEGATE))
+        await eventually(lambda: target.pod(DELEGATE))
         change(target, annotations={"note": "1"}, spec=NEW_IMAGE)
         pod = await shows(target, note="1")
-        event = await until(lambda: events(target))
+        event = await eventually(lambda: events(target))
 
     assert pod.spec.containers[0].image != "busybox:2"
     assert event.reason == "ChangeRefused"
@@ -187,7 +188,7 @@ async def test_a_delegate_that_changes_meanwhile_is_updated_afterwards():
     target = Target()
     async with target.acting():
         target.decide(placed())
-        await until(lambda: ID in target.pods.delegates)
+        await eventually(lambda: ID in target.pods.delegates)
         changed = False
 
         async def interfere(request):

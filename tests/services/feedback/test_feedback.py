@@ -33,7 +33,8 @@ from mcs.services.feedback import feedback
 from mcs.services.feedback.feedback import Feedback
 from mcs.services.peers.forecasts import send_forecasts
 from mcs.settings import AgentSettings
-from tests.services.members import KEYS, Log, Member, settled, until
+from tests.services.members import KEYS, Log, Member, settled
+from tools.polling import eventually
 
 NODE = virtual_node("c2")
 STARTED = "2026-01-01T00:00:00Z"
@@ -54,13 +55,13 @@ class Source(Member):
     @contextlib.asynccontextmanager
     async def acting(self):
         async with self.running(self.feedback):
-            await until(self.feedback.ready.is_set)
+            await eventually(self.feedback.ready.is_set)
             yield self
 
     async def proxy(self, name="a", **spec):
         """A new proxy, and a writer of events about it."""
         pod = await self.create_pod(spec, name=name, annotations={KEYS.elect: ""})
-        await until(lambda: pod.metadata.uid in self.pods.proxies)
+        await eventually(lambda: pod.metadata.uid in self.pods.proxies)
         self.writes.clear()
         return Proxied(self, pod)
 
@@ -148,20 +149,20 @@ class Proxied:
             pod = await self.pod()
             return pod is not None and pod.status.phase == phase and pod
 
-        return until(shown)
+        return eventually(shown)
 
     def is_gone(self):
         async def gone():
             return await self.pod() is None
 
-        return until(gone)
+        return eventually(gone)
 
     def is_bound(self):
         async def bound():
             pod = await self.pod()
             return pod.spec.node_name
 
-        return until(bound)
+        return eventually(bound)
 
 
 def condition(pod, type):
@@ -193,7 +194,7 @@ async def test_debug_messages_name_the_proxy_that_was_bound_patched_and_deleted(
         proxy.observe(Phase.RUNNING)
         await proxy.shows("Running")
         proxy.evict()
-        await until(lambda: "deleted proxy default/a" in caplog.messages)
+        await eventually(lambda: "deleted proxy default/a" in caplog.messages)
 
     assert f"bound proxy default/a to node {NODE}" in caplog.messages
     assert "patched proxy default/a (Show): Running" in caplog.messages
@@ -208,7 +209,7 @@ async def test_a_proxy_stays_unbound_until_its_delegate_has_started():
         async def explained():
             return condition(await proxy.pod(), "PodScheduled")
 
-        assert (await until(explained)).reason == "WaitingForDelegate"
+        assert (await eventually(explained)).reason == "WaitingForDelegate"
         assert (await proxy.pod()).spec.node_name is None
         assert source.writes == [("patch", "status")]
 
@@ -222,7 +223,7 @@ async def test_a_slow_start_is_shown_after_a_delay():
         async def starting():
             return (await proxy.pod()).status.start_time == STARTED
 
-        await until(starting)
+        await eventually(starting)
 
 
 async def test_a_deferred_proxy_shows_the_reason_and_is_never_unschedulable():
@@ -233,10 +234,10 @@ async def test_a_deferred_proxy_shows_the_reason_and_is_never_unschedulable():
         async def explained():
             return condition(await proxy.pod(), "PodScheduled")
 
-        shown = await until(explained)
+        shown = await eventually(explained)
         assert (shown.status, shown.reason) == ("False", "WaitingForCluster")
         assert "c2: not enough cpu" in shown.message
-        events = await until(source.events)
+        events = await eventually(source.events)
         assert "c2: not enough cpu" in events["Deferred"]
 
 
@@ -251,7 +252,7 @@ async def test_a_deferred_proxy_shows_when_it_is_expected_to_start():
             found = condition(await proxy.pod(), "PodScheduled")
             return found and "expected to start about 20" in found.message and found.message
 
-        text = await until(shown)
+        text = await eventually(shown)
         assert "Z in nine of ten cases; no cluster takes the pod: c2: not" in text
 
 
@@ -265,12 +266,12 @@ async def test_a_rejection_is_shown_with_the_api_servers_message():
             shown = condition(await proxy.pod(), "PodScheduled")
             return shown and "exceeded quota: small" in shown.message
 
-        await until(explained)
+        await eventually(explained)
 
         async def recorded_event():
             return (await source.events()).get("DelegateRejected")
 
-        assert "exceeded quota: small" in await until(recorded_event)
+        assert "exceeded quota: small" in await eventually(recorded_event)
 
 
 async def test_events_of_the_delegate_are_recorded_with_their_cluster():
@@ -289,7 +290,7 @@ async def test_events_of_the_delegate_are_recorded_with_their_cluster():
             events = (await source.cluster.list(EVENTS)).items
             return [event for event in events if event.reason == "FailedMount"]
 
-        (event,) = await until(recorded)
+        (event,) = await eventually(recorded)
         assert (event.type, event.message, event.count) == ("Warning", "no x", 3)
         assert event.source.component == "kubelet in c2"
         assert event.involved_object.uid == proxy.uid
@@ -395,7 +396,7 @@ async def test_an_evicted_proxy_is_deleted_and_its_finalizer_waits():
         async def going():
             return (await proxy.pod()).metadata.deletion_timestamp
 
-        await until(going)
+        await eventually(going)
         await settled()
         assert source.writes.count(("delete", "")) == 1
         proxy.gone(End.DELETED)
@@ -431,7 +432,7 @@ async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
         async def recorded_event():
             return (await source.events()).get("DelegateVanished")
 
-        await until(recorded_event)
+        await eventually(recorded_event)
 
 
 async def test_a_waiting_proxy_of_a_lost_cluster_is_bound_except_to_its_own_cluster():
@@ -456,16 +457,16 @@ async def test_pods_are_ready_again_after_kubernetes_said_otherwise_unless_their
         async def ready():
             return condition(await proxy.pod(), "Ready").status == "True"
 
-        await until(ready)
+        await eventually(ready)
         await source.set_status("a", conditions=[{"type": "Ready", "status": "False"}])
-        await until(ready)
+        await eventually(ready)
 
         source.log.decide(ClusterLost(cluster="c2"))
 
         async def unready():
             return not await ready()
 
-        await until(unready)
+        await eventually(unready)
         await settled()
         shown = condition(await proxy.pod(), "Ready")
         assert (shown.status, shown.reason) == ("False", "ClusterLost")
@@ -473,10 +474,10 @@ async def test_pods_are_ready_again_after_kubernetes_said_otherwise_unless_their
         async def told():
             return (await source.events()).get("ClusterLost")
 
-        assert await until(told) == shown.message
+        assert await eventually(told) == shown.message
 
         source.log.decide(ClusterRecovered(cluster="c2"))
-        await until(ready)
+        await eventually(ready)
 
 
 async def test_a_new_proxy_under_an_old_name_is_not_affected_by_old_decisions():
@@ -516,7 +517,7 @@ async def test_a_deleted_proxy_is_forgotten():
         proxy.release()
         await proxy.is_gone()
 
-        await until(lambda: not source.feedback._placements.ledger.placements)
+        await eventually(lambda: not source.feedback._placements.ledger.placements)
 
 
 async def test_a_burst_of_pods_is_shown_completely():
@@ -544,7 +545,7 @@ async def test_where_a_pod_goes_is_no_event_once_it_is_deleted(monkeypatch):
         async def recorded():
             return [each.metadata.name for each in (await source.cluster.list(EVENTS)).items]
 
-        assert [name.partition(".")[0] for name in await until(recorded)] == ["stays"]
+        assert [name.partition(".")[0] for name in await eventually(recorded)] == ["stays"]
 
 
 async def test_a_slow_start_in_a_burst_costs_no_write():

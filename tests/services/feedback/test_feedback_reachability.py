@@ -4,7 +4,8 @@ import pytest
 
 from mcs.kubernetes.kinds import PODS, SERVICES
 from tests.services.feedback.test_feedback import Source, condition
-from tests.services.members import settled, until
+from tests.services.members import settled
+from tools.polling import eventually
 
 ADDRESS = {"podIPs": [{"ip": "10.0.0.7"}]}
 OWNER = {
@@ -49,7 +50,7 @@ async def test_a_pod_behind_a_service_that_nothing_here_can_reach_is_not_ready()
         assert "Service web selects this pod, which runs in cluster c2" in shown.message
         assert "--joined-network c2" in shown.message
         assert (await proxy.pod()).status.pod_ip is None
-        assert (await until(source.events))["NotReachable"] == shown.message
+        assert (await eventually(source.events))["NotReachable"] == shown.message
 
 
 async def test_a_pod_that_runs_to_its_end_is_ready_behind_a_service():
@@ -89,15 +90,15 @@ async def test_readiness_follows_the_services():
         assert (await ready(proxy)).status == "True"
 
         await source.cluster.create(SERVICES, service(), namespace="default")
-        await until(lambda: _is(proxy, "False"))
+        await eventually(lambda: _is(proxy, "False"))
         change = {"spec": {"selector": {"app": "other"}}}
         await source.cluster.patch(SERVICES, "web", change, namespace="default")
-        await until(lambda: _is(proxy, "True"))
+        await eventually(lambda: _is(proxy, "True"))
         change = {"spec": {"selector": {"app": "web"}}}
         await source.cluster.patch(SERVICES, "web", change, namespace="default")
-        await until(lambda: _is(proxy, "False"))
+        await eventually(lambda: _is(proxy, "False"))
         await source.cluster.delete(SERVICES, "web", namespace="default")
-        await until(lambda: _is(proxy, "True"))
+        await eventually(lambda: _is(proxy, "True"))
 
 
 async def _is(proxy, status):

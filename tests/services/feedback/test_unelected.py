@@ -5,7 +5,8 @@ import pytest
 from mcs.errors import Conflict
 from mcs.kubernetes.kinds import PODS
 from tests.services.feedback.test_feedback import Source, condition
-from tests.services.members import KEYS, USER_POD, settled, until
+from tests.services.members import KEYS, USER_POD, settled
+from tools.polling import eventually
 
 
 async def create(source, *, annotations=None, **spec):
@@ -19,7 +20,7 @@ async def told(source):
     async def event():
         return (await source.events()).get("NotElected")
 
-    return await until(event)
+    return await eventually(event)
 
 
 async def test_a_pod_that_waits_for_the_scheduler_of_mcs_in_vain_says_so():
@@ -95,5 +96,5 @@ async def test_a_pod_that_ran_at_home_while_no_agent_did_is_let_go():
         async def gone():
             return await source.pod("a") is None
 
-        await until(gone)
+        await eventually(gone)
     assert not refusals

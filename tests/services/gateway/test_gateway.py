@@ -17,7 +17,8 @@ from mcs.services.peers.pod_streams import PodQuestion, TextAnswer
 from tests.kubernetes.nodes.test_port_forward import sent
 from tests.services.feedback.test_feedback import Source, condition
 from tests.services.feedback.test_feedback_reachability import running, service
-from tests.services.members import settled, until
+from tests.services.members import settled
+from tools.polling import eventually
 
 ADDRESS = "10.0.0.9"
 HTTP = {"name": "http", "port": 80, "targetPort": 8888, "protocol": "TCP"}
@@ -130,7 +131,7 @@ class Home(Source):
     @contextlib.asynccontextmanager
     async def connected(self, client, address="10.0.0.5"):
         """A client's connection through the Service's first port."""
-        found = await until(self.slice)
+        found = await eventually(self.slice)
         accept = self.gateways.accepting[found.ports[0].port]
         task = asyncio.create_task(accept(client, address))
         try:
@@ -149,13 +150,13 @@ async def test_a_service_reaches_its_pod_in_another_cluster_which_is_ready_then(
         await source.serve()
         proxy = await running(source)
 
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
         found = await source.slice()
         assert [each.addresses for each in found.endpoints] == [(ADDRESS,)]
         assert [each.name for each in found.ports] == ["http"]
         client = Client(b"hello ", b"there")
         async with source.connected(client):
-            await until(lambda: client.heard == b"HELLO THERE")
+            await eventually(lambda: client.heard == b"HELLO THERE")
         assert {*source.target.asked} == {("c2", "a", "8888")}
         assert all(each.closed for each in source.target.opened)
         assert (await proxy.pod()).status.pod_ip is None
@@ -164,7 +165,7 @@ async def test_a_service_reaches_its_pod_in_another_cluster_which_is_ready_then(
         counted = "gateway_bytes", "default/web"
         assert COUNTERS[counted] > 0
         await source.cluster.delete(SERVICES, "web", namespace="default")
-        await until(lambda: counted not in COUNTERS)  # else metrics grow with each name
+        await eventually(lambda: counted not in COUNTERS)  # else metrics grow with each name
 
 
 async def test_a_target_that_refuses_is_named_with_the_remedy_until_it_allows_it(monkeypatch):
@@ -175,11 +176,11 @@ async def test_a_target_that_refuses_is_named_with_the_remedy_until_it_allows_it
         await source.serve()
         proxy = await running(source)
 
-        await until(lambda: _says(proxy, "allows this with: kubectl x"))
+        await eventually(lambda: _says(proxy, "allows this with: kubectl x"))
         assert condition(await proxy.pod(), "Ready").message.endswith("kubectl x")  # to be copied
         assert await source.slice() is None
         source.target.refusal = ""
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
         assert await source.slice()
 
 
@@ -191,11 +192,11 @@ async def test_a_refusal_for_many_pods_is_written_once_for_each(monkeypatch):
         await source.serve()
         pods = [await running(source, name=name) for name in ("a", "b")]
         for pod in pods:
-            await until(lambda pod=pod: _says(pod, "pods is forbidden"))
+            await eventually(lambda pod=pod: _says(pod, "pods is forbidden"))
         await settled()
         source.writes.clear()
         before = len(source.target.asked)
-        await until(lambda: len(source.target.asked) > before + 3)
+        await eventually(lambda: len(source.target.asked) > before + 3)
         await settled()
         assert source.writes == []
 
@@ -209,14 +210,14 @@ async def test_a_pod_is_not_ready_after_a_connection_failed():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
 
         source.target.error = NoAnswer("cluster c2 does not answer")
         async with source.connected(Client()) as connection:
             with pytest.raises(Unavailable, match="c2 does not answer"):
                 await connection
-        await until(lambda: _says(proxy, "cluster c2 does not answer"))
-        await until(lambda: _is_gone(source))
+        await eventually(lambda: _says(proxy, "cluster c2 does not answer"))
+        await eventually(lambda: _is_gone(source))
 
 
 async def test_a_pod_that_does_not_answer_takes_no_connections_from_others():
@@ -224,14 +225,14 @@ async def test_a_pod_that_does_not_answer_takes_no_connections_from_others():
         await source.serve()
         pods = [await running(source, name=name) for name in ("a", "b")]
         for pod in pods:
-            await until(lambda pod=pod: is_ready(pod))
+            await eventually(lambda pod=pod: is_ready(pod))
 
         source.target.broken = "a"
         answered = 0
         for _ in range(4):
             client = Client(b"hello")
             async with source.connected(client) as connection:
-                await until(lambda client=client, each=connection: client.heard or each.done())
+                await eventually(lambda client=client, each=connection: client.heard or each.done())
             answered += client.heard == b"HELLO"
             await settled()
         assert answered >= 2
@@ -243,10 +244,10 @@ async def test_a_pod_that_is_not_ready_closes_the_way_to_no_other():
         pods = [await running(source, name=name) for name in ("a", "b")]
         source.target.broken = "a"
         pods[0].observe(conditions=[{"type": "Ready", "status": "False"}])
-        await until(lambda: is_ready(pods[0], "False"))
+        await eventually(lambda: is_ready(pods[0], "False"))
 
         await source.serve()
-        await until(source.slice)
+        await eventually(source.slice)
         await settled()
         assert "NotReachable" not in await source.events()
 
@@ -255,14 +256,14 @@ async def test_pods_stay_ready_while_their_cluster_serves_too_many_connections()
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
 
         source.target.error = Refused("cluster c2 already serves 512 connections")
         before = len(source.target.asked)
         async with source.connected(Client()) as connection:
             with pytest.raises(Refused):
                 await connection
-        await until(lambda: len(source.target.asked) == before + 2)  # it was tried once more
+        await eventually(lambda: len(source.target.asked) == before + 2)  # it was tried once more
         await settled()
         assert await is_ready(proxy)
         assert await source.slice()
@@ -277,13 +278,13 @@ async def test_connections_are_limited(monkeypatch, limit):
 
         first = Client(b"a")
         async with source.connected(first):
-            await until(lambda: first.heard)
+            await eventually(lambda: first.heard)
             async with source.connected(Client()) as second:
                 with pytest.raises(Unavailable, match="too many connections"):
                     await second
         again = Client(b"b")
         async with source.connected(again):
-            await until(lambda: again.heard)
+            await eventually(lambda: again.heard)
 
 
 async def test_one_pod_leaves_connections_to_others(monkeypatch):
@@ -295,7 +296,7 @@ async def test_one_pod_leaves_connections_to_others(monkeypatch):
 
         clients = [Client(b"a"), Client(b"b")]
         async with source.connected(clients[0]), source.connected(clients[1]):
-            await until(lambda: all(each.heard for each in clients))
+            await eventually(lambda: all(each.heard for each in clients))
             async with source.connected(Client(b"")) as third:
                 with pytest.raises(Unavailable, match="too many connections"):
                     await third
@@ -311,7 +312,7 @@ async def test_a_service_gets_ports_once_some_are_free(monkeypatch):
         assert await is_ready(proxy, "False")
 
         source.gateways.full = False
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
 
 
 async def _is_gone(source):
@@ -324,7 +325,7 @@ async def test_what_needs_an_address_for_each_pod_stays_unreachable(spec):
         await source.serve(**spec)
         proxy = await running(source)
 
-        await until(lambda: _says(proxy, "headless"))
+        await eventually(lambda: _says(proxy, "headless"))
         assert source.target.asked == []
 
 
@@ -333,7 +334,7 @@ async def test_a_pod_is_not_ready_while_one_port_of_its_service_stays_closed():
     async with Home().acting() as source:
         await source.serve(ports=[HTTP, udp])
         proxy = await running(source)
-        found = await until(source.slice)
+        found = await eventually(source.slice)
         await settled()
 
         assert [each.name for each in found.ports] == ["http"]
@@ -344,7 +345,7 @@ async def test_joined_networks_need_no_gateway():
     async with Home(joined=("c2",)).acting() as source:
         await source.serve()
         proxy = await running(source)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
         await settled()
 
         assert await source.slices() == {}
@@ -355,7 +356,7 @@ async def test_a_pod_that_runs_at_home_needs_no_gateway():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source, "c1")
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
         await settled()
 
         assert await source.slices() == {}
@@ -366,19 +367,19 @@ async def test_the_slice_goes_with_the_last_pod_and_with_the_service():
     async with Home().acting() as source:
         await source.serve()
         await running(source)
-        await until(source.slice)
+        await eventually(source.slice)
 
         await source.cluster.patch(
             SERVICES, "web", {"spec": {"selector": {"app": "other"}}}, namespace="default"
         )
-        await until(lambda: _is_gone(source))
-        await until(lambda: not source.gateways.accepting)
+        await eventually(lambda: _is_gone(source))
+        await eventually(lambda: not source.gateways.accepting)
         await source.cluster.patch(
             SERVICES, "web", {"spec": {"selector": {"app": "web"}}}, namespace="default"
         )
-        await until(source.slice)
+        await eventually(source.slice)
         await source.cluster.delete(SERVICES, "web", namespace="default")
-        await until(lambda: _is_gone(source))
+        await eventually(lambda: _is_gone(source))
 
 
 async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
@@ -386,7 +387,7 @@ async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
     async with Home().acting() as first:
         await first.serve()
         proxy = await running(first)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
     assert await first.slices() == {}  # else connections would still go to its address
     second = Home(log=first.log, cluster=first.cluster)
     second.gateways.address = "10.0.0.10"
@@ -395,7 +396,7 @@ async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
         await settled()
         assert await is_ready(proxy)
         second.target.answers.set()
-        await until(lambda: _moved(second))
+        await eventually(lambda: _moved(second))
         await settled()
 
         assert await is_ready(proxy)
@@ -422,7 +423,7 @@ async def test_network_policies_hold_for_clients_of_the_gateway():
                 PODS, name, status, namespace="default", subresource="status"
             )
         proxy = await running(source)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
         manifest = {"metadata": {"name": "hubs"}, "spec": only_hubs}
         await source.cluster.create(NETWORK_POLICIES, manifest, namespace="default")
         await settled()
@@ -440,7 +441,7 @@ async def test_network_policies_hold_for_clients_of_the_gateway():
         source.cluster.before = count
         hub, page = Client(b"hub"), Client(b"page")
         async with source.connected(hub, "10.0.0.5"), source.connected(page, "10.0.0.5"):
-            await until(lambda: (hub.heard, page.heard) == (b"HUB", b"PAGE"))
+            await eventually(lambda: (hub.heard, page.heard) == (b"HUB", b"PAGE"))
         assert len(asked) == 1
 
 
@@ -461,7 +462,7 @@ async def test_an_agent_newer_than_its_manifests_says_so_and_keeps_ready_what_no
         await source.cluster.patch(
             PODS, "a", {"metadata": {"ownerReferences": None}}, namespace="default"
         )
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
 
 
 async def test_no_service_gets_a_port_that_nodes_connect_with_another():
@@ -469,14 +470,14 @@ async def test_no_service_gets_a_port_that_nodes_connect_with_another():
     async with Home().acting() as first:
         await first.serve()
         proxy = await running(first)
-        await until(lambda: is_ready(proxy))
+        await eventually(lambda: is_ready(proxy))
     other = service(ports=[HTTP]) | {"metadata": {"name": "z"}}
     uid = (await first.cluster.create(SERVICES, other, namespace="default")).metadata.uid
     ports = {ServicePort(port=80): 11249, ServicePort(port=443): 11248}
     left = slice_manifest("z", uid, slice_spec(ADDRESS, ports))
     await first.cluster.create(SLICES, left, namespace="default")
     async with Home(log=first.log, cluster=first.cluster).acting() as second:
-        found = await until(second.slice)
+        found = await eventually(second.slice)
         assert found.ports[0].port not in (11248, 11249)
 
 
@@ -488,8 +489,8 @@ async def test_slices_of_other_controllers_stay_as_they_are():
         before = (await source.slices())["web-x1"]
         await source.serve()
         await running(source)
-        await until(source.slice)
+        await eventually(source.slice)
         await source.cluster.delete(SERVICES, "web", namespace="default")
-        await until(lambda: _is_gone(source))
+        await eventually(lambda: _is_gone(source))
 
         assert await source.slices() == {"web-x1": before}

@@ -9,7 +9,8 @@ from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 from mcs.services.informers.nodes import NodeInformer
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.services.clocks import LeapingClock
-from tests.services.members import KEYS, until
+from tests.services.members import KEYS
+from tools.polling import eventually
 
 VIRTUAL = {VIRTUAL_NODE_TAINT: PROVIDER}
 
@@ -55,7 +56,7 @@ async def test_real_and_virtual_nodes_are_kept_apart():
         assert list(names) == ["mcs-c2"]
 
         await bench.create("mcs-c3", VIRTUAL)
-        await until(lambda: "mcs-c3" in names)
+        await eventually(lambda: "mcs-c3" in names)
 
 
 async def test_handlers_get_each_change():
@@ -63,9 +64,9 @@ async def test_handlers_get_each_change():
     await bench.create("n1")
     async with bench.running() as nodes:
         await bench.cluster.patch(NODES, "n1", {"spec": {"unschedulable": True}})
-        await until(lambda: nodes.real["n1"].cordoned)
+        await eventually(lambda: nodes.real["n1"].cordoned)
         await bench.cluster.delete(NODES, "n1")
-        await until(lambda: not nodes.real)
+        await eventually(lambda: not nodes.real)
 
     assert bench.changes == [(None, "n1"), ("n1", "n1"), ("n1", None)]
 
@@ -79,7 +80,7 @@ async def test_a_full_list_removes_nodes_that_are_not_in_it():
         bench.cluster.break_watches()
         await bench.cluster.delete(NODES, "a")
         bench.cluster.compact()  # no watch can be resumed
-        await until(lambda: "a" not in nodes.real)
+        await eventually(lambda: "a" not in nodes.real)
 
     assert bench.changes == [("a", None)]
 
@@ -89,7 +90,7 @@ async def test_a_node_that_becomes_virtual_is_no_longer_real():
     await bench.create("n1")
     async with bench.running() as nodes:
         await bench.cluster.patch(NODES, "n1", {"metadata": {"labels": VIRTUAL}})
-        await until(lambda: nodes.virtual)
+        await eventually(lambda: nodes.virtual)
 
         assert not nodes.real
     assert bench.changes[1:] == [("n1", None), (None, "n1")]

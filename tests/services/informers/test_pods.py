@@ -13,7 +13,8 @@ from mcs.services.counters import COUNTERS
 from mcs.services.informers.pods import PodInformer
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.services.clocks import LeapingClock
-from tests.services.members import KEYS, until
+from tests.services.members import KEYS
+from tools.polling import eventually
 
 CONTAINERS = [{"name": "main", "image": "busybox", "resources": {"requests": {"cpu": "200m"}}}]
 
@@ -101,7 +102,7 @@ async def test_only_the_usage_of_other_pods_is_stored():
 
         await bench.label("other", x="y")
         await bench.delete("other")
-        await until(lambda: not pods.others)
+        await eventually(lambda: not pods.others)
     assert bench.used[:2] == [(None, used), (used, used)]
     assert bench.used[-1] == (used, None)
     assert bench.changes == []
@@ -136,7 +137,7 @@ async def test_handlers_get_the_pod_before_and_after_each_change():
         await bench.create(proxy_manifest("a"))
         await bench.label("a", x="y")
         await bench.delete("a")
-        await until(lambda: bench.changes and bench.changes[-1][2] is None)
+        await eventually(lambda: bench.changes and bench.changes[-1][2] is None)
 
     assert bench.changes[0] == (Role.PROXY, None, "a")
     assert bench.changes[1] == (Role.PROXY, "a", "a")
@@ -178,7 +179,7 @@ async def test_a_pod_created_again_with_the_same_name_is_another_pod():
         await bench.delete("a")
         second = await bench.create(proxy_manifest("a"))
         bench.cluster.compact()
-        await until(lambda: second.metadata.uid in pods.proxies)
+        await eventually(lambda: second.metadata.uid in pods.proxies)
 
         assert first.metadata.uid not in pods.proxies
     assert (Role.PROXY, "a", None) in bench.changes
@@ -190,7 +191,7 @@ async def test_a_pod_that_changes_its_role_moves_to_the_other_table():
     async with bench.running() as pods:
         labels = {KEYS.proxy_uid: "proxy", KEYS.attempt: "1", KEYS.source: "c1"}
         await bench.label("a", **labels)
-        await until(lambda: "proxy.1" in pods.delegates)
+        await eventually(lambda: "proxy.1" in pods.delegates)
 
         assert pods.others == {}
     assert bench.changes == [(Role.DELEGATE, None, "a")]
@@ -206,7 +207,7 @@ async def test_a_pod_with_copied_labels_does_not_replace_the_delegate(caplog):
         assert [used.name for used in pods.others.values()] == ["b-copied-for-debugging"]
 
         await bench.delete("b-copied-for-debugging")
-        await until(lambda: not pods.others)
+        await eventually(lambda: not pods.others)
         assert pods.delegates["proxy.1"].metadata.name == "a"
     assert "are a copy of those of pod" in caplog.text
 
@@ -254,7 +255,7 @@ async def test_a_pod_that_a_handler_cannot_take_delays_no_other_i8(caplog):
         assert len(pods.proxies) == 3
         await bench.cluster.create(PODS, proxy_manifest("odd-2"), namespace="default")
         await bench.cluster.create(PODS, proxy_manifest("later"), namespace="default")
-        await until(lambda: (Role.PROXY, None, "later") in bench.changes)
+        await eventually(lambda: (Role.PROXY, None, "later") in bench.changes)
 
     assert COUNTERS == {("objects_skipped", "pods"): 2}
     assert "Pod default/odd-2 is skipped" in caplog.text

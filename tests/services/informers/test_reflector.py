@@ -11,8 +11,7 @@ from mcs.errors import Busy, Forbidden, NotFound, Unreachable
 from mcs.kubernetes.kinds import LEASES
 from mcs.services.informers.reflector import Reflector
 from mcs.testing.api_server.cluster import MemoryCluster
-
-PATIENCE_S = 30
+from tools.polling import eventually
 
 
 class QuickClock:
@@ -41,31 +40,21 @@ class Picture:
         self.names = set()
         self.lists = 0
         self.changes = []
-        self.changed = asyncio.Event()
 
     def replace(self, items):
         self.names = {item.metadata.name for item in items}
         self.lists += 1
-        self.changed.set()
 
     def update(self, item):
         self.names.add(item.metadata.name)
         self.changes.append(("change", item.metadata.name))
-        self.changed.set()
 
     def delete(self, item):
         self.names.discard(item.metadata.name)
         self.changes.append(("remove", item.metadata.name))
-        self.changed.set()
-
-    async def until(self, condition):
-        async with asyncio.timeout(PATIENCE_S):
-            while not condition():
-                self.changed.clear()
-                await self.changed.wait()
 
     async def shows(self, *names):
-        await self.until(lambda: self.names == set(names))
+        await eventually(lambda: self.names == set(names), interval_s=0)
 
 
 class World:
@@ -97,9 +86,7 @@ class World:
 
 async def watching(world):
     """Wait until the reflector's watch is open."""
-    async with asyncio.timeout(PATIENCE_S):
-        while not world.cluster.watches:
-            await asyncio.sleep(0)
+    await eventually(lambda: world.cluster.watches, interval_s=0)
 
 
 async def test_a_full_list_comes_before_changes():
@@ -253,7 +240,7 @@ async def test_a_watch_that_never_opens_causes_a_relist():
 
     world.cluster.before = fail
     async with world.running():
-        await world.picture.until(lambda: world.picture.lists == 3)
+        await eventually(lambda: world.picture.lists == 3, interval_s=0)
         await world.create("a")
         await world.picture.shows("a")
 
@@ -267,7 +254,7 @@ async def test_watches_that_end_at_once_are_opened_again_with_delays():
 
     world.cluster.after = end
     async with world.running():
-        await world.picture.until(lambda: world.picture.lists == 2)
+        await eventually(lambda: world.picture.lists == 2, interval_s=0)
 
     assert len(world.clock.waits) >= 3
 

@@ -14,14 +14,15 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.services.log.cluster_status import ClusterStatus, Removal
-from tests.services.members import Log, running, until
+from tests.services.members import Log, running
+from tools.polling import eventually
 
 
 @contextlib.asynccontextmanager
 async def read(log, set_schema=lambda _: None):
     cluster_status = ClusterStatus(log.broker.connect())
     async with running(cluster_status):
-        await until(cluster_status.caught_up.is_set)
+        await eventually(cluster_status.caught_up.is_set)
         cluster_status.subscribe_schema(set_schema)
         yield cluster_status
 
@@ -50,7 +51,7 @@ async def test_handlers_are_called_for_events_about_clusters_only():
         log.decide(SchedulerHeartbeat())
         log.decide(ClusterLost(cluster="c2"))
 
-        await until(lambda: calls)
+        await eventually(lambda: calls)
     assert calls == ["c2"]
 
 
@@ -64,10 +65,10 @@ async def test_a_newer_schema_than_the_schedulers_know_is_a_warning(when, caplog
     async with read(log) as cluster_status:
         if when == "after":
             log.decide(activated)
-        await until(lambda: "this agent those of schema 2" in caplog.text)
+        await eventually(lambda: "this agent those of schema 2" in caplog.text)
         caplog.clear()
         log.decide(msgspec.structs.replace(activated, schema=2))
-        await until(lambda: cluster_status.schema == 2)
+        await eventually(lambda: cluster_status.schema == 2)
     assert "upgrade the schedulers" not in caplog.text
 
 
@@ -79,7 +80,7 @@ async def test_the_schema_is_set_once_the_log_was_read_and_at_each_change(monkey
     log.decide(activated)
     async with read(log, set_schema=schemas.append):
         log.decide(msgspec.structs.replace(activated, schema=9))
-        await until(lambda: len(schemas) == 2)
+        await eventually(lambda: len(schemas) == 2)
 
     assert schemas == [1, 2]
 

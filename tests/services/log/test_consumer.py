@@ -15,7 +15,8 @@ from mcs.events.observations import PodGone, ResyncStarted
 from mcs.ports import Stream
 from mcs.services.counters import COUNTERS
 from mcs.services.log.consumer import StreamConsumer
-from tests.services.members import Log, until
+from tests.services.members import Log
+from tools.polling import eventually
 
 
 class Reading:
@@ -68,7 +69,7 @@ async def test_only_frames_of_the_subject_are_delivered_and_in_order():
         assert reading.consumer.position == 5
 
         log.observe("c1", "capacity", gone("d"))
-        await until(lambda: len(reading.frames) == 4)
+        await eventually(lambda: len(reading.frames) == 4)
 
 
 async def test_a_consumer_continues_after_its_position():
@@ -103,7 +104,7 @@ async def test_a_trim_does_not_prevent_a_consumer_from_catching_up():
     reading = observations(log)
     reading.consumer._log = Trimming(log)
     async with reading:
-        await until(reading.consumer.caught_up.is_set)
+        await eventually(reading.consumer.caught_up.is_set)
 
     assert reading.frames == []
 
@@ -130,7 +131,7 @@ async def test_reached_waits_for_a_sequence():
     async with observations(log) as reading:
         waiting = asyncio.create_task(reading.consumer.reached(2))
         log.observe("c1", "capacity", gone("a"))
-        await until(lambda: reading.consumer.position == 1)
+        await eventually(lambda: reading.consumer.position == 1)
         assert not waiting.done()
 
         log.observe("c1", "capacity", gone("b"))

@@ -6,7 +6,8 @@ from mcs.events.observations import Phase
 from mcs.events.subjects import delegate_channel
 from mcs.services.log.placement_ledger import PlacementLedger
 from tests.decisions.placements import ID, observed, placed, updated, withdrawn
-from tests.services.members import Log, running, until
+from tests.services.members import Log, running
+from tools.polling import eventually
 
 
 @contextlib.asynccontextmanager
@@ -62,7 +63,7 @@ async def test_handlers_are_called_after_each_event_was_folded():
     async with read(followed):
         sequence = log.decide(placed(), target="c2", source="c1")
         log.decide(withdrawn(), target="c2", source="c1")
-        await until(lambda: len(calls) == 2)
+        await eventually(lambda: len(calls) == 2)
 
     assert calls == [(placed(), sequence), (withdrawn(), sequence)]
     assert followed.last.sequence == sequence + 1

@@ -6,8 +6,9 @@ from mcs.events.observations import DelegateObserved, DelegateReported
 from mcs.kubernetes.kinds import EVENTS
 from mcs.services.observer.delegate_events import BATCH_S, MAX_REASONS, MAX_TEXTS, DelegateEvents
 from tests.services.clocks import turns
-from tests.services.members import running, until
+from tests.services.members import running
 from tests.services.observer.test_observer import TO_C1, Target
+from tools.polling import eventually
 
 
 class Reported(Target):
@@ -53,7 +54,7 @@ async def test_normal_events_are_published_together():
         assert target.reasons() == []
 
         await target.clock.advance(BATCH_S)
-        await until(target.reasons)
+        await eventually(target.reasons)
 
     assert target.reasons() == [["Pulled", "Created", "Started"]]
 
@@ -64,7 +65,7 @@ async def test_a_warning_is_published_at_once_after_what_came_before_it():
         await target.event(pod, "Pulling")
         await target.event(pod, "Failed", type="Warning")
 
-        await until(target.reasons)
+        await eventually(target.reasons)
         assert target.reasons() == [["Pulling", "Failed"]]
 
 
@@ -108,7 +109,7 @@ async def test_the_last_events_of_a_delegate_that_is_gone_are_published():
         await target.event(pod, "Killing")
         await target.delete("d")
         await target.clock.advance(BATCH_S)
-        await until(target.reasons)
+        await eventually(target.reasons)
 
     assert target.reasons() == [["Killing"]]
 

@@ -45,7 +45,8 @@ from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import Fate
 from tests.kubernetes.proxies import admitted as as_proxy
 from tests.services.clocks import HandClock, turns
-from tests.services.members import KEYS, Log, until
+from tests.services.members import KEYS, Log
+from tools.polling import eventually
 
 CONTAINERS = [{"name": "main", "image": "busybox", "resources": {"requests": {"cpu": "200m"}}}]
 TO_C1, TO_C3 = "delegate.c1", "delegate.c3"
@@ -222,7 +223,7 @@ async def test_lists_are_read_only_after_the_start_is_stored():
 
         reachable.set()
         await target.clock.advance(10)
-        await until(target.observer.complete.is_set)
+        await eventually(target.observer.complete.is_set)
         assert target.cluster.requests > 0
 
 
@@ -275,7 +276,7 @@ async def test_changes_of_nodes_are_published_with_their_pools():
         await target.node("n2", agentpool="b")
         await target.cluster.patch(NODES, "n1", {"spec": {"unschedulable": True}})
         await target.cluster.delete(NODES, "n2")
-        await until(lambda: target.published("capacity", NodePoolGone))
+        await eventually(lambda: target.published("capacity", NodePoolGone))
 
     after = target.published("capacity")[4:]
     assert kinds(after) == [
@@ -299,12 +300,12 @@ async def test_pods_use_capacity_from_their_binding_to_their_end():
         await target.cluster.create(
             PODS, binding, namespace="default", name="other", subresource="binding"
         )
-        await until(lambda: target.published("capacity", PodObserved))
+        await eventually(lambda: target.published("capacity", PodObserved))
         summed = target.observer.usage.used
         assert summed["n1"]["cpu"] == 200
 
         await target.status("other", phase="Succeeded")
-        await until(lambda: target.published("capacity", PodGone))
+        await eventually(lambda: target.published("capacity", PodGone))
         await target.delete("other")
         await target.settled()
         assert summed == {}
@@ -319,7 +320,7 @@ async def test_a_full_resync_publishes_pods_in_columns():
         await target.pod(name, nodeName="n1")
     async with target.running():
         await target.pod("c", nodeName="n1")
-        await until(lambda: target.published("capacity", PodObserved))
+        await eventually(lambda: target.published("capacity", PodObserved))
 
     published = kinds(target.published("capacity"))
     assert published == ["ResyncStarted", "PodsObserved", "ResyncCompleted", "PodObserved"]
@@ -369,11 +370,11 @@ async def test_proxies_and_virtual_nodes_are_no_capacity():
     await target.proxy("proxy")
     async with target.running():
         await target.cluster.patch(NODES, "mcs-c3", {"spec": {"unschedulable": True}})
-        await until(lambda: len(target.published("proxy", VirtualNodeObserved)) == 2)
+        await eventually(lambda: len(target.published("proxy", VirtualNodeObserved)) == 2)
         assert target.published("capacity", NodeObserved, PodObserved) == []
 
         await target.cluster.delete(NODES, "mcs-c3")
-        await until(lambda: len(target.published("proxy", VirtualNodeObserved)) == 3)
+        await eventually(lambda: len(target.published("proxy", VirtualNodeObserved)) == 3)
 
     assert target.published("proxy", VirtualNodeObserved) == [
         VirtualNodeObserved(target="c3"),
@@ -387,9 +388,9 @@ async def test_a_proxys_deletion_and_end_are_published():
     async with target.running():
         pod = await target.proxy("proxy", finalizers=[KEYS.finalizer])
         await target.delete("proxy", grace_s=30)
-        await until(lambda: target.published("proxy", ProxyDeleting))
+        await eventually(lambda: target.published("proxy", ProxyDeleting))
         await target.patch("proxy", {"finalizers": None})
-        await until(lambda: target.published("proxy", ProxyGone))
+        await eventually(lambda: target.published("proxy", ProxyGone))
 
     events = target.published("proxy", ProxyObserved, ProxyDeleting, ProxyGone)
     assert kinds(events)[:2] == ["ProxyObserved", "ProxyDeleting"]
@@ -429,7 +430,7 @@ async def test_the_end_of_a_delegate_follows_from_its_last_known_state():
                 target.pods.replace([])
             else:
                 await target.delete("d")
-            await until(lambda target=target: target.published(TO_C1, DelegateGone))
+            await eventually(lambda target=target: target.published(TO_C1, DelegateGone))
         (gone,) = target.published(TO_C1, DelegateGone)
         ends[end] = gone.end
         assert (gone.placement, gone.namespace, gone.name) == ("u1.1", "default", "d")
@@ -442,7 +443,7 @@ async def test_the_first_delegate_of_a_source_opens_its_channel_with_a_resync():
     async with target.running():
         lists = target.cluster.requests
         await target.delegate("d", "u1", source="c3")
-        await until(lambda: TO_C3 in target.observer.resyncs)
+        await eventually(lambda: TO_C3 in target.observer.resyncs)
 
     events = target.published(TO_C3)
     assert kinds(events) == [
@@ -462,7 +463,7 @@ async def test_a_rejection_may_be_a_channels_first_event():
     async with target.running():
         event = DelegateRejected(placement="u1.1", namespace="n", name="d", reason="Forbidden")
         await target.publisher.publish(TO_C3, event)
-        await until(lambda: TO_C3 in target.observer.resyncs)
+        await eventually(lambda: TO_C3 in target.observer.resyncs)
 
     assert kinds(target.published(TO_C3))[:2] == ["ResyncStarted", "DelegateRejected"]
 
@@ -484,7 +485,9 @@ async def test_after_a_restart_only_vanished_delegates_are_reported_gone():
         await first.delegate(uid, uid)
     async with first.running():
         await first.status("ends", phase="Succeeded")
-        await until(lambda: any(e.phase.ended for e in first.published(TO_C1, DelegateObserved)))
+        await eventually(
+            lambda: any(e.phase.ended for e in first.published(TO_C1, DelegateObserved))
+        )
     await first.delete("vanishes")
     await first.delete("ends")
     placed(log, "never-seen")
@@ -508,7 +511,7 @@ async def test_a_deletion_observed_before_a_restart_is_the_end_of_the_delegate()
     await first.delegate("d", "u1", nodeName="n1", terminationGracePeriodSeconds=30)
     async with first.running():
         await first.delete("d", grace_s=30)
-        await until(lambda: any(e.deleting for e in first.published(TO_C1, DelegateObserved)))
+        await eventually(lambda: any(e.deleting for e in first.published(TO_C1, DelegateObserved)))
     await first.delete("d")
     second = Target(log, first.cluster, epoch=2)
     async with second.running():
@@ -542,7 +545,7 @@ async def test_a_resync_on_request_publishes_everything_again():
         await running.clock.advance(10)
         assert target.observer.request_resync()
         known = dict(target.observer.resyncs)
-        await until(
+        await eventually(
             lambda: all(target.observer.resyncs[name] > started for name, started in known.items())
         )
 
@@ -567,7 +570,7 @@ async def test_a_single_channel_can_be_resynced():
         await target.clock.advance(10)
         before = dict(target.observer.resyncs)
         assert target.observer.request_resync("capacity")
-        await until(lambda: target.observer.resyncs["capacity"] > before["capacity"])
+        await eventually(lambda: target.observer.resyncs["capacity"] > before["capacity"])
         await target.settled()
 
     assert target.observer.resyncs["proxy"] == before["proxy"]
@@ -577,7 +580,7 @@ async def test_the_cluster_channel_has_a_resync_too():
     target = Target()
     async with target.running():
         assert target.observer.request_resync("cluster")
-        await until(lambda: "cluster" in target.observer.resyncs)
+        await eventually(lambda: "cluster" in target.observer.resyncs)
 
     assert kinds(target.published("cluster")) == ["ResyncStarted", "ResyncCompleted"]
 
@@ -589,7 +592,7 @@ async def test_requests_for_resyncs_are_limited():
         assert not target.observer.request_resync("no-such-channel")
         await target.clock.advance(10)
         assert target.observer.request_resync("capacity")
-        await until(lambda: target.observer.resyncs["capacity"] > 1)
+        await eventually(lambda: target.observer.resyncs["capacity"] > 1)
         assert not target.observer.request_resync("capacity")
 
 
@@ -612,7 +615,7 @@ async def test_a_change_of_schema_publishes_everything_again(monkeypatch):
         for schema in (1, 2):
             before = dict(target.observer.resyncs)
             target.observer.set_schema(schema)
-            await until(
+            await eventually(
                 lambda before=before: all(
                     target.observer.resyncs[name] > started for name, started in before.items()
                 )

@@ -12,8 +12,9 @@ from mcs.ports import Patch
 from mcs.services.observer.missing import RETRY_S
 from mcs.services.observer.throttle import BURST, INTERVAL_S
 from mcs.services.pod_writes import post_to_pod
-from tests.services.members import KEYS, until
+from tests.services.members import KEYS
 from tests.services.observer.test_observer import TO_C1, Target, placed
+from tools.polling import eventually
 
 
 def changes(target):
@@ -35,7 +36,7 @@ async def test_each_change_gives_another_digest_and_nothing_of_the_pod():
         await target.patch("a", {"annotations": {"note": "hunter2"}, "labels": {"app": "b"}})
         image = {"spec": {"containers": [{"name": "main", "image": "busybox:2"}]}}
         await target.cluster.patch(PODS, "a", image, namespace="default", type=Patch.STRATEGIC)
-        await until(lambda: changes(target) == 2)
+        await eventually(lambda: changes(target) == 2)
         await annotate(target, note=None)
 
     assert changes(target) == 3
@@ -76,10 +77,10 @@ async def test_a_proxy_that_changes_all_the_time_is_published_seldom():
         assert changes(target) == BURST
 
         await target.patch("b", {"annotations": {"note": "1"}})
-        await until(lambda: changes(target) == BURST + 1)
+        await eventually(lambda: changes(target) == BURST + 1)
 
         await target.clock.advance(INTERVAL_S)
-        await until(lambda: changes(target) == BURST + 2)
+        await eventually(lambda: changes(target) == BURST + 2)
 
 
 async def test_changes_of_a_proxy_that_has_ended_are_not_published():

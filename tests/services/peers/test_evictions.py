@@ -7,7 +7,8 @@ from mcs.kubernetes.kinds import PODS
 from mcs.names import virtual_node
 from mcs.services.peers.evictions import EvictionReviewer, ProxyEvictor
 from mcs.testing.api_server.cluster import MemoryCluster
-from tests.services.members import KEYS, Log, Member, manifest, until
+from tests.services.members import KEYS, Log, Member, manifest
+from tools.polling import eventually
 
 REFUSAL = "Cannot evict pod as it would violate the pod's disruption budget."
 
@@ -47,7 +48,7 @@ class Federation:
         await self.source.bind(name, virtual_node("c2"))
         made = msgspec.json.decode(manifest(name=name, uid=proxy.metadata.uid))
         delegate = await self.target.cluster.create(PODS, made, namespace="default")
-        await until(lambda: self._is_bound(proxy.metadata.uid))
+        await eventually(lambda: self._is_bound(proxy.metadata.uid))
         return delegate.metadata.name
 
     def _is_bound(self, uid):
@@ -72,7 +73,9 @@ async def test_an_eviction_of_a_delegate_evicts_its_proxy_as_budgets_there_allow
         assert await federation.evict(first, dryRun=True) == (True, {})
         assert await federation.evict(first) == (True, {})
         assert (await federation.source.pod("a")).metadata.deletion_timestamp
-        await until(lambda: federation.evict(first))  # a repeated request is no second eviction
+        await eventually(
+            lambda: federation.evict(first)
+        )  # a repeated request is no second eviction
 
         allowed, status = await federation.evict(second)
         assert not allowed

@@ -9,7 +9,8 @@ from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.user_pod import user_pod
 from mcs.projections.ledger import Ledger
 from mcs.services.peers.manifests import ProxyManifests
-from tests.services.members import KEYS, Log, Member, settled, until
+from tests.services.members import KEYS, Log, Member, settled
+from tools.polling import eventually
 
 
 class Source(Member):
@@ -32,7 +33,7 @@ class Source(Member):
         self.placed = placed
         if read:
             self.ledger.apply(placed, sequence=1)
-        await until(lambda: uid in self.pods.proxies)
+        await eventually(lambda: uid in self.pods.proxies)
         return uid
 
     async def ask(self, *uids, asker="c2"):
@@ -60,7 +61,7 @@ async def test_no_other_cluster_and_no_other_pod_is_served():
         uid = await source.place()
         plain = await source.create_pod(name="plain", labels={KEYS.proxy_uid: uid})
         waits = await source.create_proxy("waits")
-        await until(lambda: waits.metadata.uid in source.pods.proxies)
+        await eventually(lambda: waits.metadata.uid in source.pods.proxies)
 
         assert await source.ask(uid, asker="c3") == [None]
         others = (plain.metadata.uid, waits.metadata.uid, "nobody's")
@@ -85,7 +86,7 @@ async def test_a_pod_that_was_changed_since_its_placement_is_published_at_once()
         before = source.pods.proxies[uid]
         note = {"metadata": {"annotations": {"note": "1"}}}
         await source.cluster.patch(PODS, "a", note, namespace="default")
-        await until(lambda: source.pods.proxies[uid] is not before)
+        await eventually(lambda: source.pods.proxies[uid] is not before)
 
         (pod,) = await source.ask(uid)
 

@@ -14,7 +14,8 @@ from mcs.kubernetes.objects.results import NAMED_BY, TASK_RESULTS
 from mcs.projections.placement import Placement
 from mcs.services.peers import results
 from mcs.services.peers.results import BATCH, Found, ResultCollector, ResultReader
-from tests.services.members import Log, Member, manifest, running, settled, until
+from tests.services.members import Log, Member, manifest, running, settled
+from tools.polling import eventually
 
 ANNOTATIONS = {NAMED_BY: "w-1"}
 
@@ -49,7 +50,7 @@ class Federation:
             self.source.running(self.collector),
             self.target.running(*(services or (self.reader,))),
         ):
-            await until(self.target.pods.synced.is_set)
+            await eventually(self.target.pods.synced.is_set)
             yield self
 
     async def step(self, name="a", **outputs):
@@ -62,7 +63,7 @@ class Federation:
         if outputs:
             body = {"metadata": {"name": delegate.metadata.name}, "outputs": outputs}
             await self.target.cluster.create(TASK_RESULTS, body, namespace="default")
-        await until(lambda: f"{uid}.1" in self.target.pods.delegates)
+        await eventually(lambda: f"{uid}.1" in self.target.pods.delegates)
         return proxy, Placement(id=f"{uid}.1", uid=uid, attempt=1, target="c2")
 
     def written(self):
@@ -73,7 +74,7 @@ class Federation:
     async def settle(self, proxy, latest):
         """The state of a proxy's results once it is known."""
         self.collector.want(proxy, latest)
-        await until(lambda: not self.collector.results(proxy, latest).due)
+        await eventually(lambda: not self.collector.results(proxy, latest).due)
         return self.collector.results(proxy, latest)
 
 
@@ -152,12 +153,12 @@ async def test_results_wait_for_a_target_that_is_away_and_the_user_sees_why():
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
         federation.collector.want(proxy, latest)
-        await until(lambda: federation.late)
+        await eventually(lambda: federation.late)
         assert "ended in cluster c2; awaits its results" in federation.late["a"]
         assert federation.collector.results(proxy, latest).due
 
         async with running(federation.reader):
-            await until(federation.written)
+            await eventually(federation.written)
 
 
 async def test_results_of_a_lost_cluster_are_given_up():
@@ -165,7 +166,7 @@ async def test_results_of_a_lost_cluster_are_given_up():
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
         federation.source.log.decide(ClusterLost(cluster="c2"))
-        await until(lambda: federation.source.cluster_status.lost)
+        await eventually(lambda: federation.source.cluster_status.lost)
         assert await federation.settle(proxy, latest) == Results(lost="the cluster is lost")
 
 
@@ -174,7 +175,7 @@ async def test_results_of_a_deleted_delegate_are_lost():
         proxy, latest = await federation.step(result="42")
         name = f"c1-default-{proxy.metadata.name}"
         await federation.target.cluster.delete(PODS, name, namespace="default", grace_s=0)
-        await until(lambda: not federation.target.pods.delegates)
+        await eventually(lambda: not federation.target.pods.delegates)
         assert "deleted" in (await federation.settle(proxy, latest)).lost
 
 
@@ -205,7 +206,7 @@ async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
 
         assert "must be of type string" in (await federation.settle(*bad)).lost
         assert await federation.settle(*good) == Results()
-        await until(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
+        await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
 
 
 async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
@@ -213,7 +214,7 @@ async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
         federation.collector.want(proxy, latest)
-        await until(lambda: federation.late)
+        await eventually(lambda: federation.late)
         federation.collector.forget(proxy.metadata.uid)
         async with running(federation.reader):
             await settled()

@@ -119,15 +119,6 @@ class Terms:
         self.processes[name] = process
         return process
 
-    async def until(self, condition, *, seconds=60):
-        """Wait in virtual time; returns how many of its seconds it took."""
-        loop = asyncio.get_running_loop()
-        began = loop.time()
-        async with asyncio.timeout(seconds):
-            while not condition():
-                await asyncio.sleep(0.01)
-        return loop.time() - began
-
     def decided(self, kind):
         """Every decision of a kind, in order."""
         frames = (codec.decode_decision(m.subject, m.data)[0] for m in self.messages)

@@ -12,6 +12,7 @@ from tests.log_builder import node
 from tests.random_histories import RandomWorld, fold_tail
 from tests.services.clocks import LeapingClock
 from tests.services.logs import WorldLog
+from tools.polling import eventually
 
 
 def two_sizes():
@@ -53,9 +54,7 @@ async def test_it_reports_each_hour_and_at_its_end_and_appends_nothing(caplog):
     log = WorldLog(two_sizes()).connection
     before = [(await log.info(stream)).last for stream in Stream]
     running = asyncio.create_task(rehearse(log, None, HourlyClock(), "binpack"))
-    async with asyncio.timeout(60):
-        while "3 large → small" not in caplog.text:
-            await asyncio.sleep(0.01)
+    await eventually(lambda: "3 large → small" in caplog.text)
     caplog.clear()
     running.cancel()
     with pytest.raises(asyncio.CancelledError):

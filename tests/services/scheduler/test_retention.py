@@ -22,6 +22,7 @@ from tests.histories.later_versions import raise_number
 from tests.log_builder import delegate, node, proxy
 from tests.services.scheduler.terms import Terms, virtually
 from tests.services.scheduler.test_snapshots import forged
+from tools.polling import eventually
 
 BRIEF = {
     "policy": Policy(compact_every_s=30),
@@ -38,13 +39,13 @@ def first(terms, stream):
 async def long_history(terms):
     """An active scheduler, a pod that runs from the beginning on, and a trimmed log."""
     scheduler = terms.start("s1")
-    await terms.until(lambda: scheduler.active)
+    await eventually(lambda: scheduler.active)
     terms.agents.join("c1", node(cpu=100_000))
     terms.agents.proxies("c1", proxy("old"))
-    await terms.until(lambda: terms.placements == ["old.1"])
+    await eventually(lambda: terms.placements == ["old.1"])
     running = delegate("old.1", node="n1", phase=Phase.RUNNING)
     terms.agents.delegates("c1", "c1", running)
-    await terms.until(lambda: first(terms, Stream.OBSERVATIONS) > 1, seconds=120)
+    await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1, timeout_s=120)
     return scheduler
 
 
@@ -57,9 +58,9 @@ async def test_the_log_is_trimmed_and_a_new_scheduler_starts_from_what_is_left(c
         assert first(terms, Stream.DECISIONS) > 1
         first_one.kill()
         second = terms.start("s2")
-        await terms.until(lambda: second.active)
+        await eventually(lambda: second.active)
         terms.agents.proxies("c1", proxy("new"))
-        await terms.until(lambda: "new.1" in terms.placements)
+        await eventually(lambda: "new.1" in terms.placements)
         assert second.scheduler.state.ledger.placements["old.1"].started
         assert [name for name in terms.bucket if name.startswith("base-")]
 
@@ -72,9 +73,9 @@ def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name, by, m
             (await long_history(terms)).kill()
             raise_number(monkeypatch, name, by)
             second = terms.start("s2")
-            await terms.until(lambda: second.active)
+            await eventually(lambda: second.active)
             terms.agents.proxies("c1", proxy("new"))
-            await terms.until(lambda: "new.1" in terms.placements)
+            await eventually(lambda: "new.1" in terms.placements)
             assert second.scheduler.state.ledger.placements["old.1"].started
 
     upgrade()
@@ -87,7 +88,7 @@ async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
         for name, packed in terms.bucket.items():
             terms.bucket[name] = forged(packed, rules=RULES + 1, version="9.9")
         second = terms.start("s2")
-        await terms.until(second.task.done)
+        await eventually(second.task.done)
 
         with pytest.raises(NewerFormat) as refused:
             await second.task
@@ -107,20 +108,20 @@ async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
         assert not second.active
         assert "the log was trimmed" in caplog.text
         second.snapshots.mend()
-        await terms.until(lambda: second.active)
+        await eventually(lambda: second.active)
 
 
 @virtually
 async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
     async with Terms(**BRIEF) as terms:
         scheduler = terms.start("s1")
-        await terms.until(lambda: scheduler.active)
+        await eventually(lambda: scheduler.active)
         terms.agents.join("c1", node(cpu=100_000))
-        await terms.until(lambda: any(name.startswith("base-") for name in terms.bucket))
+        await eventually(lambda: any(name.startswith("base-") for name in terms.bucket))
         (name,) = (name for name in terms.bucket if name.startswith("base-"))
         terms.bucket[name] = forged(terms.bucket[name], format=99)
-        await terms.until(
-            lambda: "not trimmed now: written by a newer mcs" in caplog.text, seconds=120
+        await eventually(
+            lambda: "not trimmed now: written by a newer mcs" in caplog.text, timeout_s=120
         )
 
         assert name in terms.bucket
@@ -146,17 +147,17 @@ async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
 async def test_an_operator_has_the_past_erased():
     async with Terms(keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0) as terms:
         scheduler = terms.start("s1")
-        await terms.until(lambda: scheduler.active)
+        await eventually(lambda: scheduler.active)
         terms.agents.join("c1", node(cpu=100_000))
         terms.agents.proxies("c1", proxy("old"))
-        await terms.until(lambda: terms.placements == ["old.1"])
-        await terms.until(lambda: terms.bucket)
+        await eventually(lambda: terms.placements == ["old.1"])
+        await eventually(lambda: terms.bucket)
         stale = set(terms.bucket)
         commanded = terms.agents.command(id="1", verb=Verb.ERASE, by="ann")
-        await terms.until(lambda: first(terms, Stream.OBSERVATIONS) > 1)
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1)
         assert first(terms, Stream.OBSERVATIONS) > commanded
         assert terms.decided(CompactionStarted)[0].erased_by == "ann"
-        await terms.until(lambda: not stale & set(terms.bucket))
+        await eventually(lambda: not stale & set(terms.bucket))
 
         findings = await verified(terms)
         assert (findings.whole, findings.erased_by) == (True, "ann")
@@ -177,12 +178,12 @@ async def test_a_full_log_is_trimmed_early_and_decisions_go_on():
         policy=Policy(compact_every_s=30), keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0
     ) as terms:
         scheduler = terms.start("s1")
-        await terms.until(lambda: scheduler.active)
+        await eventually(lambda: scheduler.active)
         terms.agents.join("c1", node(cpu=100_000))
-        await terms.until(lambda: terms.decided(CompactionCompleted), seconds=120)
+        await eventually(lambda: terms.decided(CompactionCompleted), timeout_s=120)
         stored = sum(len(each.messages) for each in terms.broker.streams.values())
         terms.broker.max_messages = stored + 20
-        await terms.until(lambda: first(terms, Stream.OBSERVATIONS) > 1, seconds=120)
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1, timeout_s=120)
 
         terms.agents.proxies("c1", proxy("new"))
-        await terms.until(lambda: "new.1" in terms.placements)
+        await eventually(lambda: "new.1" in terms.placements)

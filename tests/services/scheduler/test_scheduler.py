@@ -18,6 +18,7 @@ from mcs.services.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from mcs.testing.event_log import Fate, MemoryBroker
 from tests.log_builder import World, node, proxy
+from tools.polling import eventually
 
 # Long enough that a short pause of the machine does not cause a claim.
 SLOW = SchedulerSettings(silence_s=1.5, mark_s=0.02, rest_s=0.02, retry_s=0.01)
@@ -76,17 +77,11 @@ def of(broker, kind):
     return [event for _, event in decided(broker) if isinstance(event, kind)]
 
 
-async def until(condition, *, seconds=60):
-    async with asyncio.timeout(seconds):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 async def test_a_scheduler_claims_an_idle_log_and_sends_heartbeats():
     broker = MemoryBroker(SystemClock())
     subject, _ = scheduler(broker)
     async with running(subject):
-        await until(lambda: len(of(broker, SchedulerHeartbeat)) > 2)
+        await eventually(lambda: len(of(broker, SchedulerHeartbeat)) > 2)
 
     assert [c.term for c in of(broker, SchedulerClaimed)] == [1]
 
@@ -97,10 +92,10 @@ async def test_an_observation_becomes_a_decision(caplog):
     agents = Agents(broker)
     subject, _ = scheduler(broker)
     async with running(subject):
-        await until(lambda: subject.active)
+        await eventually(lambda: subject.active)
         agents.join("c1", node())
         agents.proxies("c1", proxy())
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
 
     assert [(p.name, p.target) for p in of(broker, PodPlaced)] == [("pod-u1", "c1")]
     assert "decided: pod.placed source=c1 namespace=default name=pod-u1 target=c1" in caplog.text
@@ -116,7 +111,7 @@ async def test_decisions_beyond_one_cycle_follow_in_the_next_at_once():
     world.join("c1", node(cpu=9000))
     world.proxies("c1", *[proxy(f"u{number}") for number in range(20)])
     async with running(subject):
-        await until(lambda: len(of(broker, PodPlaced)) == 20)
+        await eventually(lambda: len(of(broker, PodPlaced)) == 20)
     cycles = len(broker.streams[Stream.DECISIONS].messages)
     assert cycles > 3
     assert not of(broker, SchedulerHeartbeat)
@@ -128,18 +123,18 @@ async def test_of_two_schedulers_one_is_active_and_the_other_takes_over():
     first, connection = scheduler(broker, "s1")
     second, _ = scheduler(broker, "s2", SLOW)
     async with running(first, second):
-        await until(lambda: first.active)
+        await eventually(lambda: first.active)
         agents.join("c1", node())
         agents.proxies("c1", proxy("u1"))
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
         assert not second.active
 
         connection.cut()
-        await until(lambda: second.active)
+        await eventually(lambda: second.active)
         agents.proxies("c1", proxy("u2"))
-        await until(lambda: len(of(broker, PodPlaced)) == 2)
+        await eventually(lambda: len(of(broker, PodPlaced)) == 2)
         connection.mend()
-        await until(lambda: not first.active)
+        await eventually(lambda: not first.active)
 
     assert [c.term for c in of(broker, SchedulerClaimed)][:2] == [1, 2]
     placements = [p.placement for p in of(broker, PodPlaced)]
@@ -151,18 +146,18 @@ async def test_a_scheduler_that_loses_leadership_drops_its_caches():
     agents = Agents(broker)
     first, connection = scheduler(broker)
     async with running(first):
-        await until(lambda: first.active)
+        await eventually(lambda: first.active)
         agents.join("c1", node())
         agents.proxies("c1", proxy("u1"))
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
         led = first.state
         assert led.inventory.cache is not None
         connection.cut()
         second, _ = scheduler(broker, "s2")
         async with running(second):
-            await until(lambda: second.active)
+            await eventually(lambda: second.active)
             connection.mend()
-            await until(lambda: first.state is not led)
+            await eventually(lambda: first.state is not led)
 
     assert led.inventory.cache is None
 
@@ -173,14 +168,14 @@ async def test_an_append_without_an_answer_is_resolved_before_the_next_cycle(fat
     agents = Agents(broker)
     subject, connection = scheduler(broker)
     async with running(subject):
-        await until(lambda: subject.active)
+        await eventually(lambda: subject.active)
         agents.join("c1", node())
         fates = [fate, fate]
         connection.fate = lambda _: fates.pop() if fates else Fate.DELIVERED
         agents.proxies("c1", proxy("u1"))
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
         agents.proxies("c1", proxy("u2"))
-        await until(lambda: len(of(broker, PodPlaced)) == 2)
+        await eventually(lambda: len(of(broker, PodPlaced)) == 2)
 
     assert [p.placement for p in of(broker, PodPlaced)] == ["u1.1", "u2.1"], "I6"
     assert len(of(broker, SchedulerClaimed)) == 1
@@ -192,13 +187,13 @@ async def test_an_active_scheduler_finds_damage_from_an_outage_of_nats(stream, c
     subject, connection = scheduler(broker)
     decisions = broker.streams[Stream.DECISIONS]
     async with running(subject) as (task,):
-        await until(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
         connection.cut()
         end = decisions.last
         broker.damage(stream, 1)
-        await until(lambda: "append after" in caplog.text)
+        await eventually(lambda: "append after" in caplog.text)
         connection.mend()
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match=str(stream)):
             await task
     assert decisions.last == end
@@ -212,12 +207,12 @@ async def test_after_a_reconnect_nothing_is_appended_before_the_logs_were_compar
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     async with running(subject) as (task,):
-        await until(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
         connection.cut()
         broker.damage(stream, 1)
         connection.mend()
         ends = [each.last for each in broker.streams.values()]
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match=str(stream)):
             await task
     assert [each.last for each in broker.streams.values()] == ends
@@ -226,11 +221,11 @@ async def test_after_a_reconnect_nothing_is_appended_before_the_logs_were_compar
 async def ticking_unread(subject, connection):
     """Let a scheduler tick without reading; returns the last observation that it has read."""
     observations = connection.broker.streams[Stream.OBSERVATIONS]
-    await until(lambda: subject.active and observations.last > 2)
+    await eventually(lambda: subject.active and observations.last > 2)
     for reader in connection.readers:
         reader.connected = False
     read = observations.last
-    await until(lambda: subject.state.observed.sequence == read < observations.last - 2)
+    await eventually(lambda: subject.state.observed.sequence == read < observations.last - 2)
     return read
 
 
@@ -243,7 +238,7 @@ async def test_a_stored_tick_is_known_before_it_is_read():
         connection.cut()
         broker.lose_tail(Stream.OBSERVATIONS, read)
         connection.mend()
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match=f"OBSERVATIONS ends at {read}, but"):
             await task
     assert observations.last == read
@@ -261,7 +256,7 @@ async def test_another_message_in_the_place_of_a_tick_is_a_loss():
         others = [("mcs.obs.c1.cluster", b"another")] * (end - read + 1)
         broker.rewrite_tail(Stream.OBSERVATIONS, read, others)
         connection.mend()
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not the message that was known"):
             await task
 
@@ -271,9 +266,9 @@ async def test_damage_is_found_without_a_failed_append():
     often = msgspec.structs.replace(QUICK, compare_s=0.1)
     subject, _ = scheduler(broker, settings=often)
     async with running(subject) as (task,):
-        await until(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
         broker.damage(Stream.DECISIONS, 1)
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match="DECISIONS has sequences 1 to"):
             await task
 
@@ -286,16 +281,16 @@ async def test_a_standby_does_not_claim_after_a_loss_of_observations():
     decisions, observations = (broker.streams[each] for each in reversed(Stream))
     async with running(second) as (task,):
         async with running(first):
-            await until(lambda: first.active)
+            await eventually(lambda: first.active)
             agents.join("c1", node())
-            await until(lambda: second.state.observed.sequence > 2)
+            await eventually(lambda: second.state.observed.sequence > 2)
         connection.cut()
         end, folded = decisions.last, second.state.observed.sequence
         tail = [(each.subject, each.data) for each in observations.messages[folded - 2 :]]
         # The log lost its end, and has grown to its old length.
         broker.rewrite_tail(Stream.OBSERVATIONS, folded - 2, [*tail[1:], *tail])
         connection.mend()
-        await until(task.done)
+        await eventually(task.done)
         with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not"):
             await task
     assert decisions.last == end
@@ -307,10 +302,10 @@ async def test_a_scheduler_does_not_claim_after_a_loss_of_decisions():
     subject, _ = scheduler(broker)
     decisions = broker.streams[Stream.DECISIONS]
     async with running(subject):
-        await until(lambda: subject.active)
+        await eventually(lambda: subject.active)
         agents.join("c1", node())
         agents.proxies("c1", proxy("u1"))
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
         last = decisions.messages[-1]
         known = LogPosition(sequence=last.sequence, digest=digest(last.subject, last.data))
     tick(broker, known)
@@ -319,7 +314,7 @@ async def test_a_scheduler_does_not_claim_after_a_loss_of_decisions():
     for name in "s2", "s3":  # at each start
         again, _ = scheduler(broker, name)
         async with running(again) as (task,):
-            await until(task.done)
+            await eventually(task.done)
             with pytest.raises(
                 LogLost, match=f"a scheduler had appended decision {known.sequence} "
             ):
@@ -332,10 +327,10 @@ async def test_a_decision_based_on_missing_observations_stops_the_scheduler():
     agents = Agents(broker)
     subject, _ = scheduler(broker)
     async with running(subject):
-        await until(lambda: subject.active)
+        await eventually(lambda: subject.active)
         agents.join("c1", node())
         agents.proxies("c1", proxy())
-        await until(lambda: of(broker, PodPlaced))
+        await eventually(lambda: of(broker, PodPlaced))
     broker.lose_tail(Stream.OBSERVATIONS, 1)
     again, _ = scheduler(broker, "s2")
 

@@ -1,6 +1,5 @@
 """Three real schedulers on a real nats-server: one is killed, one is paused and resumed."""
 
-import asyncio
 import re
 import signal
 import sys
@@ -18,6 +17,7 @@ from mcs.services.audit.reader import Ends, TracingState, fold
 from mcs.services.scheduler.snapshot_format import unpack
 from tests.log_builder import World, node, proxy
 from tools.nats import NatsServer
+from tools.polling import eventually
 from tools.processes import Process
 
 pytestmark = pytest.mark.live
@@ -92,13 +92,6 @@ async def decided(log, kind):
     return found
 
 
-async def until(condition, *, seconds=60):
-    async with asyncio.timeout(seconds):
-        while not (found := await condition()):
-            await asyncio.sleep(0.02)
-    return found
-
-
 async def verified(log):
     """Fold the whole log: each cycle was decided in the state it names (I3), each pod once (I1)."""
     cycles = []
@@ -136,19 +129,19 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_pa
             names = [event.name for _, event in await decided(log, PodPlaced)]
             return len(names) == count
 
-        await until(terms)
+        await eventually(terms)
         for name in ("s2", "s3"):
             process = schedulers.spawn(name)
             await process.wait_ready()
         agents.proxies("c1", proxy("u1"))
         await agents.send()
-        await until(lambda: placed(1))
+        await eventually(lambda: placed(1))
 
         began = time.monotonic()
         first.kill()
         agents.proxies("c1", proxy("u2"))
         await agents.send()
-        await until(lambda: placed(2))
+        await eventually(lambda: placed(2))
         took_s = time.monotonic() - began
         claims = await decided(log, SchedulerClaimed)
         gap_s = await silence(log, claims[1][0].sequence)
@@ -159,20 +152,20 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_pa
         # On a busy machine an active scheduler may pause for two seconds without this test.
         assert one_after_the_other(await terms(), at_least=2)
 
-        second = await until(schedulers.active)
+        second = await eventually(schedulers.active)
         second.pause()
         agents.proxies("c1", proxy("u3"))
         await agents.send()
-        await until(lambda: placed(3))
+        await eventually(lambda: placed(3))
         second.resume()
-        await until(lambda: deposed(second))
-        third = await until(schedulers.active)
+        await eventually(lambda: deposed(second))
+        third = await eventually(schedulers.active)
         assert one_after_the_other(await terms(), at_least=3)
 
         third.kill()  # the former leader has rebuilt its state, and takes over again
         agents.proxies("c1", proxy("u4"))
         await agents.send()
-        await until(lambda: placed(4))
+        await eventually(lambda: placed(4))
 
         assert one_after_the_other(await terms(), at_least=4)
         assert second.log.read_text().count("active: term") >= 2
@@ -211,7 +204,7 @@ async def deposed(process):
 
 async def last_snapshot_fits(log):
     store = JetStreamSnapshots(log.connection)
-    names = await until(store.names)
+    names = await eventually(store.names)
     head, state = unpack(await store.load(names[0]))
     stored = await log.get(Stream.DECISIONS, head.decided.sequence + 1)
     frame, _ = codec.decode_decision(stored.subject, stored.data)

@@ -14,6 +14,7 @@ from mcs.ports import Stream
 from mcs.testing.event_log import Fate
 from tests.log_builder import node, proxy
 from tests.services.scheduler.terms import Terms, virtually
+from tools.polling import eventually
 
 TAKE_OVER_S = 3.0  # of virtual time: two silent seconds, and a claim
 
@@ -21,13 +22,21 @@ TAKE_OVER_S = 3.0  # of virtual time: two silent seconds, and a claim
 async def three(terms):
     """Three schedulers, of which the first is active, and a cluster with room."""
     first = terms.start("s1")
-    await terms.until(lambda: first.active)
+    await eventually(lambda: first.active)
     others = [terms.start("s2"), terms.start("s3")]
     terms.agents.join("c1", node(cpu=100_000))
     terms.agents.proxies("c1", proxy("u1"))
-    await terms.until(lambda: terms.placements)
+    await eventually(lambda: terms.placements)
     await asyncio.sleep(5)
     return first, others
+
+
+async def measure_wait(condition):
+    """Return how many seconds of virtual time pass until the condition is true."""
+    loop = asyncio.get_running_loop()
+    began_s = loop.time()
+    await eventually(condition, interval_s=0.01)
+    return loop.time() - began_s
 
 
 @virtually
@@ -52,8 +61,8 @@ async def test_a_standby_takes_over_from_a_killed_scheduler_without_loss_or_dupl
         terms.agents.proxies("c1", proxy("u2"))
         first.kill()
         terms.agents.proxies("c1", proxy("u3"))
-        took_s = await terms.until(lambda: any(other.active for other in others))
-        await terms.until(lambda: len(terms.placements) == 3)
+        took_s = await measure_wait(lambda: any(other.active for other in others))
+        await eventually(lambda: len(terms.placements) == 3)
 
         assert took_s <= TAKE_OVER_S
         assert terms.terms == [1, 2]
@@ -66,13 +75,13 @@ async def test_after_two_kills_the_third_scheduler_is_active():
     async with Terms() as terms:
         first, others = await three(terms)
         first.kill()
-        await terms.until(lambda: any(other.active for other in others))
+        await eventually(lambda: any(other.active for other in others))
         (second,) = (other for other in others if other.active)
         second.kill()
         (third,) = (other for other in others if other is not second)
-        took_s = await terms.until(lambda: third.active)
+        took_s = await measure_wait(lambda: third.active)
         terms.agents.proxies("c1", proxy("u2"))
-        await terms.until(lambda: len(terms.placements) == 2)
+        await eventually(lambda: len(terms.placements) == 2)
 
         assert took_s <= TAKE_OVER_S
         assert terms.terms == [1, 2, 3]
@@ -83,7 +92,7 @@ async def test_after_two_kills_the_third_scheduler_is_active():
 async def test_of_two_simultaneous_claims_one_is_rejected():
     async with Terms() as terms:
         both = [terms.start("s1"), terms.start("s2")]
-        await terms.until(lambda: any(each.active for each in both))
+        await eventually(lambda: any(each.active for each in both))
         await asyncio.sleep(10)
 
         assert sum(each.active for each in both) == 1
@@ -99,12 +108,12 @@ async def test_a_scheduler_paused_during_a_takeover_steps_down_and_rebuilds_its_
         first.freeze()
         stale = first.scheduler.state
         terms.agents.proxies("c1", proxy("u2"))
-        await terms.until(lambda: len(terms.placements) == 2)
+        await eventually(lambda: len(terms.placements) == 2)
         assert first.active, "it does not know yet"
         before = len(terms.messages)
 
         first.wake()
-        await terms.until(lambda: not first.active)
+        await eventually(lambda: not first.active)
         await asyncio.sleep(5)
 
         assert terms.terms == [1, 2]
@@ -117,8 +126,8 @@ async def test_a_scheduler_paused_during_a_takeover_steps_down_and_rebuilds_its_
         for other in others:
             other.kill()
         terms.agents.proxies("c1", proxy("u3"))
-        await terms.until(lambda: first.active)
-        await terms.until(lambda: len(terms.placements) == 3)
+        await eventually(lambda: first.active)
+        await eventually(lambda: len(terms.placements) == 3)
         assert terms.terms == [1, 2, 3]
         terms.verify()
 
@@ -144,7 +153,7 @@ async def test_a_claim_without_an_answer_is_resolved_and_counts_once(fate):
         first = terms.start("s1")
         fates = [fate] * 3
         first.connection.fate = lambda _: fates.pop() if fates else Fate.DELIVERED
-        await terms.until(lambda: first.active)
+        await eventually(lambda: first.active)
         await asyncio.sleep(3)
 
         assert terms.terms == [1]
@@ -166,11 +175,11 @@ async def test_an_append_stored_before_an_outage_counts_once_and_its_scheduler_s
 
         first.connection.fate = fate
         terms.agents.proxies("c1", proxy("u2"))
-        await terms.until(lambda: terms.terms == [1, 2])
+        await eventually(lambda: terms.terms == [1, 2])
         terms.agents.proxies("c1", proxy("u3"))
-        await terms.until(lambda: len(terms.placements) == 3)
+        await eventually(lambda: len(terms.placements) == 3)
         first.connection.mend()
-        await terms.until(lambda: not first.active)
+        await eventually(lambda: not first.active)
 
         assert terms.placements == ["u1.1", "u2.1", "u3.1"], "I6"
         terms.verify()
@@ -190,11 +199,11 @@ async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
 
         first.connection.fate = fate
         terms.agents.proxies("c1", proxy("u2"))
-        await terms.until(lambda: terms.terms == [1, 2])
-        await terms.until(lambda: len(terms.placements) == 2)
+        await eventually(lambda: terms.terms == [1, 2])
+        await eventually(lambda: len(terms.placements) == 2)
         first.connection.fate = lambda _: Fate.DELIVERED
         first.connection.mend()
-        await terms.until(lambda: not first.active)
+        await eventually(lambda: not first.active)
 
         assert terms.placements == ["u1.1", "u2.1"], "I1"
         terms.verify()
@@ -216,9 +225,9 @@ async def test_an_append_stored_after_its_time_limit_counts_once():
 
         first.connection.fate = fate
         terms.agents.proxies("c1", proxy("u2"))
-        await terms.until(lambda: len(terms.placements) == 2)
+        await eventually(lambda: len(terms.placements) == 2)
         terms.agents.proxies("c1", proxy("u3"))
-        await terms.until(lambda: len(terms.placements) == 3)
+        await eventually(lambda: len(terms.placements) == 3)
 
         assert terms.terms == [1]
         assert first.active
@@ -229,7 +238,7 @@ async def test_an_append_stored_after_its_time_limit_counts_once():
 async def test_nothing_else_is_decided_while_an_append_is_unresolved():
     async with Terms() as terms:
         first = terms.start("s1")
-        await terms.until(lambda: first.active)
+        await eventually(lambda: first.active)
         terms.agents.join("c1", node(cpu=100_000))
         sent = []
 
@@ -244,7 +253,7 @@ async def test_nothing_else_is_decided_while_an_append_is_unresolved():
             terms.agents.proxies("c1", proxy(uid))
             await asyncio.sleep(5)
         first.connection.fate = lambda _: Fate.DELIVERED
-        await terms.until(lambda: len(terms.placements) == 3)
+        await eventually(lambda: len(terms.placements) == 3)
 
         assert len(set(sent)) == 1, "byte for byte"
         assert len(sent) > 10
@@ -280,7 +289,7 @@ async def test_at_rest_a_standby_takes_over_when_there_is_something_to_decide():
         first.kill()
         await asyncio.sleep(0.5)
         terms.agents.proxies("c1", proxy("u2"))
-        took_s = await terms.until(lambda: len(terms.placements) == 2)
+        took_s = await measure_wait(lambda: len(terms.placements) == 2)
 
         assert took_s <= 2 * TAKE_OVER_S
         assert any(other.active for other in others)
@@ -313,9 +322,9 @@ async def test_a_scheduler_whose_acknowledged_decisions_were_replaced_stops_with
         terms.broker.lose_tail(Stream.DECISIONS, kept.sequence)
         terms.broker.lose_tail(Stream.OBSERVATIONS, frame.based_on)
         another = terms.start("s4")
-        await terms.until(lambda: another.active and len(terms.messages) > last + 3)
+        await eventually(lambda: another.active and len(terms.messages) > last + 3)
         first.connection.mend()
-        await terms.until(first.task.done)
+        await eventually(first.task.done)
 
         with pytest.raises(LogLost, match="acknowledged decisions"):
             await first.task

@@ -1,6 +1,5 @@
 """Snapshots: saved at cycle boundaries, used only if they match the log."""
 
-import asyncio
 import logging
 
 import msgspec
@@ -18,6 +17,7 @@ from mcs.testing.fork import InlineFork
 from mcs.testing.snapshots import MemorySnapshots
 from tests.random_histories import RandomWorld, fold_tail
 from tests.services.clocks import LeapingClock
+from tools.polling import eventually
 
 STREAMS = (Stream.DECISIONS, Stream.OBSERVATIONS)
 
@@ -319,8 +319,7 @@ class Kept:
 
     async def show(self, state):
         self.snapshotter.consider(state)
-        while self.snapshotter._saving:
-            await asyncio.sleep(0)
+        await eventually(lambda: not self.snapshotter._saving)
         return list(self.store.bucket)
 
 
@@ -378,8 +377,7 @@ async def test_a_snapshot_has_the_state_at_the_time_of_the_fork():
     kept.snapshotter.consider(state)
     state.membership.members.clear()
     state.elapsed_ms += 1
-    while kept.snapshotter._saving:
-        await asyncio.sleep(0)
+    await eventually(lambda: not kept.snapshotter._saving)
 
     assert unpack(kept.store.bucket[key])[1].digest() == before
 

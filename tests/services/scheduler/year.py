@@ -15,6 +15,7 @@ from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
 from tests.log_builder import delegate, deleted, node, proxy
 from tests.services.scheduler.terms import Terms
+from tools.polling import eventually
 
 DAY_S = 86_400
 DAYS = 365
@@ -26,8 +27,7 @@ async def year():
     """Print a line for each month."""
     async with Terms(**SETTINGS) as terms:
         scheduler, uids = terms.start("s1"), map("u{}".format, itertools.count())
-        while not scheduler.active:
-            await asyncio.sleep(1)
+        await eventually(lambda: scheduler.active)
         terms.agents.join("c1", node(cpu=1_000_000))
         sys.stdout.write("day  messages     bytes/pod  base bytes  decisions folded\n")
         for day in range(1, DAYS + 1):

@@ -7,7 +7,8 @@ from mcs.kubernetes.objects.cluster_profiles import CLUSTER_SET, PROFILES
 from mcs.services.virtual_nodes import cluster_profiles
 from mcs.services.virtual_nodes.cluster_profiles import ClusterProfiles
 from mcs.services.virtual_nodes.targets import TargetHeartbeats
-from tests.services.members import Log, Member, settled, until
+from tests.services.members import Log, Member, settled
+from tools.polling import eventually
 
 HOME = "mcs-system"
 
@@ -54,7 +55,7 @@ async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
         stated = {"metadata": {"labels": {CLUSTER_SET: "ours"}}}
         await source.cluster.patch(NAMESPACES, HOME, stated)
 
-        status = await until(lambda: source.status("c2"))
+        status = await eventually(lambda: source.status("c2"))
         assert status["version"] == {"kubernetes": "v1.36.3"}
         assert {each["name"]: each["value"] for each in status["properties"]} == {
             "cluster.clusterset.k8s.io": "c2",
@@ -64,10 +65,10 @@ async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
         }
 
         source.log.decide(ClusterLost(cluster="c2"), target="", source="")
-        await until(lambda: source.status("c2", "Unknown"))
+        await eventually(lambda: source.status("c2", "Unknown"))
         removal = ClusterRemoved(cluster="c2")
         source.log.decide(removal, target="", source="", based_on=10**6)
-        await until(source.is_empty)
+        await eventually(source.is_empty)
 
 
 async def test_a_profile_of_another_manager_stays_and_hides_no_member():
@@ -78,5 +79,5 @@ async def test_a_profile_of_another_manager_stays_and_hides_no_member():
     for name in ("c2", "c3"):
         source.beat(name, 500)
     async with source.running(source.targets, source.profiles):
-        assert await until(lambda: source.status("c3"))
+        assert await eventually(lambda: source.status("c3"))
         assert "status" not in await source.cluster.read(PROFILES, "c2", namespace=HOME)

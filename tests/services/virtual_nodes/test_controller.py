@@ -16,7 +16,8 @@ from mcs.services.virtual_nodes import controller
 from mcs.services.virtual_nodes.controller import VirtualNodeController
 from mcs.services.virtual_nodes.targets import TargetHeartbeats
 from tests.cloud_controllers import aws, azure, gce, monitor
-from tests.services.members import KEYS, Log, Member, SlowLog, settled, until
+from tests.services.members import KEYS, Log, Member, SlowLog, settled
+from tools.polling import eventually
 
 NODE = virtual_node("c2")
 ROOM = {"cpu": 4000, "memory": 1 << 30, "pods": 110}
@@ -37,7 +38,7 @@ class Source(Member):
     @contextlib.asynccontextmanager
     async def acting(self):
         async with self.running(self.nodes, self.virtual):
-            await until(self.virtual.ready.is_set)
+            await eventually(self.virtual.ready.is_set)
             yield self
 
     def join(self, name="c2", **summary):
@@ -58,13 +59,13 @@ class Source(Member):
         async def shown():
             return await self.ready(name) == status
 
-        return until(shown)
+        return eventually(shown)
 
     def is_gone(self, name=NODE):
         async def gone():
             return await self.node(name) is None
 
-        return until(gone)
+        return eventually(gone)
 
     async def delete_proxy(self, proxy):
         """Remove the finalizer of a proxy, and delete it."""
@@ -110,7 +111,7 @@ async def test_leases_are_renewed_during_an_outage_of_nats():
         async def renewed():
             return (await source.lease()).spec.renew_time > before
 
-        await until(renewed)
+        await eventually(renewed)
         assert await source.ready() == "True"
 
 
@@ -131,7 +132,7 @@ async def test_no_node_is_changed_before_the_log_was_read_to_its_end():
     source.join()
     log.decide(ClusterLost(cluster="c2"))
     async with source.running(source.nodes, source.virtual):
-        await until(source.pods.synced.is_set)
+        await eventually(source.pods.synced.is_set)
         await settled()
         assert await source.node(NODE) is None
 
@@ -143,7 +144,7 @@ async def test_the_clusters_own_virtual_node_never_becomes_not_ready():
     async with Source().acting() as source:
         source.join("c1")
         source.log.decide(ClusterLost(cluster="c1"))
-        await until(lambda: source.cluster_status.lost)
+        await eventually(lambda: source.cluster_status.lost)
         await source.becomes("True", virtual_node("c1"))
         await settled()
 
@@ -161,7 +162,7 @@ async def test_a_deleted_node_is_created_again_at_once():
             node = await source.node(NODE)
             return node and node.metadata.uid != before.metadata.uid
 
-        await until(again)
+        await eventually(again)
         await source.becomes("True")
 
 
@@ -178,7 +179,7 @@ async def test_a_lost_clusters_deleted_node_is_created_again_and_stays_not_ready
             node = await source.node(NODE)
             return node is not None and node.metadata.uid != before
 
-        await until(again)
+        await eventually(again)
         await source.becomes("False")
 
 
@@ -236,7 +237,7 @@ async def test_a_removed_clusters_node_is_deleted_after_its_last_proxy():
         await source.becomes("True")
         await source.create_proxy("a")
         await source.bind("a", NODE)
-        await until(lambda: source.pods.proxies)
+        await eventually(lambda: source.pods.proxies)
         source.log.decide(ClusterRemoved(cluster="c2"), based_on=epoch + 1)
         await source.becomes("False")
         assert await source.node(NODE)

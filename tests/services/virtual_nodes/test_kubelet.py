@@ -5,7 +5,8 @@ from mcs.kubernetes.nodes.virtual_nodes import node_manifest
 from mcs.services.informers.nodes import NodeInformer
 from mcs.services.virtual_nodes.kubelet import VirtualKubelet
 from tests.kubernetes.daemon_pods import daemon_manifest
-from tests.services.members import KEYS, USER_POD, Log, Member, settled, until
+from tests.services.members import KEYS, USER_POD, Log, Member, settled
+from tools.polling import eventually
 
 NODE = "mcs-c2"
 
@@ -35,7 +36,7 @@ class Source(Member):
             pod = await self.pod(name)
             return pod and pod.status.phase == "Running" and pod
 
-        return until(running)
+        return eventually(running)
 
 
 async def test_a_daemon_sets_pod_is_bound_runs_and_is_removed_when_deleted():
@@ -50,14 +51,14 @@ async def test_a_daemon_sets_pod_is_bound_runs_and_is_removed_when_deleted():
         async def gone():
             return await source.pod("d") is None
 
-        await until(gone)
+        await eventually(gone)
 
 
 async def test_a_pod_that_was_seen_before_its_node_runs_too():
     source = Source()
     async with source.acting():
         await source.daemon()
-        await until(lambda: source.pods.foreign)
+        await eventually(lambda: source.pods.foreign)
         await settled()
         assert not (await source.pod("d")).spec.node_name
 
@@ -69,7 +70,7 @@ async def test_a_pod_that_was_bound_before_its_node_was_seen_runs_too():
     source = Source()
     async with source.acting():
         await source.daemon(nodeName=NODE)
-        await until(lambda: source.pods.others)
+        await eventually(lambda: source.pods.others)
 
         await source.add_node()
         await source.runs()
@@ -92,7 +93,7 @@ async def test_running_pods_cost_no_request():
         source.cluster.before = record
         source.cluster.break_watches()
         source.cluster.compact()  # no watch can be resumed
-        await until(lambda: "list" in verbs)
+        await eventually(lambda: "list" in verbs)
         await settled()
 
         assert set(verbs) == {"list", "watch"}
@@ -102,7 +103,7 @@ async def test_other_pods_on_a_virtual_node_are_rejected_and_not_deleted():
     source = Source()
     async with source.acting():
         await source.add_node()
-        await until(lambda: source.nodes.virtual)
+        await eventually(lambda: source.nodes.virtual)
         await source.create_proxy("ours")
         await source.bind("ours", NODE)
         spec = USER_POD["spec"] | {"nodeName": NODE}
@@ -112,5 +113,5 @@ async def test_other_pods_on_a_virtual_node_are_rejected_and_not_deleted():
         async def rejected():
             return (await source.pod("theirs")).status.phase == "Failed"
 
-        await until(rejected)
+        await eventually(rejected)
         assert (await source.pod("ours")).status.phase != "Failed"

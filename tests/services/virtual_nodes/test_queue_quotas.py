@@ -12,7 +12,8 @@ from mcs.ports import Patch
 from mcs.services.virtual_nodes import queue_quotas
 from mcs.services.virtual_nodes.queue_quotas import QueueQuotas
 from mcs.services.virtual_nodes.targets import TargetHeartbeats
-from tests.services.members import KEYS, Log, Member, settled, until
+from tests.services.members import KEYS, Log, Member, settled
+from tools.polling import eventually
 
 
 class Source(Member):
@@ -68,13 +69,13 @@ async def test_a_queue_has_its_share_of_all_targets_that_are_not_lost(source):
     await source.queue("own", "")
     source.beat("c2", 4000)
     async with source.running(source.targets, source.quotas):
-        await until(lambda: _has(source, "half", "2"))
+        await eventually(lambda: _has(source, "half", "2"))
         source.beat("c3", 8000)
-        await until(lambda: _has(source, "half", "6"))
+        await eventually(lambda: _has(source, "half", "6"))
         source.beat("c4", 0, growth={"cpu": 2000}, resyncs={"capacity": 1})
-        await until(lambda: _has(source, "half", "7"))
+        await eventually(lambda: _has(source, "half", "7"))
         source.log.decide(ClusterLost(cluster="c2"), target="", source="")
-        await until(lambda: _has(source, "half", "5"))
+        await eventually(lambda: _has(source, "half", "5"))
         assert await source.cpu("own") == "1"
         applied = source.applied
         await settled()
@@ -89,14 +90,14 @@ async def test_an_agent_without_the_right_to_queues_says_nothing(source, caplog)
         await settled()
         assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
         source.refused = False
-        await until(lambda: _has(source, "all", "4"))
+        await eventually(lambda: _has(source, "all", "4"))
 
 
 async def test_a_wrong_share_is_named_once(source, caplog):
     await source.queue("odd", "half")
     source.beat("c2", 4000)
     async with source.running(source.targets, source.quotas):
-        await until(lambda: caplog.records)
+        await eventually(lambda: caplog.records)
         await settled()
         assert len([each for each in caplog.records if "ClusterQueue odd" in each.message]) == 1
 
@@ -108,7 +109,7 @@ async def test_a_queue_that_cannot_follow_keeps_no_other_from_it(source, caplog)
     await source.queue("plain", "100%")
     source.beat("c2", 4000)
     async with source.running(source.targets, source.quotas):
-        await until(lambda: _has(source, "plain", "4"))
+        await eventually(lambda: _has(source, "plain", "4"))
         await settled()
     [lends, odd] = [each.message for each in caplog.records]
     assert lends.startswith("ClusterQueue lends: lendingLimit must be")
@@ -123,7 +124,7 @@ async def test_no_queue_shrinks_while_an_agent_that_begins_lists_its_nodes(sourc
         await settled()
         assert await source.cpu("all") == "12"
         source.beat("c3", 0, resyncs={"capacity": 7})
-        await until(lambda: _has(source, "all", "4"))
+        await eventually(lambda: _has(source, "all", "4"))
 
 
 async def _has(source, name, cpu):

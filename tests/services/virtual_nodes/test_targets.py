@@ -4,7 +4,8 @@ import contextlib
 
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ClusterLeft
 from mcs.services.virtual_nodes.targets import TargetHeartbeats
-from tests.services.members import Log, running, until
+from tests.services.members import Log, running
+from tools.polling import eventually
 
 
 class World:
@@ -23,7 +24,7 @@ class World:
     @contextlib.asynccontextmanager
     async def read(self):
         async with running(self.targets):
-            await until(self.targets.caught_up.is_set)
+            await eventually(self.targets.caught_up.is_set)
             yield self.targets
 
 
@@ -34,7 +35,7 @@ async def test_a_cluster_is_a_target_from_its_first_heartbeat():
         assert targets.heartbeat("c2") is None
 
         world.beat(epoch, 3)
-        await until(lambda: targets.heartbeat("c2"))
+        await eventually(lambda: targets.heartbeat("c2"))
         assert targets.heartbeat("c2").nodes == 3
         assert world.calls == ["c2", "c2"]
 
@@ -47,7 +48,7 @@ async def test_a_new_epoch_keeps_the_last_heartbeat_until_its_own_first_one():
     async with world.read() as targets:
         assert targets.heartbeat("c2").nodes == 3
         world.beat(second, 4)
-        await until(lambda: targets.heartbeat("c2").nodes == 4)
+        await eventually(lambda: targets.heartbeat("c2").nodes == 4)
 
 
 async def test_a_cluster_with_only_the_source_role_is_no_target():
