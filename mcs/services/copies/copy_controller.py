@@ -82,12 +82,18 @@ class CopyController:
         named = decoded(annotations.get(self._keys.copies, ""))
         if not named:
             return True
+        is_new = placement.id not in self._waiting
         since_s = self._waiting.setdefault(placement.id, self._clock.monotonic())
         copies = self._table.use(placement.id, placement.source, placement.namespace, named)
         for copy in copies:
             copy.needed_s = max(copy.needed_s, since_s)
         if any(copy.confirmed_s < since_s for copy in copies):
-            self._queue.add(placement.source)
+            if is_new:
+                self._queue.add(placement.source)
+            else:
+                # Every attempt, even a failed one, prepares the waiting placements again. Adding
+                # the source at once would therefore repeat a failing attempt without any pause.
+                self._queue.add_after(placement.source, RETRY_S)
             return False
         for copy, each in zip(copies, named, strict=True):
             if copy.problem and not (copy.absent and each.optional):

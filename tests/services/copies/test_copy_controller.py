@@ -473,6 +473,27 @@ async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, c
     assert caplog.text.count("no copy of ConfigMap default/bad") == 1
 
 
+@pytest.mark.parametrize("error", [Busy("later"), Forbidden("not yet", code=403)])
+async def test_a_copy_that_cannot_be_written_is_retried_only_after_a_pause(monkeypatch, error):
+    monkeypatch.setattr(copy_controller, "RETRY_S", 0.25)
+    monkeypatch.setattr(copy_controller, "GRANT_S", 60.0)
+    pair, attempts = Pair(), []
+
+    async def refuse(request):
+        if (request.verb, request.kind.name) == ("create", CONFIG):
+            attempts.append(request)
+            await asyncio.sleep(0.01)
+            raise error
+
+    async with pair.running():
+        pair.target.cluster.before = refuse
+        await pair.source.put(CONFIG)
+        await pair.source.place(env(CONFIG, "app"))
+        await asyncio.sleep(1)
+
+    assert 2 <= len(attempts) <= 5
+
+
 async def test_a_refused_copy_is_explained_without_its_content_i10(caplog):
     pair = Pair()
 
