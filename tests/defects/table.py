@@ -1,8 +1,10 @@
 """All deliberate defects, by name."""
 
+from tests.defects.of_autoscaling import OF_AUTOSCALING
 from tests.defects.of_clusters import OF_CLUSTERS
 from tests.defects.of_processes import OF_PROCESSES
 from tests.defects.of_the_core import OF_THE_CORE
 
-DEFECTS = {each.what: each for each in (*OF_THE_CORE, *OF_PROCESSES, *OF_CLUSTERS)}
-assert len(DEFECTS) == len(OF_THE_CORE) + len(OF_PROCESSES) + len(OF_CLUSTERS)
+_ALL = (*OF_THE_CORE, *OF_PROCESSES, *OF_CLUSTERS, *OF_AUTOSCALING)
+DEFECTS = {each.what: each for each in _ALL}
+assert len(DEFECTS) == len(_ALL)

@@ -1,5 +1,7 @@
 """Every deliberate defect is caught by some seed, as a violation of an expected invariant."""
 
+import re
+
 import pytest
 
 from tests.defects.detection import BUDGET, first_catch, found
@@ -45,7 +47,11 @@ def test_the_edited_lines_still_exist(name):
 def test_every_invariant_has_a_defect():
     assert len(DEFECTS) >= 20
     named = {invariant for defect in DEFECTS.values() for invariant in defect.caught_by}
-    assert named >= {f"I{number}" for number in range(1, 11)} | {"crash", "determinism"}
+    architecture = PAGE.with_name("architecture.md").read_text()
+    documented = set(re.findall(r"^- \*\*(I\d+)\*\*", architecture, re.MULTILINE))
+
+    # The equality also fails if the page changes its format and no invariant is found.
+    assert named == documented | {"crash", "determinism"}
 
 
 def test_the_page_has_the_current_table():

@@ -2,28 +2,18 @@
 
 import pytest
 
-from mcs.decisions import relocation
 from mcs.services.observer.new_nodes import NewNodes
 from simulator.campaign import silenced
 from simulator.plan import Burst, ClusterPlan, Plan
 from simulator.runner import run
 from tests.defects.defect import Defect, Edit
+from tests.defects.of_autoscaling import HAS_NO_PATIENCE
 
+# The generated seeds do not catch this defect, so it is tested with a fixed plan only.
 TAKES_NEW_NODES = Defect(
     "a new node is published before the pod that waited for it is bound",
     ("I11",),
     (Edit(NewNodes.holds, "if not self._is_awaited(after)", "if True"),),
-)
-HAS_NO_PATIENCE = Defect(
-    "a pod that waits for a new node leaves as soon as any that cannot start",
-    ("I11",),
-    (
-        Edit(
-            relocation._is_late,
-            "policy.grow_within_s if waits_for_node(state, placement) else policy.stuck_after_s",
-            "policy.stuck_after_s",
-        ),
-    ),
 )
 
 
