@@ -74,7 +74,11 @@ def test_json_has_the_same_figures(estimate):
         measures = each["measures"]
         assert measures["ran"] + measures["unschedulable"] == measures["pods"] == 60
         assert 0 < measures["utilization"]["cpu"]["used"] <= 1
-        assert measures["waits"]["p99_s"] >= 0
+    p99_s = [each["measures"]["waits"]["p99_s"] for each in found["playbacks"]]
+    rows = [line.split() for line in estimate("steady", *SMALL)[1].splitlines()]
+    shown = [row[6] for row in rows if row[1:2] == ["most-replicas"]][:2]
+    assert p99_s[0] > p99_s[1]
+    assert [int(each.removesuffix("s")) for each in shown] == p99_s
     (needed,) = found["nodes_needed"]
     assert needed["policy"] == "most-replicas"
     assert needed["nodes"]["nodes"] == 4

@@ -39,10 +39,23 @@ async def test_a_paused_process_can_be_stopped(process):
     assert not process.running
 
 
-async def test_its_use_of_memory_and_cpu_can_be_read(process):
-    await process.start()
-    assert process.rss_bytes() > 1_000_000
-    assert process.cpu_seconds() >= 0
+async def test_its_use_of_memory_and_cpu_can_be_read(tmp_path):
+    marker = tmp_path / "ready"
+    program = (
+        "import pathlib, sys, time\n"
+        "while time.process_time() < 0.3: pass\n"
+        "pathlib.Path(sys.argv[1]).touch()\n"
+        "time.sleep(600)"
+    )
+    command = [sys.executable, "-c", program, str(marker)]
+    process = Process("busy", command, log=tmp_path / "log", ready=marker.exists)
+    try:
+        await process.start()
+        assert process.rss_bytes() > 1_000_000
+        # This is CPU time, which does not depend on the load of the machine.
+        assert 0.25 < process.cpu_seconds() < 2
+    finally:
+        process.kill()
 
 
 async def test_a_process_that_ends_at_once_shows_its_log(tmp_path):

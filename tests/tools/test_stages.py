@@ -1,14 +1,13 @@
 """Annotations steer how pods live on KWOK's nodes."""
 
-import asyncio
-import time
+from datetime import datetime
 
 import pytest
 
 pytestmark = pytest.mark.kubernetes
 
 PODS = "/api/v1/namespaces/default/pods"
-SOONER_S = 20.0  # than by the grace of 30 s that a pod has by itself, however busy the machine
+FINISH_AT = "kwok.mcs/finish-at"
 
 
 async def run(plane, name, annotations=None, **spec):
@@ -25,6 +24,12 @@ def terminated(pod):
     return [status["state"]["terminated"] for status in pod["status"]["containerStatuses"]]
 
 
+def seconds_between(earlier, later):
+    """Subtract two timestamps of a pod, which are compared in whole seconds."""
+    first, second = (int(datetime.fromisoformat(each).timestamp()) for each in (earlier, later))
+    return second - first
+
+
 async def test_a_plain_pod_runs_and_is_ready(plane):
     await run(plane, "plain")
     pod = await plane.api.wait_pod("plain", "Running")
@@ -38,17 +43,16 @@ async def test_a_plain_pod_runs_and_is_ready(plane):
 
 
 async def test_a_pod_ends_when_its_time_is_over(plane):
-    started = time.monotonic()
     await run(plane, "timed", {"kwok.mcs/run-for": "4s"}, restartPolicy="Never")
-    await plane.api.wait_pod("timed", "Running")
-    await asyncio.sleep(3)
-    touched = time.monotonic()
+    started = await plane.api.wait(f"{PODS}/timed", lambda pod: "startTime" in pod["status"])
+    finish_at = started["metadata"]["annotations"][FINISH_AT]
+    assert seconds_between(started["status"]["startTime"], finish_at) == 4
     await plane.api.merge(f"{PODS}/timed", {"metadata": {"labels": {"touched": "yes"}}})
     pod = await plane.api.wait_pod("timed", "Succeeded")
-    assert time.monotonic() - started > 3.9
-    # A change of the pod does not start its time anew: a second is left, and not four.
-    assert time.monotonic() - touched < 3.9
+    # The annotation determines the end, and a change of the pod does not move it.
+    assert pod["metadata"]["annotations"][FINISH_AT] == finish_at
     (end,) = terminated(pod)
+    assert seconds_between(finish_at, end["finishedAt"]) >= 0
     assert (end["exitCode"], end["reason"]) == (0, "Completed")
     assert end["startedAt"] < end["finishedAt"]
     assert {"Ready": "False"}.items() <= {
@@ -93,10 +97,9 @@ async def test_every_container_is_reported_and_the_default_one_fails(plane):
 
 
 async def test_a_pod_waits_before_it_starts(plane):
-    started = time.monotonic()
-    await run(plane, "late", {"kwok.mcs/start-after": "1s"})
-    await plane.api.wait_pod("late", "Running")
-    assert time.monotonic() - started > 0.9
+    await run(plane, "late", {"kwok.mcs/start-after": "2s"})
+    pod = await plane.api.wait_pod("late", "Running")
+    assert seconds_between(pod["metadata"]["creationTimestamp"], pod["status"]["startTime"]) >= 2
 
 
 async def test_a_running_pod_can_be_ended_by_a_test(plane):
@@ -121,18 +124,24 @@ async def test_a_deleted_pod_ends_before_it_goes(plane):
     await plane.api.wait_gone(f"{PODS}/deleted")
 
 
-async def test_a_pod_may_take_its_time_to_stop_but_not_more_than_its_grace(plane):
-    await run(plane, "slow", {"kwok.mcs/stop-after": "2s", "kwok.mcs/stop-code": "0"})
-    await run(plane, "stubborn", {"kwok.mcs/stop-after": "600s"})
-    await plane.api.wait_pod("slow", "Running")
-    await plane.api.wait_pod("stubborn", "Running")
-    started = time.monotonic()
-    await plane.api.delete(f"{PODS}/slow")
-    await plane.api.delete(f"{PODS}/stubborn", {"gracePeriodSeconds": 4})
-    await plane.api.wait_gone(f"{PODS}/slow")
-    assert 0.9 < time.monotonic() - started < SOONER_S
-    await plane.api.wait_gone(f"{PODS}/stubborn")
-    assert 2.9 < time.monotonic() - started < SOONER_S
+@pytest.mark.parametrize(("stop_after_s", "grace_s"), [(2, 3600), (3600, 2)])
+async def test_a_pod_may_take_its_time_to_stop_but_not_more_than_its_grace(
+    plane, stop_after_s, grace_s
+):
+    """If the longer of the two times applied, the pod would not end during this test."""
+    name = f"stops-after-{stop_after_s}"
+    annotations = {"kwok.mcs/stop-after": f"{stop_after_s}s", "kwok.mcs/stop-code": "0"}
+    await run(plane, name, annotations, terminationGracePeriodSeconds=3600)
+    await plane.api.wait_pod(name, "Running")
+    await plane.api.merge(f"{PODS}/{name}", {"metadata": {"finalizers": ["example.com/keep"]}})
+    deleted = await plane.api.delete(f"{PODS}/{name}", {"gracePeriodSeconds": grace_s})
+    (end,) = terminated(await plane.api.wait_pod(name, "Succeeded"))
+    # The deletion timestamp is the end of the grace period.
+    assert (
+        grace_s + seconds_between(deleted["metadata"]["deletionTimestamp"], end["finishedAt"]) >= 2
+    )
+    await plane.api.merge(f"{PODS}/{name}", {"metadata": {"finalizers": []}})
+    await plane.api.wait_gone(f"{PODS}/{name}")
 
 
 async def test_a_job_runs_on_until_its_pods_are_told_to_end(plane):

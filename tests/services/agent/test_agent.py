@@ -321,7 +321,7 @@ async def test_a_standby_can_be_stopped():
         second = world.agent()
         await turns()
         second.stop()
-        await world.runs[second]
+        await asyncio.wait_for(world.runs[second], 1)
 
 
 async def test_an_agent_that_waits_for_the_log_can_be_stopped():
@@ -330,7 +330,7 @@ async def test_an_agent_that_waits_for_the_log_can_be_stopped():
         agent.connection.cut()
         await turns()
         agent.stop()
-        await world.runs[agent]
+        await asyncio.wait_for(world.runs[agent], 1)
 
 
 async def test_an_agent_that_lost_its_lease_leads_again_in_a_new_epoch():

@@ -119,8 +119,10 @@ async def test_a_lookup_that_nobody_needs_any_more_delays_no_resync():
     source.of("u1", MAP)
     source.missing.forget("u1")
 
-    await source.missing.settled()
+    waiting = asyncio.create_task(source.missing.settled())
     await turns()
+
+    assert waiting.done()
 
 
 async def test_no_resync_waits_for_what_was_looked_up_in_vain_and_is_no_longer_needed():

@@ -247,7 +247,7 @@ async def test_a_waiting_publish_fails_when_the_publisher_stops():
 
 
 async def test_flush_without_events_returns_at_once():
-    await Bench().publisher.flush()
+    await asyncio.wait_for(Bench().publisher.flush(), 1)
 
 
 async def test_events_are_downgraded_for_an_older_schema(monkeypatch):

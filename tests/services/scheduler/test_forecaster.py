@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from mcs.events.forecasts import Forecast
 from mcs.services.peers.forecasts import receive_forecasts
 from mcs.services.scheduler.forecaster import EVERY_S, Forecaster
@@ -54,15 +56,24 @@ def test_each_source_hears_of_its_own_pods_once_a_minute():
     assert taken == mine * 2
 
 
-def test_without_waiting_pods_nothing_is_made():
-    async def run():
-        clock = VirtualClock()
-        world = Working()
-        forecaster = Forecaster(
-            MemoryBroker(clock).connect(), InlineFork(), clock, lambda *_: 1 / 0
-        )
-        await clock.sleep(2 * EVERY_S)
-        forecaster.consider(world.state)
-        await forecaster.close()
+@pytest.mark.parametrize(("a_pod_has_ended", "a_pod_waits"), [(True, False), (False, True)])
+async def test_without_waiting_pods_or_past_runs_nothing_is_made(a_pod_has_ended, a_pod_waits):
+    world, clock, asked = Working(), VirtualClock(), []
+    world.join("c1", node("n1", cpu=1000))
+    world.submit("c1", ("1", 60, 1000))
+    if a_pod_has_ended:
+        world.wait(70)
+    if a_pod_waits:
+        world.submit("c1", ("2", 60, 1000))
 
-    run_virtually(run())
+    def make(_, uids):
+        asked.append(sorted(uids))
+        return {}
+
+    forecaster = Forecaster(MemoryBroker(clock).connect(), InlineFork(), clock, make)
+    await clock.sleep(2 * EVERY_S)
+    forecaster.consider(world.state)
+    await clock.sleep(1)
+    await forecaster.close()
+
+    assert asked == []
