@@ -1,7 +1,9 @@
 """A pytest plugin that runs coroutine tests, on virtual time or on real time.
 
-A test with the mark `virtual_time` runs on the event loop of `mcs.testing.virtual_time`. Its sleeps
-and timeouts take no time, and its tasks run in the same order however busy the machine is.
+On virtual time (`mcs.testing.virtual_time`), sleeps and timeouts take no real time, and tasks run
+in the same order however busy the machine is. `SystemClock` shows the virtual time, too. A test
+runs on virtual time if it has the mark `virtual_time`, or if it is in one of `VIRTUAL_FOLDERS` and
+has none of `REAL_TIME_MARKS`.
 
 Any other coroutine test runs on real time, and fails if it leaves a connection open. Otherwise
 Python would warn when it next collects garbage, during some other test.
@@ -11,17 +13,53 @@ import asyncio
 import inspect
 import selectors
 import socket
+from pathlib import Path
 
 import pytest
 
-from mcs.testing.virtual_time import run_virtually
+from mcs.adapters.process.clock import SystemClock
+from mcs.testing.virtual_time import VirtualClock, VirtualLoop
 from tools.polling import WaitTimeout, eventually
 
-CLOSING_S = 5.0  # for closed connections to disappear, on a busy machine
+VIRTUAL_FOLDERS = [Path(__file__).parent / name for name in ("app", "services", "testing")]
+REAL_TIME_MARKS = {"real_time", "live", "kubernetes", "controllers", "docker", "browser"}
+ITERATION_LIMIT = 300_000
+CLOSING_S = 30.0  # for closed connections to disappear, on a busy machine
+
+
+class IsolatedLoop(VirtualLoop):
+    """A virtual loop that fails a test that never ends, or that uses real I/O."""
+
+    iterations = 0
+
+    def _run_once(self):
+        # pytest-timeout cannot reliably stop a busy loop, because its exception ends only the
+        # task that happens to be running.
+        self.iterations += 1
+        if self.iterations % ITERATION_LIMIT == 0:
+            pytest.fail(
+                f"the test has not ended after {self.iterations} iterations of the event loop and "
+                f"{self.time():g} s of virtual time: look for a wait that never ends, or for a "
+                "task that loops without sleeping"
+            )
+        super()._run_once()
+
+    def _reject(self, *_, **__):
+        pytest.fail(
+            "this test runs on virtual time, but uses a socket, thread or process: "
+            "use an in-memory adapter, or add @pytest.mark.real_time"
+        )
+
+    run_in_executor = create_connection = create_server = subprocess_exec = _reject
+    connect_read_pipe = add_reader = sock_connect = _reject
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "virtual_time: the coroutine test runs on virtual time")
+    for mark in (
+        "virtual_time: the coroutine test runs on virtual time",
+        "real_time: the coroutine test uses sockets, threads or processes, and needs real time",
+    ):
+        config.addinivalue_line("markers", mark)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -30,11 +68,27 @@ def pytest_pyfunc_call(pyfuncitem):
         return None
     names = inspect.signature(pyfuncitem.obj).parameters
     test = pyfuncitem.obj(**{name: pyfuncitem.funcargs[name] for name in names})
-    if pyfuncitem.get_closest_marker("virtual_time"):
-        run_virtually(test)
+    if uses_virtual_time(pyfuncitem):
+        run_on_virtual_time(test)
     else:
         run_on_real_time(test)
     return True
+
+
+def uses_virtual_time(item):
+    marks = {mark.name for mark in item.iter_markers()}
+    is_default = any(folder in item.path.parents for folder in VIRTUAL_FOLDERS)
+    return (is_default or "virtual_time" in marks) and not marks & REAL_TIME_MARKS
+
+
+def run_on_virtual_time(test):
+    """Run a coroutine on virtual time."""
+    with pytest.MonkeyPatch.context() as patch, asyncio.Runner(loop_factory=IsolatedLoop) as runner:
+        # Helpers that create a SystemClock serve tests of both kinds. Its sleeps already use the
+        # loop, so its readings must come from the loop as well.
+        patch.setattr(SystemClock, "now", VirtualClock.now)
+        patch.setattr(SystemClock, "monotonic", VirtualClock.monotonic)
+        runner.run(test)
 
 
 def run_on_real_time(test):

@@ -65,8 +65,6 @@ LOOPS_THAT_MAY_SLEEP = {
     "tools/load_balancer.py",
     # This loop advances virtual time to a computed moment.
     "tests/scenarios/federation.py",
-    # This loop measures latency for as long as another task runs.
-    "tests/services/peers/test_sealed_streams.py",
 }
 
 
@@ -247,7 +245,7 @@ def test_tests_mirror_the_modules():
 
 
 def is_polling_loop(node):
-    """Return whether the node is a loop that sleeps and ends when a condition is met."""
+    """Return whether the node is a loop that waits for a condition, with sleeps or a deadline."""
     if not isinstance(node, ast.While | ast.For):
         return False
     inside = list(ast.walk(node))
@@ -256,7 +254,10 @@ def is_polling_loop(node):
         node.test, ast.Constant | ast.NamedExpr
     )
     has_exit = any(isinstance(each, ast.Return | ast.Break) for each in inside)
-    return any(call.endswith("sleep") for call in calls) and (has_condition or has_exit)
+    comparisons = [ast.unparse(each) for each in inside if isinstance(each, ast.Compare)]
+    sleeps = any(call.endswith("sleep") for call in calls)
+    has_deadline = any("time.monotonic()" in each for each in comparisons)
+    return (sleeps or has_deadline) and (has_condition or has_exit)
 
 
 def find_waiters(source):
@@ -290,6 +291,7 @@ def test_tests_and_tools_wait_only_with_the_shared_helper():
         "async def until(condition): ...",
         "def _eventually_ready(): ...",
         "while not ready(): time.sleep(1)",
+        "while not ready(): assert time.monotonic() < deadline",
         "while True:\n  if ready(): break\n  await asyncio.sleep(1)",
         "for _ in range(9):\n  if ready(): return\n  await clock.sleep(1)",
     ],

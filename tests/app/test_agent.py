@@ -31,6 +31,8 @@ from tools.free_ports import reserve_port
 from tools.polling import eventually
 from tools.silent_link import SilentLink
 
+pytestmark = pytest.mark.real_time  # the agent opens sockets
+
 LEASE = LeaseSettings(namespace="default", duration_s=2, renew_s=1.5, retry_s=0.2)
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 import urllib3
 
 import mcs.app.scheduler
@@ -9,6 +10,7 @@ from mcs.app.process import ProcessSettings
 from tools.free_ports import reserve_port
 
 
+@pytest.mark.real_time
 async def test_a_rehearsal_answers_the_probes_of_its_pod(monkeypatch):
     waits = asyncio.Event()
 

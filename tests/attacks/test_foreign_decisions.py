@@ -24,6 +24,8 @@ from tests.services.scheduler.test_scheduler import Agents, scheduler
 from tests.services.scheduler.test_scheduler import running as schedulers
 from tools.polling import eventually
 
+pytestmark = pytest.mark.virtual_time
+
 FRAME = DecisionFrame(
     term=1,
     cycle=99,

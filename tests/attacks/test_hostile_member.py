@@ -32,6 +32,8 @@ from tests.services.scheduler.test_scheduler import Agents, of, scheduler
 from tests.services.scheduler.test_scheduler import running as schedulers
 from tools.polling import eventually
 
+pytestmark = pytest.mark.virtual_time
+
 NAMED = {"namespace": "default", "name": "pod-u1"}
 LIES = {
     "it ended": delegate("u1.1", node="n1", phase=Phase.SUCCEEDED),

@@ -14,6 +14,8 @@ from tests.services.executor.test_executor import Target, placed
 from tests.services.members import USER_POD, Home
 from tools.polling import eventually
 
+pytestmark = pytest.mark.virtual_time
+
 ENABLED = {"multicluster-scheduler": "enabled"}
 FROM_C1 = {"from.multicluster-scheduler/c1": "enabled"}
 FORGED = {f"{DOMAIN}/creator": "admin", f"{DOMAIN}/creator-groups": "system:masters"}

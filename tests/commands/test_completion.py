@@ -1,11 +1,12 @@
 """Real shells, and a real kubectl, complete command lines of mcs."""
 
+import asyncio
+import functools
 import os
 import shutil
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -13,9 +14,9 @@ import pytest
 from mcs.testing.nats_server import free_port
 from tests import test_cli
 from tools import parts
+from tools.polling import eventually
 
 PROGRAMS = Path(sys.executable).parent
-SOON_S = 60.0
 BASH = """
 . <(mcs completion bash)
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
@@ -53,9 +54,9 @@ def test_bash_completes_clusters_and_pods_of_the_log(served):
         (("why", "default/pod-u"), ["default/pod-u1", "default/pod-u2"]),
         (("log", "--cluster", "c1", "--pod", "default/pod-u2"), ["default/pod-u2"]),
     ):
-        deadline = time.monotonic() + SOON_S
-        while bash(*words, MCS_NATS=served) != names:  # a busy machine may need too long
-            assert time.monotonic() < deadline, words
+        # Completion gives up after a short time, which a busy machine may exceed.
+        complete = functools.partial(bash, *words, MCS_NATS=served)
+        asyncio.run(eventually(complete, accept=lambda found, names=names: found == names))
 
 
 @pytest.mark.live

@@ -5,7 +5,6 @@ import contextlib
 import json
 import subprocess
 import sys
-import time
 
 import pytest
 
@@ -16,6 +15,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tests.log_builder import World, node, proxy
+from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 READING = [
@@ -210,9 +210,11 @@ def test_an_export_killed_and_restarted_several_times_is_complete(run, loop, tmp
         for files in range(2, 6):
             command = [sys.executable, "-m", "mcs", "export", str(folder), "--nats", url]
             with subprocess.Popen(command, stdout=subprocess.DEVNULL) as child:
-                deadline = time.monotonic() + 60
-                while child.poll() is None and len(list(folder.glob("*"))) < files:
-                    assert time.monotonic() < deadline
+
+                def has_written(child=child, files=files):
+                    return child.poll() is not None or len(list(folder.glob("*"))) >= files
+
+                loop.run_until_complete(eventually(has_written, interval_s=0.001))
                 killed += child.poll() is None
                 child.kill()
         assert killed > 1

@@ -14,6 +14,7 @@ from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
+from mcs.events.subjects import TICKS
 from mcs.ports import Stream
 from mcs.services.audit.export import export
 from mcs.testing.nats_server import NatsServer
@@ -133,8 +134,11 @@ async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
     log = await store(server, history())
     try:
         async with served("--nats", server.url) as client:
-            news = await read_matching_news(client, lambda news: news["read"] == 1)
-            assert (news["live"], news["missing"]) == (True, "")
+            await read_matching_news(client, lambda news: news["read"] == 1)
+            # A log is live only while its newest message is recent, and the start may be slow.
+            await log.append([(TICKS, b"{}")])
+            news = await read_matching_news(client, lambda news: news["live"])
+            assert news["missing"] == ""
             await server.stop()
             news = await read_matching_news(client, lambda news: news["missing"])
             assert not news["live"]

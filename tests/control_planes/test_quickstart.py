@@ -5,13 +5,13 @@ for each command that is not run.
 """
 
 import re
-import time
 from pathlib import Path
 
 import pytest
 
 from tests.containers.conftest import need_containers
 from tools.new_clusters import NewClusters
+from tools.polling import eventually
 
 PAGE = (Path(__file__).parents[2] / "docs" / "quickstart.md").read_text()
 BLOCK = re.compile(
@@ -39,12 +39,18 @@ def test_every_block_of_the_quickstart_has_commands_and_a_known_note():
 
 async def perform(clusters, command, wanted):
     """Run a command; repeat it until its output contains ``wanted``, if given."""
-    deadline = time.monotonic() + SOON_S
-    while True:
+
+    async def attempt():
         code, output = await clusters.run(command)
-        if code == 0 and wanted in output:
-            return
-        assert wanted and time.monotonic() < deadline, f"$ {command}\n{output}"
+        assert wanted or code == 0, f"$ {command}\n{output}"
+        return code, output
+
+    await eventually(
+        attempt,
+        accept=lambda result: result[0] == 0 and wanted in result[1],
+        what=f"{wanted!r} in the output of {command}",
+        timeout_s=SOON_S,
+    )
 
 
 @pytest.mark.kubernetes

@@ -10,6 +10,8 @@ from mcs.kubernetes.pods.ownership import is_gated
 from mcs.names import Keys
 from mcs.quantities import CPU, parse
 
+pytestmark = pytest.mark.virtual_time
+
 KEYS = Keys()
 
 

@@ -15,6 +15,8 @@ from mcs.names import Keys
 from mcs.ports import Stored
 from mcs.views.log_lines import LogFormatter
 
+pytestmark = pytest.mark.virtual_time
+
 KEYS = Keys()
 ROOM = {name: Capacity(free_milli=980, slots=3) for name in ("cluster1", "cluster2")}
 

@@ -141,6 +141,7 @@ async def test_the_chains_hold_over_what_is_not_understood(history):
     assert reading.state.skipped["unreadable decision placement.doubted"].count == end
 
 
+@pytest.mark.virtual_time
 @pytest.mark.parametrize("decision", [None, DOUBTED])
 async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so(
     history, decision, caplog

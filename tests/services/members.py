@@ -42,9 +42,8 @@ USER_POD = {
 
 
 async def settled():
-    """Run the event loop for 20 ms, so that all tasks that can make progress do so."""
-    for _ in range(200):
-        await asyncio.sleep(0.0001)
+    """Let virtual time pass for longer than any delay that ``tests.services.quick`` sets."""
+    await asyncio.sleep(0.25)
 
 
 @contextlib.asynccontextmanager

@@ -2,15 +2,11 @@
 
 import asyncio
 
-import pytest
-
 from mcs.errors import Unreachable
 from mcs.kubernetes.kinds import NODES, PODS
 from mcs.testing.kubelet import RUN_FOR
 from tests.testing.small_cluster import SmallCluster
 from tools.polling import eventually
-
-pytestmark = pytest.mark.virtual_time
 
 
 async def bound(world, name):

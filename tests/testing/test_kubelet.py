@@ -11,8 +11,6 @@ from mcs.testing.kubelet import EXIT_CODE, MAX_STOP_S, RUN_FOR, SIGTERM, UNKNOWN
 from tests.testing.small_cluster import SmallCluster
 from tools.polling import eventually
 
-pytestmark = pytest.mark.virtual_time
-
 
 def state(pod):
     (status,) = json.loads(bytes(pod.status.container_statuses))

@@ -2,15 +2,11 @@
 
 import asyncio
 
-import pytest
-
 from mcs.kubernetes.kinds import PODS
 from mcs.testing.kubelet import EXIT_CODE
 from mcs.testing.workflows import Step, run_steps
 from tests.testing.small_cluster import SmallCluster
 from tools.polling import eventually
-
-pytestmark = pytest.mark.virtual_time
 
 
 async def run(world, steps, **options):

@@ -3,6 +3,7 @@
 import asyncio
 import io
 
+import pytest
 from rich.cells import cell_len
 from rich.console import Console
 from rich.text import Text
@@ -10,6 +11,8 @@ from rich.text import Text
 from mcs.views.live_view import LiveView
 from tests.views.test_live_panels import scene
 from tools.polling import eventually
+
+pytestmark = pytest.mark.virtual_time
 
 BOUND_S = 60.0
 

@@ -189,6 +189,7 @@ async def test_a_client_that_sends_nothing_is_no_error(monkeypatch, caplog):
         reader, writer = await node.ask("")
         assert await reader.read(-1) == b""
         writer.close()
+        monkeypatch.setattr(node_server, "HEAD_S", 60.0)
         assert "200" in await answered(node, HEALTH)  # by now the first connection is gone
 
     assert not caplog.records

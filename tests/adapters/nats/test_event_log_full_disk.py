@@ -57,7 +57,9 @@ async def test_a_server_without_room_refuses_until_the_log_is_trimmed(tmp_path):
 
 async def test_a_disk_that_others_filled_loses_nothing_that_was_acknowledged(small_disk):
     async with embedded_server(small_disk / "store") as server:
-        log = await connect(server.url, request_timeout_s=1.0)
+        log = await connect(server.url)
+        # Only the append that gets no answer has a short timeout.
+        impatient = await connect(server.url, request_timeout_s=1.0)
         await apply_streams(log)
         for _ in range(3):
             await log.append([MESSAGE])
@@ -65,7 +67,8 @@ async def test_a_disk_that_others_filled_loses_nothing_that_was_acknowledged(sma
         fill = ("dd", "if=/dev/zero", f"of={other}", "bs=4k")
         assert await (await asyncio.create_subprocess_exec(*fill)).wait() == 1  # no space left
         with pytest.raises(Uncertain):
-            await log.append([MESSAGE])
+            await impatient.append([MESSAGE])
+        await impatient.close()
 
         other.unlink()
         await server.stop()

@@ -7,6 +7,8 @@ from mcs.app.installation.plan import InstallOptions, objects_of, with_image
 from mcs.app.installation.sites import Site
 from mcs.errors import NotReady
 
+pytestmark = pytest.mark.real_time  # these tests start processes
+
 
 class Steps:
     def __init__(self):

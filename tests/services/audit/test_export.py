@@ -19,6 +19,8 @@ from tests.adapters.archive.exports import DEC, OBS, broker, export_of, fill, re
 from tests.log_builder import World, node, proxy
 from tests.stored_log import StoredLog
 
+pytestmark = pytest.mark.real_time  # exports are compressed and written in threads
+
 
 async def refused(made, folder):
     """The error of a refused export; checks that the folder is unchanged."""

@@ -15,6 +15,8 @@ from mcs.ports import HttpRequest
 from mcs.services.gateway.pod_connections import BURST_S, Pace, connect
 from mcs.services.peers.pod_streams import PodQuestion, TextAnswer
 
+pytestmark = pytest.mark.real_time  # these tests use sockets
+
 PROXY = Pod(metadata=Metadata(name="lab", namespace="default", uid="u1"))
 
 

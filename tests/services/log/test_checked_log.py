@@ -173,6 +173,7 @@ async def test_an_equal_message_with_another_time_in_the_place_of_a_known_one_is
     tick = ("mcs.obs._clock", b"tick")
     bench.broker.store([tick])
     await bench.read(Stream.OBSERVATIONS)
+    await asyncio.sleep(1)
     bench.broker.rewrite_tail(Stream.OBSERVATIONS, 0, [tick])
 
     with pytest.raises(LogLost, match="OBSERVATIONS 1 is not the message that"):

@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import time
 
 import msgspec
 import pytest
@@ -18,11 +17,11 @@ from mcs.events.observations import ClusterJoined
 from mcs.ports import HttpResponse
 from mcs.services.peers import sealed_streams
 from mcs.services.peers.sealed_streams import IDLE_S, LOST_S, MAX_STREAMS, PART_BYTES, SealedStreams
-from mcs.settings import AgentSettings
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.virtual_time import VirtualClock
-from tests.services.scheduler.terms import Agents, virtually
+from tests.services.scheduler.terms import Agents
 from tools.nats import NatsServer
+from tools.polling import eventually
 
 
 class Pipe:
@@ -118,7 +117,6 @@ async def whole(stream):
     return found
 
 
-@virtually
 async def test_a_long_answer_arrives_whole_and_in_order():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
@@ -131,7 +129,6 @@ async def test_a_long_answer_arrives_whole_and_in_order():
         assert pair.pipe.closed
 
 
-@virtually
 async def test_a_connection_that_is_idle_for_hours_goes_on():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
@@ -142,7 +139,6 @@ async def test_a_connection_that_is_idle_for_hours_goes_on():
         assert await reading == b"typed"
 
 
-@virtually
 async def test_a_connection_that_is_idle_after_much_output_goes_on():
     async with Pair(*[b"line"] * 20, upgraded=True) as pair:
         stream = await pair.open()
@@ -155,7 +151,6 @@ async def test_a_connection_that_is_idle_after_much_output_goes_on():
         assert await reading == b"typed"
 
 
-@virtually
 @pytest.mark.parametrize("silence_s", [2, 5, 20, 45])
 @pytest.mark.parametrize("lost", ["silent", "deaf"])
 async def test_a_stream_goes_on_after_a_silence_of_the_network(silence_s, lost):
@@ -173,7 +168,6 @@ async def test_a_stream_goes_on_after_a_silence_of_the_network(silence_s, lost):
         assert await reading == expected
 
 
-@virtually
 @pytest.mark.parametrize("lost", ["silent", "deaf"])
 async def test_what_is_typed_during_a_silence_arrives_once(lost):
     async with Pair(upgraded=True) as pair:
@@ -189,7 +183,6 @@ async def test_what_is_typed_during_a_silence_arrives_once(lost):
         assert await stream.read() + await stream.read() == b"rm x; ls"
 
 
-@virtually
 async def test_requests_that_arrive_twice_are_done_once():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
@@ -199,7 +192,6 @@ async def test_requests_that_arrive_twice_are_done_once():
         assert await whole(stream) == b"".join(parts)
 
 
-@virtually
 async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
     async with Pair(b"half of it", upgraded=True) as pair:
         stream = await pair.open()
@@ -210,7 +202,14 @@ async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
             await stream.read()
 
 
-@virtually
+async def test_a_silent_cluster_is_reported_within_five_seconds():
+    async with Pair(b"never sent") as pair:
+        pair.network.silent = True
+
+        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+            await asyncio.wait_for(pair.open(), 5)
+
+
 async def test_an_older_agent_is_asked_once_for_each_part(monkeypatch):
     """It would answer a repeated request with the next part, and one would be missing."""
     monkeypatch.setattr(sealed_streams, "_Opened", lambda _: msgspec.Raw(b""))
@@ -222,7 +221,6 @@ async def test_an_older_agent_is_asked_once_for_each_part(monkeypatch):
             await stream.read()
 
 
-@virtually
 async def test_a_read_that_is_cancelled_loses_nothing():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
@@ -233,7 +231,6 @@ async def test_a_read_that_is_cancelled_loses_nothing():
         assert await stream.read() == b"late"
 
 
-@virtually
 async def test_a_stream_without_requests_is_closed():
     async with Pair(b"more") as pair:
         await pair.open()
@@ -242,7 +239,6 @@ async def test_a_stream_without_requests_is_closed():
         assert pair.pipe.closed
 
 
-@virtually
 async def test_closing_a_stream_closes_it_on_the_other_side():
     async with Pair(b"more") as pair:
         stream = await pair.open()
@@ -252,7 +248,6 @@ async def test_closing_a_stream_closes_it_on_the_other_side():
         assert pair.pipe.closed
 
 
-@virtually
 async def test_a_stream_opens_while_its_agent_restarts():
     pair = Pair(b"late", b"")
     opening = asyncio.create_task(pair.open())
@@ -261,14 +256,12 @@ async def test_a_stream_opens_while_its_agent_restarts():
         assert await whole(await opening) == b"late"
 
 
-@virtually
 async def test_an_agent_that_stays_away_is_an_error_within_seconds():
     async with asyncio.timeout(5):
         with pytest.raises(NoAnswer, match=r"c2 does not answer: .* no responders"):
             await Pair().open()
 
 
-@virtually
 async def test_an_agent_that_ends_breaks_its_streams():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
@@ -279,7 +272,6 @@ async def test_an_agent_that_ends_breaks_its_streams():
             await stream.read()
 
 
-@virtually
 async def test_an_agent_that_ends_says_so_to_those_who_wait_for_news():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
@@ -291,7 +283,6 @@ async def test_an_agent_that_ends_says_so_to_those_who_wait_for_news():
             await asyncio.wait_for(reading, 1)
 
 
-@virtually
 async def test_each_cluster_has_its_own_limit():
     async with Pair(upgraded=True) as pair:
         for _ in range(MAX_STREAMS):
@@ -340,26 +331,27 @@ async def test_a_gigabyte_of_logs_delays_no_heartbeat(tmp_path):
 
         serving = asyncio.create_task(streams["c2"].serve(answer))
         await asyncio.sleep(1)
-        reading = asyncio.create_task(count(await streams["c1"].open("c2", b"")))
-        took_s = []
-        while not reading.done():
-            began_s = time.monotonic()
+        stream, size, passed = await streams["c1"].open("c2", b""), 0, []
+
+        async def read_all():
+            nonlocal size
+            while data := await stream.read():
+                size += len(data)
+
+        reading = asyncio.create_task(read_all())
+
+        async def send_heartbeat():
+            before = size
             await log.append([("mcs.obs.c1.cluster", b"{}")])
-            took_s.append(time.monotonic() - began_s)
-            await asyncio.sleep(0.05)
+            passed.append(size - before)
+            return reading.done()
+
+        await eventually(send_heartbeat, interval_s=0.05, timeout_s=600)
         serving.cancel()
         for connection in connections:
             await connection.close()
 
-    assert await reading == 1_000_000_000
-    assert len(took_s) > 10
-    assert max(took_s) < AgentSettings(cluster="c1").heartbeat_s, (
-        "the next heartbeat is never due before"
-    )
-
-
-async def count(stream):
-    size = 0
-    while data := await stream.read():
-        size += len(data)
-    return size
+    await reading
+    assert size == 1_000_000_000
+    assert len(passed) > 10
+    assert max(passed) < size / 4, "a heartbeat waited behind a large part of the stream"

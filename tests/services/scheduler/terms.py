@@ -1,7 +1,6 @@
 """Several schedulers on one log in virtual time, with kills, pauses and network failures."""
 
 import asyncio
-import functools
 import inspect
 
 from mcs.events import codec
@@ -14,7 +13,7 @@ from mcs.settings import SchedulerSettings
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.fork import InlineFork
 from mcs.testing.snapshots import MemorySnapshots
-from mcs.testing.virtual_time import VirtualClock, run_virtually
+from mcs.testing.virtual_time import VirtualClock
 from tests.log_builder import World
 
 
@@ -163,15 +162,3 @@ class Terms:
             assert state.decided.digest == digest(m.subject, m.data)
         assert len(self.placements) == len(set(self.placements))
         return state
-
-
-def virtually(test):
-    """Runs a coroutine on virtual time."""
-
-    @functools.wraps(test)
-    def run(**fixtures):
-        run_virtually(test(**fixtures))
-
-    del run.__wrapped__  # or it would be taken for a coroutine function
-    run.__signature__ = inspect.signature(test)
-    return run

@@ -20,7 +20,7 @@ from mcs.services.log.placement_ledger import PlacementLedger
 from mcs.testing.snapshots import MemorySnapshots
 from tests.histories.later_versions import raise_number
 from tests.log_builder import delegate, node, proxy
-from tests.services.scheduler.terms import Terms, virtually
+from tests.services.scheduler.terms import Terms
 from tests.services.scheduler.test_snapshots import forged
 from tools.polling import eventually
 
@@ -49,7 +49,6 @@ async def long_history(terms):
     return scheduler
 
 
-@virtually
 async def test_the_log_is_trimmed_and_a_new_scheduler_starts_from_what_is_left(caplog):
     caplog.set_level(logging.INFO)
     async with Terms(**BRIEF) as terms:
@@ -66,22 +65,17 @@ async def test_the_log_is_trimmed_and_a_new_scheduler_starts_from_what_is_left(c
 
 
 @pytest.mark.parametrize(("name", "by"), [("RULES", 2), ("SCHEMA", 2)])
-def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name, by, monkeypatch):
-    @virtually
-    async def upgrade():
-        async with Terms(**BRIEF) as terms:
-            (await long_history(terms)).kill()
-            raise_number(monkeypatch, name, by)
-            second = terms.start("s2")
-            await eventually(lambda: second.active)
-            terms.agents.proxies("c1", proxy("new"))
-            await eventually(lambda: "new.1" in terms.placements)
-            assert second.scheduler.state.ledger.placements["old.1"].started
-
-    upgrade()
+async def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name, by, monkeypatch):
+    async with Terms(**BRIEF) as terms:
+        (await long_history(terms)).kill()
+        raise_number(monkeypatch, name, by)
+        second = terms.start("s2")
+        await eventually(lambda: second.active)
+        terms.agents.proxies("c1", proxy("new"))
+        await eventually(lambda: "new.1" in terms.placements)
+        assert second.scheduler.state.ledger.placements["old.1"].started
 
 
-@virtually
 async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
     async with Terms(**BRIEF) as terms:
         (await long_history(terms)).kill()
@@ -98,7 +92,6 @@ async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
         assert "lost" not in str(refused.value)
 
 
-@virtually
 async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
     async with Terms(**BRIEF) as terms:
         (await long_history(terms)).kill()
@@ -111,7 +104,6 @@ async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
         await eventually(lambda: second.active)
 
 
-@virtually
 async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
     async with Terms(**BRIEF) as terms:
         scheduler = terms.start("s1")
@@ -127,7 +119,6 @@ async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
         assert name in terms.bucket
 
 
-@virtually
 async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
     async with Terms(**BRIEF) as terms:
         await long_history(terms)
@@ -143,7 +134,6 @@ async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
             assert old.seen.phase is Phase.RUNNING
 
 
-@virtually
 async def test_an_operator_has_the_past_erased():
     async with Terms(keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0) as terms:
         scheduler = terms.start("s1")
@@ -172,7 +162,6 @@ async def verified(terms):
     return await verify(log, now_s=0.0, start=start)
 
 
-@virtually
 async def test_a_full_log_is_trimmed_early_and_decisions_go_on():
     async with Terms(
         policy=Policy(compact_every_s=30), keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0

@@ -13,7 +13,7 @@ from mcs.events.decisions import SchedulerHeartbeat
 from mcs.ports import Stream
 from mcs.testing.event_log import Fate
 from tests.log_builder import node, proxy
-from tests.services.scheduler.terms import Terms, virtually
+from tests.services.scheduler.terms import Terms
 from tools.polling import eventually
 
 TAKE_OVER_S = 3.0  # of virtual time: two silent seconds, and a claim
@@ -39,7 +39,6 @@ async def measure_wait(condition):
     return loop.time() - began_s
 
 
-@virtually
 async def test_one_scheduler_is_active_and_the_standbys_fold_the_same_log():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -54,7 +53,6 @@ async def test_one_scheduler_is_active_and_the_standbys_fold_the_same_log():
         terms.verify()
 
 
-@virtually
 async def test_a_standby_takes_over_from_a_killed_scheduler_without_loss_or_duplicates():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -70,7 +68,6 @@ async def test_a_standby_takes_over_from_a_killed_scheduler_without_loss_or_dupl
         terms.verify()
 
 
-@virtually
 async def test_after_two_kills_the_third_scheduler_is_active():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -88,7 +85,6 @@ async def test_after_two_kills_the_third_scheduler_is_active():
         terms.verify()
 
 
-@virtually
 async def test_of_two_simultaneous_claims_one_is_rejected():
     async with Terms() as terms:
         both = [terms.start("s1"), terms.start("s2")]
@@ -101,7 +97,6 @@ async def test_of_two_simultaneous_claims_one_is_rejected():
         terms.verify()
 
 
-@virtually
 async def test_a_scheduler_paused_during_a_takeover_steps_down_and_rebuilds_its_state():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -132,7 +127,6 @@ async def test_a_scheduler_paused_during_a_takeover_steps_down_and_rebuilds_its_
         terms.verify()
 
 
-@virtually
 async def test_a_paused_standby_does_not_take_over_from_an_active_scheduler():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -147,7 +141,6 @@ async def test_a_paused_standby_does_not_take_over_from_an_active_scheduler():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
-@virtually
 async def test_a_claim_without_an_answer_is_resolved_and_counts_once(fate):
     async with Terms() as terms:
         first = terms.start("s1")
@@ -160,7 +153,6 @@ async def test_a_claim_without_an_answer_is_resolved_and_counts_once(fate):
         terms.verify()
 
 
-@virtually
 async def test_an_append_stored_before_an_outage_counts_once_and_its_scheduler_steps_down():
     """The append is stored, its answer is lost in an outage, and another scheduler takes over."""
     async with Terms() as terms:
@@ -185,7 +177,6 @@ async def test_an_append_stored_before_an_outage_counts_once_and_its_scheduler_s
         terms.verify()
 
 
-@virtually
 async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
     """The connection breaks before an append, and another scheduler decides differently."""
     async with Terms() as terms:
@@ -209,7 +200,6 @@ async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
         terms.verify()
 
 
-@virtually
 async def test_an_append_stored_after_its_time_limit_counts_once():
     async with Terms() as terms:
         first, _ = await three(terms)
@@ -234,7 +224,6 @@ async def test_an_append_stored_after_its_time_limit_counts_once():
         terms.verify()
 
 
-@virtually
 async def test_nothing_else_is_decided_while_an_append_is_unresolved():
     async with Terms() as terms:
         first = terms.start("s1")
@@ -260,7 +249,6 @@ async def test_nothing_else_is_decided_while_an_append_is_unresolved():
         terms.verify()
 
 
-@virtually
 async def test_an_active_scheduler_sends_a_heartbeat_every_second_and_at_rest_every_five():
     async with Terms() as terms:
         await three(terms)
@@ -281,7 +269,6 @@ async def test_an_active_scheduler_sends_a_heartbeat_every_second_and_at_rest_ev
         terms.verify()
 
 
-@virtually
 async def test_at_rest_a_standby_takes_over_when_there_is_something_to_decide():
     async with Terms() as terms:
         first, others = await three(terms)
@@ -296,7 +283,6 @@ async def test_at_rest_a_standby_takes_over_when_there_is_something_to_decide():
         terms.verify()
 
 
-@virtually
 async def test_a_scheduler_that_starts_at_rest_leaves_the_active_one_alone():
     async with Terms() as terms:
         first, _ = await three(terms)
@@ -308,7 +294,6 @@ async def test_a_scheduler_that_starts_at_rest_leaves_the_active_one_alone():
         assert terms.terms == [1]
 
 
-@virtually
 async def test_a_scheduler_whose_acknowledged_decisions_were_replaced_stops_with_an_error():
     """During the outage NATS loses the ends of both streams, and another scheduler continues."""
     async with Terms() as terms:

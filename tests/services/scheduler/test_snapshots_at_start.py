@@ -10,7 +10,7 @@ from mcs.errors import LogLost
 from mcs.ports import Stream
 from mcs.services.scheduler.snapshot_format import unpack
 from tests.log_builder import node, proxy
-from tests.services.scheduler.terms import Terms, virtually
+from tests.services.scheduler.terms import Terms
 from tools.polling import eventually
 
 OFTEN = {"snapshot_messages": 10, "snapshots_kept": 2}
@@ -29,7 +29,6 @@ async def some_history(terms, pods=12):
     return first
 
 
-@virtually
 async def test_a_scheduler_starts_from_a_snapshot_and_the_tail_of_the_log(caplog):
     caplog.set_level(logging.INFO)
     async with Terms(**OFTEN) as terms:
@@ -47,7 +46,6 @@ async def test_a_scheduler_starts_from_a_snapshot_and_the_tail_of_the_log(caplog
         terms.verify()
 
 
-@virtually
 async def test_every_snapshot_is_of_a_cycle_in_the_log_i3():
     async with Terms(**OFTEN | {"snapshots_kept": 100}) as terms:
         first = terms.start("s1")
@@ -65,7 +63,6 @@ async def test_every_snapshot_is_of_a_cycle_in_the_log_i3():
             assert state.digest() == states[head.decided.sequence + 1]
 
 
-@virtually
 async def test_a_scheduler_that_loses_leadership_rebuilds_from_a_snapshot(caplog):
     caplog.set_level(logging.INFO)
     async with Terms(**OFTEN) as terms:
@@ -85,7 +82,6 @@ async def test_a_scheduler_that_loses_leadership_rebuilds_from_a_snapshot(caplog
         assert second.scheduler.state.digest() == terms.verify().digest()
 
 
-@virtually
 async def test_a_start_without_a_valid_snapshot_folds_the_whole_log(caplog):
     async with Terms(**OFTEN) as terms:
         await some_history(terms)
@@ -100,7 +96,6 @@ async def test_a_start_without_a_valid_snapshot_folds_the_whole_log(caplog):
         terms.verify()
 
 
-@virtually
 async def test_a_scheduler_works_during_an_outage_of_the_snapshot_store(caplog):
     async with Terms(**OFTEN) as terms:
         first = terms.start("s1")
@@ -118,7 +113,6 @@ async def test_a_scheduler_works_during_an_outage_of_the_snapshot_store(caplog):
         await eventually(lambda: terms.bucket, timeout_s=400)
 
 
-@virtually
 async def test_a_snapshot_beyond_a_lost_end_is_reported_and_not_used(caplog):
     async with Terms(**OFTEN) as terms:
         await some_history(terms)
@@ -130,7 +124,6 @@ async def test_a_snapshot_beyond_a_lost_end_is_reported_and_not_used(caplog):
         terms.verify()
 
 
-@virtually
 async def test_a_replaced_stream_stops_the_scheduler():
     async with Terms() as terms:
         first = terms.start("s1")

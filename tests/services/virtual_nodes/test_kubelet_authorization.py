@@ -14,7 +14,6 @@ from mcs.services.virtual_nodes.kubelet_authorization import (
     _TokenStatus,
 )
 from mcs.testing.virtual_time import VirtualClock
-from tests.services.scheduler.terms import virtually
 
 APISERVER = {"subject": ((("organizationName", "masters"),), (("commonName", "apiserver"),))}
 TOKEN = HttpRequest("GET", "/metrics/resource", (("authorization", "Bearer t1"),))
@@ -44,7 +43,6 @@ def authorization(server):
     return KubeletAuthorization(server, VirtualClock())
 
 
-@virtually
 async def test_the_api_server_comes_with_a_certificate():
     server = ApiServer(("apiserver", "get", "proxy"))
 
@@ -53,7 +51,6 @@ async def test_the_api_server_comes_with_a_certificate():
     assert server.asked[0]["resourceAttributes"]["name"] == "mcs-c2"
 
 
-@virtually
 async def test_others_come_with_a_token():
     server = ApiServer(("prometheus", "get", "metrics"))
     rights = authorization(server)
@@ -66,7 +63,6 @@ async def test_others_come_with_a_token():
     )
 
 
-@virtually
 async def test_who_shows_nothing_gets_nothing():
     rights = authorization(ApiServer())
 
@@ -75,7 +71,6 @@ async def test_who_shows_nothing_gets_nothing():
         assert await rights.refusal("mcs-c2", request, None) == (401, "Unauthorized")
 
 
-@virtually
 async def test_answers_are_remembered_for_a_while():
     import asyncio
 
@@ -91,7 +86,6 @@ async def test_answers_are_remembered_for_a_while():
 
 
 @pytest.mark.parametrize("error", [Unreachable("connection refused"), LeadershipLost("expired")])
-@virtually
 async def test_nothing_is_allowed_while_the_api_server_is_not_asked(error):
     class Silent:
         async def create(self, *_):
