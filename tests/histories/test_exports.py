@@ -1,7 +1,7 @@
 """Exports of released versions open whole in every later one, and show what they showed then.
 
-``exports/<commit>`` has a whole log and one that begins at a base, as ``mcs export`` of that commit
-wrote them; beside each, what ``mcs status --json`` showed, and a digest of all events.
+``exports/<commit>`` has logs that ``mcs export`` of that commit wrote. Beside each log are the
+output of ``mcs status --json`` and a digest of all events.
 """
 
 import hashlib
@@ -93,7 +93,7 @@ def test_the_first_commit_of_each_format_is_documented(stored, newest):
 
 def test_an_interrupted_export_is_neither_whole_nor_changed(tmp_path, caplog):
     """A full disk may leave the observations, and none of the decisions that they name."""
-    (whole,) = (each for each in EXPORTS if each.name == "whole")
+    whole = EXPORTS[NAMES.index("5ecdc32-whole")]
     shutil.copytree(whole, tmp_path / "log")
     path = tmp_path / "log" / "manifest.json"
     manifest = json.loads(path.read_text())
