@@ -1,8 +1,8 @@
 """Waits for conditions that no event reports. All tests and tools poll through this module."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
@@ -18,7 +18,7 @@ class WaitTimeout(TimeoutError):
 
 
 async def eventually(
-    condition: Callable[[], Awaitable[T] | T],
+    condition: Callable[[], Coroutine[Any, Any, T] | T],
     *,
     what: str = "",
     timeout_s: float = 60.0,
@@ -73,7 +73,7 @@ async def eventually(
 
 
 async def retry(
-    call: Callable[[], Awaitable[T]], *, ignoring: Ignored, timeout_s: float = 60.0
+    call: Callable[[], Coroutine[Any, Any, T]], *, ignoring: Ignored, timeout_s: float = 60.0
 ) -> T:
     """Repeat a call while it raises an ignored exception, and return its result, even if false.
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from simulator.campaign import BLOCK, Block, run_block, run_seeds, silenced
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
-from tests.testing.small_cluster import FastClock
+from tests.services.clocks import HandClock
 from tools.polling import eventually
 
 
@@ -59,7 +59,7 @@ def test_blocks_add_up():
 
 def test_silenced_log_records_are_still_checked(caplog):
     """Otherwise no secret in a log record would be found (I10)."""
-    violations = Violations(FastClock())
+    violations = Violations(HandClock())
     scanner = SecretScanner({"hidden": ""}, violations)
     logger = logging.getLogger("mcs.services.executor.executor")
     with silenced():
