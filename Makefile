@@ -4,22 +4,30 @@ VENV := .venv
 BIN := $(VENV)/bin
 FROM ?= 0
 SEEDS ?= 1000
-# Marks of the tests that need more than Python packages, or minutes of every core.
-LONG := kubernetes or controllers or docker or simulator or browser
-# Real parts mostly wait, so two more tests run than there are cores. Who fails is repeated once, and
-# named at the end as RERUN, with the reason.
+# Real components mostly wait, so there are more test processes than cores.
 WORKERS = $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 2)')
-SHARED = -n $(WORKERS) --reruns 1 --rerun-show-tracebacks -r aR --durations 30 --durations-min 5
+# The versions of Kubernetes that the soak tests add to the one in tools/go/kubernetes.
+VERSIONS ?= 1.32 1.37
 
-.PHONY: help demo demo-kubernetes lint lock check test test-all test-kubernetes sim chaos parts chart image wheel plugin release bench bench-full clean
+PYTEST := $(BIN)/python -m pytest
+# Fast tests are never retried.
+FAST = $(PYTEST) -p no:rerunfailures --dist worksteal
+# The tests of a module share clusters, so they run in one process. A failed test is retried once,
+# and the summary lists it as RERUN with the traceback of its first failure.
+SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
+	--reruns 1 --rerun-show-tracebacks -r aR --durations 20 --durations-min 5
+
+.PHONY: help demo demo-kubernetes lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos parts chart image wheel plugin release bench bench-full clean
 
 help:
 	@echo "make demo             the main job on embedded parts, live in this terminal"
 	@echo "make demo-kubernetes  the same between two real control planes, with Argo"
-	@echo "make check            format, lint, types, architecture, unit tests (under a minute)"
-	@echo "make test             all tests that need only Python packages, with a real nats-server"
-	@echo "make test-all         the other tests: real Kubernetes, Argo, Docker, chaos, many seeds"
-	@echo "make test-kubernetes VERSION=1.33   the tests of clusters on another version of Kubernetes"
+	@echo "make check            lint, types, and the fast tests that need no nats-server"
+	@echo "make test             the fast tests, which need only Python packages"
+	@echo "make test-e2e         end-to-end tests on real control planes and kubelets; needs root"
+	@echo "make test-soak        chaos, simulator, third-party controllers, other Kubernetes versions"
+	@echo "                      TESTS=tests/chaos limits any test target to some files or folders"
+	@echo "make test-kubernetes VERSION=1.33   the tests of clusters on one other Kubernetes version"
 	@echo "make sim SEEDS=1000   the simulator on many seeds; FROM=… for others; goes on where it was"
 	@echo "make chaos SEED=7     real parts killed and paused at random; SECONDS=… for longer"
 	@echo "make chart            write the Helm chart, after changes of manifests or options"
@@ -49,28 +57,34 @@ lint: $(VENV)/ready
 	$(BIN)/mypy
 
 check: lint
-	$(BIN)/python -m pytest -q -n auto --dist worksteal -m 'not live and not ($(LONG))'
+	$(FAST) -q -n auto -m 'not (live or e2e or soak)' $(TESTS)
 
 test: $(VENV)/ready
-	$(BIN)/python -m pytest --dist worksteal $(SHARED) -m 'not ($(LONG))'
-	@echo "make test-all runs the other tests: real Kubernetes, Argo, Docker, chaos, many seeds"
+	$(FAST) -n $(WORKERS) -m 'not (e2e or soak)' $(TESTS)
 
-test-all: parts
-	$(BIN)/python -m pytest --dist loadfile --no-loadscope-reorder $(SHARED) -m '$(LONG)'
+test-e2e: $(VENV)/ready
+	$(SLOW) -m e2e $(TESTS)
 
-# VERSION=1.33; with KUBEBUILDER_ASSETS=FOLDER its programs are not built. TESTS=… for some of them.
+# With TESTS=…, the other versions of Kubernetes are left out, because each takes long to compile.
+test-soak: $(VENV)/ready
+	$(SLOW) -m soak $(TESTS)
+	$(if $(TESTS),,for version in $(VERSIONS); do $(MAKE) test-kubernetes VERSION=$$version || exit; done)
+
+test-all: test-e2e test-soak
+
+# Kubernetes is compiled unless KUBEBUILDER_ASSETS names a folder with the programs of that version.
 test-kubernetes: export MCS_KUBERNETES = $(VERSION)
-test-kubernetes: parts
-	$(BIN)/python -m pytest -n auto --dist loadfile --no-loadscope-reorder -m 'kubernetes and not simulator' $(or $(TESTS),tests/control_planes tests/containers)
+test-kubernetes: $(VENV)/ready
+	$(SLOW) -m kubernetes $(or $(TESTS),tests/control_planes tests/containers)
 
-chaos: parts
-	MCS_CHAOS_SECONDS=$(or $(SECONDS),120) MCS_CHAOS_SEED=$(or $(SEED),1) $(BIN)/python -m pytest tests/chaos
+chaos: $(VENV)/ready
+	MCS_CHAOS_SECONDS=$(or $(SECONDS),120) MCS_CHAOS_SEED=$(or $(SEED),1) $(PYTEST) tests/chaos
 
 sim: $(VENV)/ready
 	$(BIN)/python -m simulator --from $(FROM) --seeds $(SEEDS) --journal .sim/$(FROM)-$(SEEDS).jsonl $(ARGS)
 
 parts: $(VENV)/ready
-	$(BIN)/python -m tools.parts
+	$(BIN)/python -m tools.requirements
 
 chart: $(VENV)/ready
 	$(BIN)/python -m tools.chart

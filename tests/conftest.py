@@ -16,15 +16,13 @@ import socket
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tools.parts import is_built
-
-pytest_plugins = ["tests.repeats"]
+pytest_plugins = ["tests.repeats", "tests.tiers"]
 
 settings.register_profile(
     "mcs",
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=os.environ.get("CI") == "true",  # the same cases for the same code
+    derandomize=True,  # the same cases for the same code
 )
 settings.load_profile("mcs")
 
@@ -47,14 +45,6 @@ def pytest_collection_modifyitems(items):
     """Begin with the longest modules: at the end, one worker would run them while others idle."""
     places = {module: place for place, module in enumerate(LONGEST)}
     items.sort(key=lambda item: places.get(item.nodeid.partition("::")[0], len(LONGEST)))
-
-
-def pytest_runtest_setup(item):
-    """Skip tests of controllers that are not built: that takes longer than all other tests."""
-    named = [mark.args[0] for mark in item.iter_markers("controllers")]
-    if missing := " ".join(name for name in named if not is_built(name)):
-        command = f".venv/bin/python -m tools.parts {missing}"
-        pytest.skip(f"not built: `{command}` does it, in up to ten minutes each")
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -3,7 +3,7 @@
 await kube_proxy(plane).start()  # for its pods, and for what runs with `machine.enter_network`
 """
 
-from tools import debian_packages, parts
+from tools import parts
 from tools.api import Api
 from tools.controlplane import ControlPlane
 from tools.processes import Process
@@ -20,7 +20,6 @@ _HOST_STAYS = (  # these settings of the kernel are not all the machine's own
 def kube_proxy(plane: ControlPlane) -> Process:
     """The process, not yet started. It changes the rules of the machine's network only."""
     assert plane.machine is not None, "only clusters with a machine have containers"
-    debian_packages.install({"iptables": "iptables"})
     address = f"{plane.address}:{_HEALTH_PORT}"
     health = Api(f"http://{address}", plane.folder / "ca.crt")
     return Process(

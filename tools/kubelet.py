@@ -22,6 +22,8 @@ _PACKAGES = {
     "containerd": "containerd",
     "runc": "runc",
     "busybox": "busybox-static",
+    "ip": "iproute2",
+    "iptables": "iptables",
     str(_CNI / "ptp"): "containernetworking-plugins",
 }
 _REGISTRY_PORT, _HEALTH_PORT = 5000, 10248  # free in the machine's own network
@@ -70,12 +72,12 @@ class NoKubelet(RuntimeError):
 
 def install() -> None:
     """Install Debian's packages for a node if they are missing. Raises NoKubelet."""
-    if reason := obstacle():
-        raise NoKubelet(reason)
     try:
         debian_packages.install(_PACKAGES)
     except NotInstalled as error:
         raise NoKubelet(str(error)) from error
+    if reason := obstacle():
+        raise NoKubelet(reason)
 
 
 def processes(

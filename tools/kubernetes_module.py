@@ -1,7 +1,7 @@
-"""Writes the go.mod that builds Kubernetes: `python -m tools.kubernetes_module v1.36.3`.
+"""Writes the go.mod that builds Kubernetes: `python -m tools.kubernetes_module v1.34.3`.
 
 Kubernetes' own go.mod replaces its staging modules with folders of its repository, which other
-modules cannot use. So each k8s.io/X is replaced with its published version, v0.36.3 for v1.36.3.
+modules cannot use. So each k8s.io/X is replaced with its published version, v0.34.3 for v1.34.3.
 """
 
 import json

@@ -1,14 +1,17 @@
-"""Builds the programs that no Python package offers, once, into a cache.
+"""Provides the Go programs that tests need, and keeps them in a cache.
 
-A part is a Go module under `tools/go/`: its `tool` lines list the programs, its go.sum pins their
-source. `locate("kubernetes")` returns the paths of the programs and builds them if needed.
-`python -m tools.parts` builds everything, which takes up to fifteen minutes on two cores, but for
-the `CONTROLLERS`: `python -m tools.parts kueue` takes ten more minutes, `karpenter` four.
+A part is a Go module under `tools/go/`. Its `tool` lines list the programs, and its go.mod pins
+their version. `locate("kubernetes")` returns the paths of the programs. It takes each program from
+the first of these sources that has it:
 
-The cache (`MCS_CACHE`, else `XDG_CACHE_HOME/mcs`, else `~/.cache/mcs`) has a folder for each part,
-version and content of its module, so it is never stale. A file lock keeps parallel runs from
-building the same part twice. Programs from `KUBEBUILDER_ASSETS` or PATH are used if their minor
-version matches. `MCS_KUBERNETES=1.33` asks for another minor version of Kubernetes.
+1. `KUBEBUILDER_ASSETS` or PATH, if the minor version matches.
+2. The cache: `MCS_CACHE`, else `XDG_CACHE_HOME/mcs`, else `~/.cache/mcs`.
+3. conda-forge, if the part names packages and micromamba is installed.
+4. The Go compiler. On two cores, Kubernetes takes about fifteen minutes and Kueue about ten.
+
+The cache has a folder for each part, version and content of its module, so it is never stale. A
+file lock keeps parallel runs from building the same part twice. `MCS_KUBERNETES=1.37` selects
+another minor version of Kubernetes. `python -m tools.parts kueue` prints a part's paths.
 """
 
 import hashlib
@@ -23,11 +26,14 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tools import conda_forge
 from tools.go_toolchain import go_command
 from tools.locks import exclusively
 
 MODULES = Path(__file__).parent / "go"
 _PROGRESS_INTERVAL_S = 15.0
+# The linker strips debug information, so the compiler need not spend time on it.
+_NO_DEBUG_INFO = "-gcflags=all=-dwarf=false"
 _KUBERNETES_STAMPS = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
 
 
@@ -41,6 +47,7 @@ class Part:
     version_arguments: dict[str, tuple[str, ...]] = field(default_factory=dict)
     links: dict[str, str] = field(default_factory=dict, repr=False)  # which modules lack
     edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)  # file → old, new
+    conda_packages: tuple[str, ...] = field(default=(), repr=False)
 
 
 PARTS = {
@@ -92,6 +99,7 @@ PARTS = {
             "kubelet": ("--version",),
             "kube-proxy": ("--version",),
         },
+        conda_packages=("kubernetes-server", "kubernetes-node", "kubernetes-client"),
     ),
     "argo": Part(
         module="github.com/argoproj/argo-workflows/v3",
@@ -113,11 +121,13 @@ PARTS = {
         packages={"helm": "helm.sh/helm/v4/cmd/helm"},
         stamps=("helm.sh/helm/v4/internal/version.version={version}",),
         version_arguments={"helm": ("version", "--short")},
+        conda_packages=("kubernetes-helm",),
     ),
     "actionlint": Part(
         module="github.com/rhysd/actionlint",
         packages={"actionlint": "github.com/rhysd/actionlint/cmd/actionlint"},
         version_arguments={"actionlint": ("-version",)},
+        conda_packages=("actionlint",),
     ),
     "coredns": Part(
         module="github.com/coredns/coredns", packages={"coredns": "mcs.local/tools/coredns"}
@@ -162,7 +172,7 @@ class BuildFailed(RuntimeError):
 
 
 def locate(name: str) -> dict[str, Path]:
-    """Paths of this part's programs, by name; missing ones are built first."""
+    """Paths of this part's programs, by name; missing ones are installed first."""
     part, minor = PARTS[name], _other_kubernetes(name) or version_of(name)
     offered = {program: _offered(program, part, minor) for program in part.packages}
     found = {program: path for program, path in offered.items() if path is not None}
@@ -172,7 +182,7 @@ def locate(name: str) -> dict[str, Path]:
         if not all(path.exists() for path in found.values()):
             with exclusively(folder):
                 absent = [program for program, path in found.items() if not path.exists()]
-                if absent:
+                if absent and not _download(name, absent, folder):
                     _build(name, absent, folder)
     return found
 
@@ -194,7 +204,11 @@ def source(name: str) -> Path:
 
 def version_of(name: str) -> str:
     """The version of a part in its go.mod."""
-    text = (_module(name) / "go.mod").read_text()
+    return _version_in(_module(name), name)
+
+
+def _version_in(module: Path, name: str) -> str:
+    text = (module / "go.mod").read_text()
     match = re.search(
         rf"^(?:require)?\s*{re.escape(PARTS[name].module)} (v\S+)", text, re.MULTILINE
     )
@@ -211,9 +225,12 @@ def kubernetes_minor() -> tuple[int, int]:
 
 
 def _other_kubernetes(name: str) -> str:
-    """The minor version, such as v1.33, that the environment asks for."""
+    """The minor version, such as v1.33, that the environment selects in place of the pinned one."""
     wanted = os.environ.get("MCS_KUBERNETES", "")
-    return f"v{wanted.removeprefix('v')}" if wanted and name == "kubernetes" else ""
+    if not wanted or name != "kubernetes":
+        return ""
+    minor = f"v{wanted.removeprefix('v')}"
+    return "" if _version_in(MODULES / name, name).startswith(f"{minor}.") else minor
 
 
 def _module(name: str) -> Path:
@@ -268,6 +285,21 @@ def _offered(program: str, part: Part, version: str) -> Path | None:
     return Path(path) if match and f"{version}.".startswith(f"v{match.group(1)}.") else None
 
 
+def _download(name: str, programs: list[str], folder: Path) -> bool:
+    """Download the programs from conda-forge, and return whether that succeeded."""
+    packages, version = PARTS[name].conda_packages, version_of(name)
+    if not packages:
+        return False
+    _say(f"downloading {name} {version} from conda-forge")
+    folder.mkdir(parents=True, exist_ok=True)
+    try:
+        conda_forge.download(packages, version.removeprefix("v"), programs, folder)
+    except conda_forge.DownloadFailed as error:
+        _say(f"compiling {name} from source instead, because {error}")
+        return False
+    return True
+
+
 def _build(name: str, programs: list[str], folder: Path) -> None:
     part, version = PARTS[name], version_of(name)
     folder.mkdir(parents=True, exist_ok=True)
@@ -278,7 +310,7 @@ def _build(name: str, programs: list[str], folder: Path) -> None:
         for program in programs:
             target = Path(scratch) / program
             command = [
-                *(go, "build", "-trimpath", *changed),
+                *(go, "build", "-trimpath", _NO_DEBUG_INFO, *changed),
                 *("-ldflags", _linker_flags(part, version), "-o", str(target)),
                 part.packages[program],
             ]
@@ -316,7 +348,8 @@ def _linker_flags(part: Part, version: str) -> str:
 def _run_build(title: str, command: list[str], folder: Path) -> None:
     # readonly: an incomplete go.sum fails the build instead of being completed
     settings = {"CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOWORK": "off"}
-    environment = {**os.environ, **settings, "GOTOOLCHAIN": "local"}
+    # A higher GOGC makes the compiler faster at the cost of memory.
+    environment = {"GOGC": "400", **os.environ, **settings, "GOTOOLCHAIN": "local"}
     started = time.monotonic()
     with tempfile.TemporaryFile() as output:
         child = subprocess.Popen(
@@ -344,7 +377,9 @@ def main() -> None:
     """Build the named parts, or all but the controllers, and print their paths."""
     for name in sys.argv[1:] or [name for name in PARTS if name not in CONTROLLERS]:
         if name not in PARTS:
-            sys.exit(f"parts: there is no part {name!r}: choose of {', '.join(PARTS)}")
+            sys.exit(f"parts: unknown part {name!r}: choose from {', '.join(PARTS)}")
+        if not is_built(name):
+            _say(f"{name} is not in the cache yet")
         for program, path in locate(name).items():
             print(f"{program}\t{version_of(name)}\t{path}")
 

@@ -14,7 +14,7 @@ from tools.parts import cache_folder
 
 _AS_OF = "2026-12-23"  # no package is newer: all installations are the same
 _WHOLE = "installed"  # a file that exists once all packages do
-_PACKAGES = {
+PACKAGES = {
     "airflow": ("apache-airflow-providers-cncf-kubernetes==12.0.0", "apache-airflow-core==3.3.2"),
     "dask": ("dask-kubernetes==2026.3.0", "distributed==2026.11.0"),
     "jupyterhub": (
@@ -32,7 +32,7 @@ def python(tool: str) -> Path:
     wanted, folder = _wanted(tool), _folder(tool)
     program, whole = folder / "bin" / "python", folder / _WHOLE
     with exclusively(folder):
-        if not whole.exists():
+        if not is_installed(tool):
             module = [str(program), "-m"]
             for command in (
                 [sys.executable, "-m", "venv", "--clear", str(folder)],
@@ -45,13 +45,13 @@ def python(tool: str) -> Path:
 
 
 def is_installed(tool: str) -> bool:
-    """Whether the cache has this tool: tests of large ones are left out without."""
+    """Return whether the cache has all packages of this tool."""
     return (_folder(tool) / _WHOLE).exists()
 
 
 def _wanted(tool: str) -> list[str]:
     # Containers cannot write here, so each would compile again what it imports.
-    return ["--compile-bytecode", f"--exclude-newer={_AS_OF}", *_PACKAGES[tool]]
+    return ["--compile-bytecode", f"--exclude-newer={_AS_OF}", *PACKAGES[tool]]
 
 
 def _folder(tool: str) -> Path:

@@ -16,17 +16,21 @@ from tests.chaos.chaos_run import Run, evidence
 from tests.chaos.conftest import ALWAYS
 from tests.chaos.plan import draw, draw_silence
 from tests.chaos.supervisor import links_of, parts_of
+from tests.tiers import TIME_LIMITS_S
 from tools.federation import Federation
+
+SECONDS = float(os.environ.get("MCS_CHAOS_SECONDS", "0"))
 
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.live,
+    pytest.mark.soak,
+    pytest.mark.timeout(TIME_LIMITS_S["soak"] + SECONDS),
     # When connections break at a bad moment, Python's ssl and nats-py leak sockets; this process is
     # not under test.
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
 ]
 
-SECONDS = float(os.environ.get("MCS_CHAOS_SECONDS", "0"))
 SEED = os.environ.get("MCS_CHAOS_SEED", "1")
 SHORT_S = {1: 15.0, 3: 20.0}
 SILENT_S = 60.0

@@ -1,7 +1,6 @@
 """Real shells, and a real kubectl, complete command lines of mcs."""
 
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -68,21 +67,21 @@ def test_a_server_that_never_answers_does_not_hang_the_prompt():
         assert bash("why", "", MCS_NATS=f"nats://127.0.0.1:{server.getsockname()[1]}") == [""]
 
 
-@pytest.mark.skipif(shutil.which("fish") is None, reason="install fish")
+@pytest.mark.needs("fish")
 def test_fish_completes_commands():
     script = "mcs completion fish | source; complete --do-complete 'mcs stat'"
 
     assert ran("fish", "--no-config", "-c", script) == ["status\tShow clusters"]  # to the comma
 
 
-@pytest.mark.skipif(shutil.which("zsh") is None, reason="install zsh")
+@pytest.mark.needs("zsh")
 def test_zsh_takes_the_script():
     script = "autoload -U compinit; compinit -D; . <(mcs completion zsh); print $_comps[mcs]"
 
     assert ran("zsh", "--no-rcs", "-c", script) == ["_mcs_completion"]
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("kubernetes")
 def test_kubectl_runs_and_completes_the_plug_in():
     kubectl = str(parts.locate("kubernetes")["kubectl"])
 

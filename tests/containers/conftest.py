@@ -9,7 +9,7 @@ import pytest
 
 from tests.containers.pods import FOLDER, HOME, NAMESPACE, objects
 from tools.federation import Federation
-from tools.kubelet import NodeOptions, NoKubelet, install
+from tools.kubelet import NodeOptions
 
 
 @pytest.fixture(scope="module")  # it costs others half a core
@@ -18,18 +18,9 @@ def federation():
         yield started
 
 
-def need_containers():
-    """Install what runs containers, or skip the test and say what is missing."""
-    try:
-        install()
-    except NoKubelet as reason:
-        pytest.skip(f"no real containers: {reason}")
-
-
 @contextmanager
 def clusters(programs=None, **options):
     """A federation with these options; its images may have more `programs`."""
-    need_containers()
     node = NodeOptions(programs={"report": FOLDER / "report.sh", **(programs or {})})
     federation = Federation("source", "target", roles={"source": "--source"}, node=node, **options)
 

@@ -4,18 +4,9 @@ import re
 import shlex
 from pathlib import Path
 
-import pytest
 import yaml
 
-from tools.python_tools import is_installed
-
 DOCS = Path(__file__).parents[2] / "docs"
-
-
-def needs(tool):
-    """Skips tests of a Python tool that is not installed: CI has an hour for all tests."""
-    command = f"`.venv/bin/python -m tools.python_tools {tool}`"
-    return pytest.mark.skipif(not is_installed(tool), reason=f"not installed: {command} does it")
 
 
 def blocks(page, language):

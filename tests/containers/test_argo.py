@@ -12,12 +12,11 @@ import pytest
 import yaml
 
 from mcs.kubernetes.admission.registration import TIMEOUT_S
-from tests.containers.conftest import need_containers
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tools.argo_federation import NAMESPACE, ArgoFederation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "argo", "moto")]
 
 CLUSTERS = ("home", "away")
 CLUSTER = "multicluster.admiralty.io/clustername"
@@ -31,7 +30,6 @@ RESULTS = f"/apis/argoproj.io/v1alpha1/namespaces/{NAMESPACE}/workflowtaskresult
 
 @pytest.fixture(scope="module")
 def federation():
-    need_containers()
     made = ArgoFederation(*CLUSTERS)
     asyncio.run(made.__aenter__())
     yield made

@@ -23,7 +23,7 @@ from tools import parts
 from tools.free_ports import reserve_port
 from tools.kube_proxy import kube_proxy
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "curl")]
 
 _WAIT = "while :; do sleep 1; done"
 _AGAIN = f"[ -f /data/x ] && echo second && {_WAIT}; touch /data/x; echo first; exit 3"

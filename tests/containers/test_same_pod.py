@@ -15,7 +15,7 @@ from tests.containers.runs import AGREE_S, ELECTED, LIMIT_S, PODS, POLL_S, all_r
 from tools.cluster_dns import cluster_dns
 from tools.controlplane import KubectlFailed
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
 
 
 @pytest.fixture(scope="module")
@@ -90,6 +90,7 @@ async def test_kubectl_wait_ends_alike(federation, runs, name, condition):
     assert ended[0] == ended[1]
 
 
+@pytest.mark.needs("coredns")
 async def test_processes_that_find_each_other_by_a_service_compute_their_sum(federation):
     """The Service exists in the cluster where the Job is created, and comes after its pods."""
     source, target = federation.planes["source"], federation.planes["target"]

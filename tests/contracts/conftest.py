@@ -1,10 +1,7 @@
 """Fixtures with the implementations that each contract is tested on."""
 
 import asyncio
-import gc
 import os
-import warnings
-from contextlib import closing
 
 import pytest
 
@@ -30,30 +27,10 @@ def nats_url(tmp_path_factory):
     lease.release()
 
 
-def why_no_engine():
-    """Why no Docker engine can be used; empty if one answers."""
-    docker = pytest.importorskip("docker")
-    reason = ""
-    with warnings.catch_warnings():
-        warnings.simplefilter(
-            "ignore", ResourceWarning
-        )  # docker leaks the socket of a failed connection
-        try:
-            with closing(docker.from_env()) as engine:
-                engine.ping()
-        except docker.errors.DockerException as error:
-            reason = str(error)
-        gc.collect()
-    return reason
-
-
 @pytest.fixture(scope="module")
 def container_url():
     """The official image, with host networking, since some engines have no bridge."""
     os.environ.setdefault("TESTCONTAINERS_RYUK_DISABLED", "true")  # it needs another image
-    if reason := why_no_engine():
-        refuse = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-        refuse(f"no Docker engine: `.venv/bin/python -m tools.docker_engine up`: {reason}")
     from testcontainers.core.container import DockerContainer
 
     lease = reserve_port()

@@ -9,7 +9,7 @@ import yaml
 from tests.control_planes.pods import path, pod
 from tools.argo_example import FOLDER, ArgoExample
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("argo")]
 ROOM = {"cluster1": 3, "cluster2": 4}
 ENDED = {"Succeeded", "Failed"}
 ELECT = "multicluster.admiralty.io/elect"

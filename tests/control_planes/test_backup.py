@@ -20,7 +20,7 @@ from tests.control_planes.pods import path, pod
 from tools import parts
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("natscli")]
 
 NAMESPACE = "backups"
 STREAMS = ("DECISIONS", "OBSERVATIONS", "OBJ_mcs-snapshots")

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.containers.conftest import need_containers
 from tools.new_clusters import NewClusters
 
 PAGE = (Path(__file__).parents[2] / "docs" / "quickstart.md").read_text()
@@ -48,8 +47,8 @@ async def perform(clusters, command, wanted):
 
 
 @pytest.mark.kubernetes
+@pytest.mark.needs("containerd")
 async def test_the_quickstart_works_as_written_and_leaves_nothing_behind():
-    need_containers()
     async with NewClusters("c1", "c2") as clusters:
         before = await clusters.objects()
         for note, commands in blocks():

@@ -21,7 +21,7 @@ from tests.control_planes.pods import path, pod
 from tools.api import ApiError
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("git")]
 
 REPOSITORY = Path(__file__).parents[2]
 PREVIOUS = os.environ.get("MCS_PREVIOUS", "HEAD~1")
@@ -50,7 +50,7 @@ def extracted(commit, tmp_path_factory):
     """The environment in which `python -m mcs` runs this version."""
     this = Path(__file__).relative_to(REPOSITORY)
     if git("cat-file", "-e", f"{commit}:{this}").returncode:
-        pytest.skip(f"there is no {commit} here, or nothing was promised for it")
+        pytest.fail(f"commit {commit} is not in this clone: run `git fetch --unshallow`")
     folder = tmp_path_factory.mktemp("previous")
     with tarfile.open(fileobj=io.BytesIO(git("archive", commit, "mcs").stdout)) as archive:
         archive.extractall(folder, filter="data")

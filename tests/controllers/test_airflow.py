@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.containers.recipes import allow_exec, blocks, needs, recipe
+from tests.containers.recipes import allow_exec, blocks, recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
 from tools.python_tools import python
 
-pytestmark = [pytest.mark.kubernetes, needs("airflow")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "airflow")]
 
 PODS = path("default")
 BEGUN = "echo began; echo and works"  # Airflow logs a line once the next one has come

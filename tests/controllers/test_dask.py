@@ -5,14 +5,14 @@ import asyncio
 import pytest
 
 from tests.containers.python import with_python
-from tests.containers.recipes import needs, recipe
+from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tools.api import Api
 from tools.free_ports import reserve_port
 from tools.processes import Process
 from tools.python_tools import python
 
-pytestmark = [pytest.mark.kubernetes, needs("dask")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "dask")]
 CHART = "dask_kubernetes/operator/deployment/helm/dask-kubernetes-operator"
 JOBS = "/apis/kubernetes.dask.org/v1/namespaces/default/daskjobs"
 

@@ -10,7 +10,11 @@ from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import DOMAIN, ELECT, condition, path
 from tools.jobset import JobSet
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.controllers("jobset")]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd", "coredns", "helm"),
+    pytest.mark.controllers("jobset"),
+]
 JOB_SETS = "/apis/jobset.x-k8s.io/v1alpha2/namespaces/default/jobsets"
 
 

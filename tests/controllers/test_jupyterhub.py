@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 import urllib3
 
-from tests.containers.recipes import allow_exec, blocks, needs
+from tests.containers.recipes import allow_exec, blocks
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
 from tools.free_ports import reserve_port
 from tools.processes import Process
 from tools.python_tools import python
 
-pytestmark = [pytest.mark.kubernetes, needs("jupyterhub")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "jupyterhub")]
 
 PROJECT = Path(__file__).parents[2]
 PODS = path("default")

@@ -11,7 +11,11 @@ from tools.cluster_dns import cluster_dns
 from tools.kuberay import KubeRay
 from tools.python_tools import python
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.controllers("kuberay")]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd", "coredns", "ray"),
+    pytest.mark.controllers("kuberay"),
+]
 RAY_CLUSTER = "/apis/ray.io/v1/namespaces/default/rayclusters/ray"
 RAY_JOB = "/apis/ray.io/v1/namespaces/default/rayjobs/sum"
 SUM = f"sum: {sum(n * n for n in range(100))}"

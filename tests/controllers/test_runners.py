@@ -15,7 +15,10 @@ from tests.control_planes.pods import path
 from tools.controllers import chart
 from tools.controlplane import KubectlFailed
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd", "coredns", "helm", "github-runners"),
+]
 
 SHELL = ["sh", "-c", "exec sh"]
 PLACES = {"scripts": "/scripts", "logs": "/logs", "repo": "/builds"}

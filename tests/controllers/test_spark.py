@@ -9,16 +9,12 @@ import pytest
 import yaml
 
 from tests.containers.python import with_python
-from tests.containers.recipes import commands, needs
+from tests.containers.recipes import commands
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import pods_of
 from tools.python_tools import python
 
-pytestmark = [
-    pytest.mark.kubernetes,
-    needs("spark"),
-    pytest.mark.skipif(not shutil.which("java"), reason="no Java: install openjdk-17-jre-headless"),
-]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "java", "spark")]
 
 COMMANDS = commands("recipes/spark")
 ENTRYPOINT = Path(__file__).with_name("spark_image.py").read_text()

@@ -11,7 +11,11 @@ from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import ELECT, condition, path
 from tools.tekton import Tekton, programs
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.controllers("tekton")]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd"),
+    pytest.mark.controllers("tekton"),
+]
 RUNS = "/apis/tekton.dev/v1/namespaces/default/pipelineruns"
 
 

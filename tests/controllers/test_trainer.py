@@ -11,7 +11,11 @@ from tests.control_planes.pods import condition
 from tools.jobset import JobSet
 from tools.trainer import Trainer, manifests
 
-pytestmark = [pytest.mark.kubernetes, *map(pytest.mark.controllers, ("jobset", "trainer"))]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.needs("containerd", "coredns", "helm"),
+    *map(pytest.mark.controllers, ("jobset", "trainer")),
+]
 TRAIN_JOBS = "/apis/trainer.kubeflow.org/v1alpha1/namespaces/default/trainjobs"
 
 

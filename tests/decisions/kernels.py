@@ -11,7 +11,16 @@ import pytest
 
 from mcs.decisions.capacity import kernel
 
-KERNELS = ("c", "python")
+NEEDS_COMPILER = pytest.mark.needs("cc")
+KERNELS = (pytest.param("c", marks=NEEDS_COMPILER), "python")
+
+
+def seeds_with_kernels(seeds):
+    """Return the parameters `seed` and `kernel`, alternating between the two kernels."""
+    return [
+        pytest.param(seed, "python") if seed % 2 else pytest.param(seed, "c", marks=NEEDS_COMPILER)
+        for seed in seeds
+    ]
 
 
 def use(monkeypatch, name):
@@ -25,9 +34,6 @@ def compiled():
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "kernel.so"
         compiler = shlex.split(os.environ.get("CC", "cc"))
-        try:
-            command = [*compiler, "-Wall", "-Werror", "-O1", "-shared", "-fPIC", source, "-o", path]
-            subprocess.run(command, check=True)
-        except FileNotFoundError:
-            pytest.skip("there is no C compiler: install gcc or clang")
+        command = [*compiler, "-Wall", "-Werror", "-O1", "-shared", "-fPIC", source, "-o", path]
+        subprocess.run(command, check=True)
         return kernel.load(str(path))

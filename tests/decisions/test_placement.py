@@ -18,7 +18,7 @@ from mcs.events.constraints import (
 )
 from mcs.events.decisions import PodDeferred, PodPlaced, Policy
 from mcs.events.observations import NodeGone, NodePoolObserved, ObjectObserved, Phase, PodGone
-from tests.decisions.kernels import KERNELS, use
+from tests.decisions.kernels import seeds_with_kernels, use
 from tests.decisions.reference_placement import ReferencePlacement
 from tests.log_builder import World, delegate, namespace, node, pod, proxy
 from tests.random_histories import RandomWorld
@@ -54,9 +54,9 @@ def agree(state):
     assert deferred == expected
 
 
-@pytest.mark.parametrize("seed", range(30))
-def test_placement_equals_the_reference_in_random_histories(seed, monkeypatch):
-    use(monkeypatch, KERNELS[seed % 2])
+@pytest.mark.parametrize(("seed", "kernel"), seeds_with_kernels(range(30)))
+def test_placement_equals_the_reference_in_random_histories(seed, kernel, monkeypatch):
+    use(monkeypatch, kernel)
     RandomWorld(seed, lambda state, _: agree(state)).run(60)
 
 
@@ -177,9 +177,9 @@ class Market:
                 self.world.delegates(event.target, event.source, seen)
 
 
-@pytest.mark.parametrize("seed", range(40))
-def test_placement_equals_the_reference_under_every_policy(seed, monkeypatch):
-    use(monkeypatch, KERNELS[seed % 2])
+@pytest.mark.parametrize(("seed", "kernel"), seeds_with_kernels(range(40)))
+def test_placement_equals_the_reference_under_every_policy(seed, kernel, monkeypatch):
+    use(monkeypatch, kernel)
     market = Market(seed)
     for _ in range(12):
         market.churn()

@@ -92,12 +92,12 @@ def test_every_option_is_a_value_or_has_a_reason(command):
         assert name in known or option.opts[0] in {*WITHOUT_VALUE, *fixed}, option.opts
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 def test_helm_finds_no_mistake_in_the_chart():
     assert "0 chart(s) failed" in helm("lint", "--strict", str(CHART), "--set", "agent.cluster=c1")
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 @pytest.mark.parametrize("roles", ROLES)
 def test_an_agents_release_is_what_mcs_manifests_prints(roles):
     alone = [{each} for each in SWITCHES]
@@ -111,7 +111,7 @@ def test_an_agents_release_is_what_mcs_manifests_prints(roles):
         assert found == wanted, switches
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 @pytest.mark.parametrize("process", ["scheduler", "ui"])
 @pytest.mark.parametrize("bare", [True, False])
 def test_a_release_of_another_process_is_what_mcs_manifests_prints(process, bare):
@@ -122,7 +122,7 @@ def test_a_release_of_another_process_is_what_mcs_manifests_prints(process, bare
     assert rendered(*only, *switches) == printed(process, *options)
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 def test_other_options_are_variables_of_the_process():
     found = rendered(
         *("agent.cluster=c1", "agent.options.joinedNetwork={c2,c3}", "agent.options.heartbeat=2.5"),
@@ -135,7 +135,7 @@ def test_other_options_are_variables_of_the_process():
     assert scheduler["MCS_LOG_LIMIT"] == "2000000"
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 @pytest.mark.parametrize(
     ("value", "named"),
     [
@@ -153,13 +153,13 @@ def test_a_wrong_value_is_refused_with_its_name(value, named):
         rendered("agent.cluster=c1", value)
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 def test_an_agent_needs_the_name_of_its_cluster():
     with pytest.raises(AssertionError, match=r"set agent\.cluster to the name"):
         rendered()
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("helm")
 def test_the_chart_brings_the_alerts_and_the_dashboard():
     found = rendered("agent.cluster=c1", "alerts=true", "dashboard=true")
 
@@ -184,6 +184,7 @@ async def webhooks(plane):
     return (await plane.api.get(path))["webhooks"]
 
 
+@pytest.mark.needs("helm")
 @pytest.mark.kubernetes
 async def test_a_release_is_upgraded_and_leaves_nothing_behind():
     async with ControlPlane("chart") as plane:

@@ -6,7 +6,7 @@ import yaml
 from tests.deploy.monitoring import ALERTS, rules
 from tools.prometheus import promtool
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = pytest.mark.needs("prometheus")
 
 ACTIVE = {
     "mcs_pods_waiting": "0x180",

@@ -1,7 +1,6 @@
 """The official NATS image runs by its name, through testcontainers."""
 
 import asyncio
-import os
 
 import nats
 import pytest
@@ -16,12 +15,7 @@ pytestmark = pytest.mark.docker
 
 @pytest.fixture
 def image(monkeypatch):
-    host = os.environ.get("DOCKER_HOST", docker_engine.DEFAULT_HOST)
-    if not docker_engine.answers(host):
-        refuse = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-        refuse("no Docker engine: `.venv/bin/python -m tools.docker_engine up`")
     monkeypatch.setattr(testcontainers_config, "ryuk_disabled", True)
-    assert docker_engine.up() == host
     return docker_engine.image_name()
 
 

@@ -19,7 +19,7 @@ def run(*command, **environment):
     return done.stdout
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("git", "krew", "kubernetes")
 def test_krew_installs_the_plug_in_and_kubectl_runs_it(tmp_path):
     archive = build(tmp_path)
     page = tmp_path / "mcs.yaml"

@@ -10,12 +10,9 @@ from pathlib import Path
 import pytest
 
 from tools.controlplane import ControlPlane, NodeOptions
-from tools.machine import Machine, obstacle
+from tools.machine import Machine
 
-pytestmark = [
-    pytest.mark.kubernetes,
-    pytest.mark.skipif(obstacle() is not None, reason=str(obstacle())),
-]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
 
 POD = """
 apiVersion: v1

@@ -1,5 +1,6 @@
 """Parts are built once into a cache, or taken from what the machine offers."""
 
+import os
 import sys
 from pathlib import Path
 
@@ -13,6 +14,7 @@ def cache(tmp_path, monkeypatch):
     monkeypatch.setenv("MCS_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv("PATH", "")
     monkeypatch.delenv("KUBEBUILDER_ASSETS", raising=False)
+    monkeypatch.delenv("MCS_KUBERNETES", raising=False)
     return tmp_path / "cache"
 
 
@@ -92,6 +94,50 @@ def test_another_version_of_kubernetes_is_taken_if_it_is_asked_for(
     monkeypatch.setenv("MCS_KUBERNETES", "1.33")
     assert parts.kubernetes_minor() == (1, 33)
     assert parts.locate("kubernetes")["kubelet"] == tmp_path / "assets" / "kubelet"
+
+
+def test_selecting_the_pinned_version_of_kubernetes_uses_the_pinned_module(cache, monkeypatch):
+    pinned = parts.version_of("kubernetes")
+    monkeypatch.setenv("MCS_KUBERNETES", pinned.removeprefix("v").rpartition(".")[0])
+
+    assert parts.version_of("kubernetes") == pinned
+    assert not cache.exists()
+
+
+@pytest.fixture
+def micromamba(tmp_path, monkeypatch):
+    """A function that puts a shell script on PATH in the place of micromamba."""
+
+    def install(script):
+        (tmp_path / "micromamba").write_text(f"#!/bin/sh\nPATH={os.defpath}\n{script}\n")
+        (tmp_path / "micromamba").chmod(0o755)
+        monkeypatch.setenv("PATH", str(tmp_path))
+
+    return install
+
+
+def test_a_part_on_conda_forge_is_downloaded_in_its_pinned_version(cache, builds, micromamba):
+    micromamba("""
+        for each; do case $each in --prefix=*) bin=${each#*=}/bin;; esac; done
+        mkdir -p "$bin" && echo "$@" > "$bin/helm"
+    """)
+
+    arguments = parts.locate("helm")["helm"].read_text().split()
+
+    assert f"kubernetes-helm=={parts.version_of('helm').removeprefix('v')}" in arguments
+    assert builds == []
+
+
+@pytest.mark.parametrize("script", [None, "echo no network >&2; exit 1"])
+def test_a_part_is_compiled_if_micromamba_is_missing_or_fails(
+    cache, builds, micromamba, capsys, script
+):
+    if script:
+        micromamba(script)
+
+    assert parts.locate("helm")["helm"].exists()
+    assert builds == [f"helm {parts.version_of('helm')}"]
+    assert ("no network" if script else "micromamba is not installed") in capsys.readouterr().err
 
 
 def test_kubernetes_is_stamped_with_its_version():

@@ -1,7 +1,6 @@
 """The registry of test clusters gives every image, but for those that must fail."""
 
 import hashlib
-import shutil
 import threading
 
 import pytest
@@ -9,7 +8,7 @@ import urllib3
 
 from tools.registry import Registry
 
-pytestmark = pytest.mark.skipif(shutil.which("busybox") is None, reason="install busybox-static")
+pytestmark = pytest.mark.needs("busybox")
 
 OWN = b"#!/bin/sh\n"
 

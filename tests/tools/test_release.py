@@ -25,6 +25,7 @@ CHANGELOG = """# Changelog
 """
 
 
+@pytest.mark.needs("git")
 def test_two_builds_of_the_wheel_are_the_same(tmp_path):
     wheels = []
     for name in ("one", "two"):
@@ -80,7 +81,7 @@ def test_an_image_without_a_registry_is_not_published(monkeypatch):
         image_of(f"v{mcs.__version__}")
 
 
-@pytest.mark.kubernetes
+@pytest.mark.needs("actionlint")
 def test_the_workflows_are_valid():
     linter = parts.locate("actionlint")["actionlint"]
     done = subprocess.run([linter], cwd=ROOT, capture_output=True, text=True, check=False)

@@ -24,7 +24,7 @@ def small_disk(tmp_path):
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "mcs-test", place]
     mounted = subprocess.run(mount, capture_output=True, text=True, check=False)
     if mounted.returncode:
-        pytest.skip(f"cannot mount a file system: {mounted.stderr.strip()}")
+        pytest.fail(f"cannot mount a file system; run this test as root: {mounted.stderr.strip()}")
     yield place
     subprocess.run(["umount", "--lazy", place], check=True)
 
@@ -55,6 +55,7 @@ async def test_a_server_without_room_refuses_until_the_log_is_trimmed(tmp_path):
         await log.close()
 
 
+@pytest.mark.needs("mount")
 async def test_a_disk_that_others_filled_loses_nothing_that_was_acknowledged(small_disk):
     async with embedded_server(small_disk / "store") as server:
         log = await connect(server.url, request_timeout_s=1.0)

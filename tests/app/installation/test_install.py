@@ -13,11 +13,10 @@ import pytest
 import urllib3
 import yaml
 
-from tests.containers.conftest import need_containers
 from tools.free_ports import reserve_port
 from tools.new_clusters import NewClusters
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.in_order]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd"), pytest.mark.in_order]
 
 INSTALL = "mcs install kind-c1 kind-c2 --open-namespace default"
 ELECT = "--annotations multicluster.admiralty.io/elect="
@@ -33,7 +32,6 @@ OF_EACH = "{range .items[*]}{.metadata.uid} {.metadata.generation}{end}"
 
 @pytest.fixture(scope="module")
 def clusters():
-    need_containers()
     made = NewClusters("c1", "c2")
     asyncio.run(made.__aenter__())
     yield made

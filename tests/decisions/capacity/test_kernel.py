@@ -14,7 +14,7 @@ from mcs.decisions.capacity import kernel
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.sums import Sum
 from mcs.quantities import MAX_AMOUNT
-from tests.decisions.kernels import KERNELS, compiled, use
+from tests.decisions.kernels import KERNELS, NEEDS_COMPILER, compiled, use
 
 FOLDER = Path(kernel.__file__).parent
 
@@ -109,6 +109,7 @@ def extreme(chance):
     )
 
 
+@NEEDS_COMPILER
 @pytest.mark.parametrize("seed", range(20))
 def test_both_kernels_agree_on_amounts_at_their_limits(seed):
     chance = random.Random(seed)

@@ -1,0 +1,89 @@
+"""Tiers, time limits and missing tools, tried with real runs of pytest."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[1]
+TIERS = """
+import pytest
+
+def test_plain(): ...
+@pytest.mark.live
+def test_live(): ...
+@pytest.mark.kubernetes
+def test_kubernetes(): ...
+@pytest.mark.needs("fish")
+def test_quick_tool(): ...
+@pytest.mark.kubernetes
+@pytest.mark.controllers("kueue")
+def test_controller(): ...
+@pytest.mark.needs("fish", "spark")
+def test_slow_tool(): ...
+@pytest.mark.simulator
+def test_simulator(): ...
+"""
+
+
+def run_pytest(folder, module, *options, **environment):
+    (folder / "test_some.py").write_text(module)
+    command = [
+        *(sys.executable, "-m", "pytest", "-p", "pytest_timeout", "-p", "tests.tiers"),
+        *(f"--rootdir={folder}", *options, folder),
+    ]
+    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **environment}
+    return subprocess.run(
+        command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False
+    )
+
+
+@pytest.mark.parametrize(
+    ("selection", "expected"),
+    [
+        ("not (e2e or soak)", ["plain", "live"]),
+        ("e2e", ["kubernetes", "quick_tool"]),
+        ("soak", ["controller", "slow_tool", "simulator"]),
+    ],
+)
+def test_each_test_is_in_exactly_one_tier(tmp_path, selection, expected):
+    done = run_pytest(tmp_path, TIERS, "--collect-only", "-q", "-m", selection)
+
+    assert re.findall(r"::test_(\w+)", done.stdout) == expected
+
+
+def test_a_test_whose_tool_cannot_be_installed_fails_and_the_others_run(tmp_path):
+    done = run_pytest(tmp_path, TIERS, "-k", "plain or quick_tool", PATH="", MCS_CACHE=tmp_path)
+
+    assert done.returncode == 1
+    assert "1 passed" in done.stdout
+    assert "cannot install fish" in done.stdout
+    assert "python -m tools.requirements fish" in done.stdout
+
+
+def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path):
+    module = (
+        "import threading, tests.tiers\n"
+        "tests.tiers.TIME_LIMITS_S['fast'] = 0.2\n"
+        "def test_hangs(): threading.Event().wait()\n"
+    )
+
+    done = run_pytest(tmp_path, module)
+
+    assert done.returncode == 1
+    assert "Timeout (>0.2s)" in done.stdout
+
+
+def test_tests_are_skipped_only_for_a_kubernetes_version_or_an_operating_system():
+    """A test that is skipped for a missing tool lets its tier pass without having run."""
+    skips = [
+        f"{file.relative_to(ROOT)}: {match[0]}"
+        for file in (ROOT / "tests").rglob("*.py")
+        for match in re.finditer(r"pytest\.(mark\.|importor)?skip.*\n.*", file.read_text())
+    ]
+
+    assert skips
+    assert [each for each in skips if not re.search(r"Kubernetes 1\.\d+|only Linux", each)] == []

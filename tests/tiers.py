@@ -1,0 +1,75 @@
+"""Sorts the tests into tiers, installs their tools, and gives each test a time limit.
+
+- A fast test needs only Python packages. It has neither the mark `e2e` nor the mark `soak`.
+- An end-to-end test needs tools from `tools.requirements.END_TO_END`, or a package index.
+- A soak test needs any other tool, or it is marked `soak` because it takes long.
+
+The tier follows from a test's marks alone, so it does not depend on what is installed.
+"""
+
+import pytest
+
+from tools import requirements
+
+# A limit includes the set-up of the test's fixtures. It only has to stop a test that hangs, so it
+# leaves ample time for a busy machine.
+TIME_LIMITS_S = {"fast": 120, "e2e": 420, "soak": 1200}
+
+_TOOLS_OF_MARK = {
+    "kubernetes": ("etcd", "kwok", "kubernetes"),
+    "docker": ("docker",),
+    "browser": ("chromium",),
+}
+_INSTALL_ERRORS = pytest.StashKey[dict]()
+
+
+def tools_of(item):
+    """Return the names of the tools that a test's marks declare."""
+    tools = set()
+    for mark in item.iter_markers():
+        if mark.name in ("needs", "controllers"):
+            tools.update(mark.args)
+        tools.update(_TOOLS_OF_MARK.get(mark.name, ()))
+    return tools
+
+
+def tier_of(item):
+    """Return `fast`, `e2e` or `soak`."""
+    marks, tools = {mark.name for mark in item.iter_markers()}, tools_of(item)
+    if marks & {"soak", "simulator"} or not tools.issubset(requirements.END_TO_END):
+        return "soak"
+    return "e2e" if tools or marks & {"e2e", "index"} else "fast"
+
+
+def pytest_itemcollected(item):
+    """Add the marks of the tier and of the time limit, before `-m` selects tests."""
+    tier = tier_of(item)
+    if tier != "fast":
+        item.add_marker(tier)
+    if not item.get_closest_marker("timeout"):
+        item.add_marker(pytest.mark.timeout(TIME_LIMITS_S[tier]))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_finish(session):
+    """Install the tools of the selected tests.
+
+    This runs before the first test, so a compiler neither uses up a test's time limit nor takes
+    CPU time from other tests.
+    """
+    errors = session.config.stash[_INSTALL_ERRORS] = {}
+    if session.config.option.collectonly:
+        return
+    for tool in sorted(set().union(*map(tools_of, session.items))):
+        try:
+            requirements.install(tool)
+        except requirements.MissingTool as error:
+            errors[tool] = str(error)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    """Fail a test whose tool is missing. A skipped test would let the tier pass."""
+    errors = item.config.stash[_INSTALL_ERRORS]
+    if missing := sorted(tools_of(item) & errors.keys()):
+        pytest.fail("\n".join(errors[tool] for tool in missing), pytrace=False)

@@ -1,0 +1,44 @@
+"""Downloads prebuilt programs from conda-forge with micromamba."""
+
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterable
+from pathlib import Path
+
+
+class DownloadFailed(RuntimeError):
+    """micromamba is not installed, or it could not provide the packages."""
+
+
+def download(packages: Iterable[str], version: str, programs: Iterable[str], folder: Path) -> None:
+    """Put programs from conda-forge packages into an existing folder.
+
+    The programs must be self-contained, as Go programs are, because the rest of the conda
+    environment is deleted.
+
+    Args:
+        packages: The names of the packages.
+        version: The exact version of all packages, such as `1.34.3`.
+        programs: The programs to take from the packages.
+        folder: The destination.
+
+    Raises:
+        DownloadFailed: micromamba is missing or failed.
+    """
+    micromamba = shutil.which("micromamba")
+    if micromamba is None:
+        raise DownloadFailed("micromamba is not installed")
+    with tempfile.TemporaryDirectory(dir=folder.parent, prefix=".conda-") as scratch:
+        environment = Path(scratch) / "environment"
+        command = [
+            *(micromamba, "create", "--quiet", "--yes", "--no-deps"),
+            *(f"--root-prefix={scratch}", f"--prefix={environment}"),
+            *("--override-channels", "--channel=conda-forge"),
+            *(f"{package}=={version}" for package in packages),
+        ]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise DownloadFailed(f"micromamba failed:\n{done.stderr.strip()}")
+        for program in programs:
+            (environment / "bin" / program).rename(folder / program)
