@@ -12,6 +12,7 @@ import inspect
 import os
 import selectors
 import socket
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -29,6 +30,11 @@ settings.load_profile("mcs")
 for name in ("COLUMNS", "LINES"):  # set by readline in pytest, inherited by its workers
     os.environ.pop(name, None)
 
+# The tests start hundreds of mcs processes. Without a bytecode cache, each of them would compile
+# the whole package again, and each worker would compile all tests.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
+
 CLOSING_S = 5.0  # for closed connections to disappear, on a busy machine
 LONGEST = (  # minutes each; those that mostly wait run beside those that need a core
     "tests/containers/test_same_pod.py",
@@ -45,6 +51,14 @@ def pytest_collection_modifyitems(items):
     """Begin with the longest modules: at the end, one worker would run them while others idle."""
     places = {module: place for place, module in enumerate(LONGEST)}
     items.sort(key=lambda item: places.get(item.nodeid.partition("::")[0], len(LONGEST)))
+
+
+def pytest_collection_finish():
+    """Exempt the imported modules and collected tests from garbage collection.
+
+    They stay alive until the end, and scanning them would make each full collection slow.
+    """
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)
