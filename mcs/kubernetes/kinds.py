@@ -18,6 +18,7 @@ NOTHING: Final = Raw(b"null")
 CA: Final = "ca.crt"  # in a Secret of type kubernetes.io/tls, or in a folder
 CERTIFICATE: Final = "tls.crt"
 KEY: Final = "tls.key"
+LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Camel(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -46,6 +47,20 @@ class Metadata(Camel, frozen=True, kw_only=True):
     annotations: dict[str, str] | None = None
     finalizers: tuple[str, ...] | None = None
     owner_references: tuple[OwnerReference, ...] | None = None
+
+
+class ManagedFields(Camel, frozen=True, kw_only=True):
+    """The fields of an object that one client wrote."""
+
+    manager: str = ""
+    operation: str = ""
+    fields: dict[str, Any] = msgspec.field(name="fieldsV1", default_factory=dict)
+
+
+class ManagedMetadata(Metadata, frozen=True, kw_only=True):
+    """``metadata`` with ``managedFields``, which is too large to decode for every kind."""
+
+    managed_fields: tuple[ManagedFields, ...] | None = None
 
 
 class Object(Camel, frozen=True, kw_only=True):
@@ -255,6 +270,7 @@ class ServiceSpec(Camel, frozen=True, kw_only=True):
 
 
 class Service(Object, frozen=True, kw_only=True):
+    metadata: ManagedMetadata = ManagedMetadata()
     spec: ServiceSpec = ServiceSpec()
 
 

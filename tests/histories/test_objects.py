@@ -16,7 +16,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_server import DEFAULT
-from mcs.kubernetes.kinds import LEASES, NAMESPACES, Pod
+from mcs.kubernetes.kinds import LEASES, NAMESPACES, ManagedMetadata, Pod
 from mcs.kubernetes.objects import copies
 from mcs.kubernetes.observations import delegate_observed, proxy_observed
 from mcs.kubernetes.pods.delegate_sets import DelegateSet, delegate_sets
@@ -58,7 +58,7 @@ def test_agents_report_the_same_about_a_pod_of_an_earlier_version(path):
 def test_copies_and_delegate_sets_of_an_earlier_version_are_known(path):
     found = objects(path)
     named = copies.decoded(found["delegate"]["metadata"]["annotations"][KEYS.copies])
-    metadata = msgspec.convert(found["copy"], DelegateSet, strict=False).metadata
+    metadata = msgspec.convert(found["copy"]["metadata"], ManagedMetadata)
 
     assert [(each.kind, each.name) for each in named] == [
         ("ConfigMap", "settings"),

@@ -18,7 +18,7 @@ import msgspec
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Kind, Metadata, Unread
+from mcs.kubernetes.kinds import LAST_APPLIED, Kind, ManagedMetadata, Metadata, Unread
 from mcs.kubernetes.objects.dependencies import (
     CLAIM_TEMPLATE,
     CONFIG_MAP,
@@ -28,6 +28,7 @@ from mcs.kubernetes.objects.dependencies import (
     references,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
+from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
 from mcs.names import MAX_POD_NAME, Keys
 
 KINDS: Final[Mapping[str, Kind[Unread]]] = {
@@ -108,8 +109,12 @@ def copy_manifest(content: Json, keys: Keys, *, source: str, name: str) -> Json:
     return {**content, "metadata": metadata}
 
 
-def copy_patch(manifest: Json, uid: str) -> Json:
-    """A strategic merge patch that gives the copy with this ``uid`` all content of ``manifest``."""
+def copy_patch(manifest: Json, present: Metadata) -> Json:
+    """Return a strategic merge patch that gives a copy the content of ``manifest``.
+
+    The patch fails with a conflict if the copy has changed since ``present`` was read.
+    """
+    preconditions = {"uid": present.uid, "resourceVersion": present.resource_version}
     metadata = cast(Json, manifest["metadata"])
     maps: Json = {
         key: {**cast(Json, manifest.get(key) or {}), "$patch": "replace"}
@@ -117,11 +122,21 @@ def copy_patch(manifest: Json, uid: str) -> Json:
         if key in manifest
     }
     gone = {key: None for key in ("data", "binaryData", "immutable") if key not in manifest}
-    return {**manifest, **maps, **gone, "metadata": {**metadata, "uid": uid}}
+    return {**manifest, **maps, **gone, "metadata": {**metadata, **preconditions}}
 
 
-def is_copy(metadata: Metadata, keys: Keys, *, source: str, name: str) -> bool:
-    """Whether an object is the copy of object ``name`` of cluster ``source``."""
-    return (metadata.labels or {}).get(keys.source) == source and (metadata.annotations or {}).get(
-        keys.copy_of
-    ) == name
+def is_copy(metadata: ManagedMetadata, keys: Keys, *, source: str, name: str) -> bool:
+    """Return whether an object is the copy of object ``name`` of cluster ``source``.
+
+    A copy belongs to the target once another client has applied a manifest over it or adopted it.
+    A plain edit does not count and is reverted: unlike a Service, this copy has a name that the
+    target has no reason to use for itself.
+    """
+    annotations = metadata.annotations or {}
+    return (
+        (metadata.labels or {}).get(keys.source) == source
+        and annotations.get(keys.copy_of) == name
+        and LAST_APPLIED not in annotations
+        and not is_adopted(metadata)
+        and not any(writer.operation == "Apply" for writer in find_other_writers(metadata))
+    )

@@ -3,20 +3,37 @@
 There these pods find each other by the Service's name, as at home: workers their head, and members
 of a Job or StatefulSet each other. So the copy has the original's own name. It selects only pods of
 its source, since others may run the same workload.
+
+The owner of the target may need that name later. A copy therefore has its own manifest in kubectl's
+last-applied annotation. ``kubectl apply`` then replaces the selector, ports and marks of the copy
+instead of merging them with the owner's.
 """
 
 from __future__ import annotations
 
-from typing import Final, cast
+import re
+from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Metadata, ServiceSpec
-from mcs.kubernetes.pods.delegate import LAST_APPLIED
+from mcs.kubernetes.json_data import Json, child
+from mcs.kubernetes.kinds import LAST_APPLIED, Service, ServiceSpec
+from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
 from mcs.names import Keys
 
 HEADLESS: Final = "None"  # in ``spec.clusterIP``
+
+# The kubelet derives variables such as NAME_PORT and NAME_SERVICE_PORT from each Service, so a
+# Service "kubernetes-service" also sets KUBERNETES_SERVICE_PORT. A Service "default" can answer for
+# the DNS name "kubernetes.default" with a pod whose host name is "kubernetes".
+_RESERVED_NAME: Final = re.compile(
+    r"default|kubernetes(-service(-port(-.+)?)?|-port-\d+-(tcp|udp|sctp))?"
+)
+
+
+def is_reserved_name(name: str) -> bool:
+    """Return whether a Service with this name could redirect clients of the API server."""
+    return _RESERVED_NAME.fullmatch(name) is not None
 
 
 def portable(spec: ServiceSpec) -> ServiceSpec | None:
@@ -39,25 +56,70 @@ def narrowed(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
 
 
 def copy_manifest(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
-    """The copy of a Service; ``spec`` is ``narrowed``."""
-    metadata = {"name": name, "labels": {keys.source: source}, "annotations": {keys.copy_of: name}}
-    return {"metadata": metadata, "spec": cast(Json, msgspec.to_builtins(spec))}
+    """Return the manifest of the copy of a Service, for a ``spec`` that is ``narrowed``."""
+    annotations = {keys.copy_of: name}
+    metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
+    manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}
+    applied = {"apiVersion": "v1", "kind": "Service", **manifest}
+    annotations[LAST_APPLIED] = msgspec.json.encode(applied, order="sorted").decode()
+    return manifest
 
 
-def copy_patch(uid: str, present: ServiceSpec, wanted: ServiceSpec) -> Json | None:
-    """A merge patch that makes a copy what it should be; None: it must be made anew."""
-    if present.cluster_ip != wanted.cluster_ip:
-        return None
-    absent = {"publishNotReadyAddresses": None, "ports": None}
-    selector = {**dict.fromkeys(present.selector or {}), **(wanted.selector or {})}
-    spec = {**absent, **cast(Json, msgspec.to_builtins(wanted)), "selector": selector}
-    return {"metadata": {"uid": uid}, "spec": spec}
+def copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str) -> Json:
+    """Return a merge patch that makes a copy equal to ``manifest``.
 
-
-def copied_from(metadata: Metadata, keys: Keys) -> str:
-    """The source of a copy; empty if the Service belongs to its own cluster: also if a user
-    copied one of ours, or applied a manifest over it.
+    The patch fails with a conflict if the copy has changed since ``resource_version``.
     """
+    spec = child(manifest, "spec")
+    absent = {"publishNotReadyAddresses": None, "ports": None}
+    selector = {**dict.fromkeys(present.selector or {}), **child(spec, "selector")}
+    return {
+        "metadata": {
+            **child(manifest, "metadata"),
+            "uid": uid,
+            "resourceVersion": resource_version,
+        },
+        "spec": {**absent, **spec, "selector": selector},
+    }
+
+
+def copied_from(service: Service, keys: Keys) -> str:
+    """Return the source of a copy, or an empty string if the Service belongs to its own cluster.
+
+    A copy belongs to its own cluster once another client has changed its spec, applied a manifest
+    over it or adopted it. Added labels and annotations and changes of the status do not count.
+    """
+    metadata = service.metadata
+    source = (metadata.labels or {}).get(keys.source, "")
     annotations = metadata.annotations or {}
-    ours = annotations.get(keys.copy_of) == metadata.name and LAST_APPLIED not in annotations
-    return (metadata.labels or {}).get(keys.source, "") if ours else ""
+    is_copy = (
+        annotations.get(keys.copy_of) == metadata.name
+        and (service.spec.selector or {}).get(keys.source) == source
+        and not is_adopted(metadata)
+        and not find_other_writers(metadata)
+        # Earlier versions did not write this annotation.
+        and (
+            LAST_APPLIED not in annotations or _is_intact(service, annotations[LAST_APPLIED], keys)
+        )
+    )
+    return source if is_copy else ""
+
+
+def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
+    """Return whether mcs wrote ``last_applied``, and nothing in it was removed from the Service.
+
+    ``managedFields`` does not record which client removed a field.
+    """
+    try:
+        written = msgspec.json.decode(last_applied, type=Service)
+    except (msgspec.DecodeError, UnicodeError, RecursionError):
+        return False
+    before, now = written.spec, service.spec
+    return (
+        # kubectl always records the namespace, and mcs never does.
+        not written.metadata.namespace
+        and keys.copy_of in (written.metadata.annotations or {})
+        and (before.selector or {}).items() <= (now.selector or {}).items()
+        and {port.port for port in before.ports or ()} <= {port.port for port in now.ports or ()}
+        and bool(before.publish_not_ready_addresses) <= bool(now.publish_not_ready_addresses)
+    )

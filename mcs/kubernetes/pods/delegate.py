@@ -21,6 +21,7 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.kinds import LAST_APPLIED
 from mcs.kubernetes.objects.copies import encoded, with_copies
 from mcs.kubernetes.objects.results import in_foreign_cluster
 from mcs.kubernetes.pods import tolerations
@@ -35,7 +36,6 @@ from mcs.kubernetes.pods.own_labels import state_label_keys
 from mcs.names import Keys, PodKey
 
 TOKEN_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 # a well-known path
-LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 CONTAINERS: Final = ("containers", "initContainers", "ephemeralContainers")
 
 _DROPPED: Final = (

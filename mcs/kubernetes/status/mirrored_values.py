@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.events.observations import DelegateObserved
-from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.pods.delegate import LAST_APPLIED
+from mcs.kubernetes.kinds import LAST_APPLIED, Condition, Pod
 from mcs.kubernetes.pods.home_keys import stays_home
 from mcs.kubernetes.pods.mirror_record import (
     RECORD_BYTES,

@@ -9,9 +9,11 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
-from mcs.errors import AlreadyExists, ClusterError, Conflict, Forbidden, Invalid, NotFound
+import msgspec
+
+from mcs.errors import AlreadyExists, ClusterError, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.kinds import Metadata
+from mcs.kubernetes.kinds import ManagedMetadata, Metadata
 from mcs.kubernetes.objects.copies import KINDS, copy_manifest, copy_patch, is_copy
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.names import Keys
@@ -40,18 +42,20 @@ class CopyWriter:
             with contextlib.suppress(AlreadyExists):
                 made = await self._cluster.create(kind, manifest, namespace=key.namespace)
                 return made.metadata
-            found = await self._cluster.get(kind, key.copy, namespace=key.namespace)
-            if not self._is_copy(key, found.metadata):
-                return f"{key.kind} {key.copy} in namespace {key.namespace} is not a copy of mcs"
-            uid = found.metadata.uid
+            found = await self._read_copy(key)
+            if found is None:
+                return (
+                    f"{key.kind} {key.copy} in namespace {key.namespace} is not a copy of mcs: "
+                    "delete it in the target, or rename the original"
+                )
             with contextlib.suppress(Invalid):
-                patch = copy_patch(manifest, uid)
+                patch = copy_patch(manifest, found)
                 made = await self._cluster.patch(
                     kind, key.copy, patch, namespace=key.namespace, type=Patch.STRATEGIC
                 )
                 return made.metadata
             # An immutable one, or a Secret of another type: as its original, it is made anew.
-            await self._cluster.delete(kind, key.copy, namespace=key.namespace, uid=uid)
+            await self._delete_unchanged(key, found)
             made = await self._cluster.create(kind, manifest, namespace=key.namespace)
         except (Forbidden, Invalid) as error:
             harmless = any(words in error.message for words in _HARMLESS)
@@ -63,15 +67,15 @@ class CopyWriter:
         return made.metadata
 
     async def delete(self, key: CopyKey, uid: str = "") -> None:
-        """Delete the copy, if there is one (with this ``uid``). Raises ClusterError."""
-        kind = KINDS[key.kind]
-        with contextlib.suppress(NotFound, Conflict):
-            if not uid:
-                found = await self._cluster.get(kind, key.copy, namespace=key.namespace)
-                if not self._is_copy(key, found.metadata):
-                    return
-                uid = found.metadata.uid
-            await self._cluster.delete(kind, key.copy, namespace=key.namespace, uid=uid)
+        """Delete the copy, unless the target has taken it over or it has another ``uid``.
+
+        Raises:
+            ClusterError: The request failed, or the copy has just changed. Try again.
+        """
+        with contextlib.suppress(NotFound):
+            found = await self._read_copy(key)
+            if found is not None and uid in {"", found.uid}:
+                await self._delete_unchanged(key, found)
 
     async def list(self, namespace: str, kind: str, source: str = "") -> dict[CopyKey, Metadata]:
         """The copies of a kind, of all sources or of one. Raises ClusterError."""
@@ -91,5 +95,17 @@ class CopyWriter:
                 found[key] = item.metadata
         return found
 
-    def _is_copy(self, key: CopyKey, metadata: Metadata) -> bool:
-        return is_copy(metadata, self._keys, source=key.source, name=key.name)
+    async def _read_copy(self, key: CopyKey) -> Metadata | None:
+        """Return the metadata of the copy, or None if the object belongs to the target."""
+        found = await self._cluster.read(KINDS[key.kind], key.copy, namespace=key.namespace)
+        metadata = msgspec.convert(found["metadata"], ManagedMetadata)
+        return metadata if is_copy(metadata, self._keys, source=key.source, name=key.name) else None
+
+    async def _delete_unchanged(self, key: CopyKey, found: Metadata) -> None:
+        await self._cluster.delete(
+            KINDS[key.kind],
+            key.copy,
+            namespace=key.namespace,
+            uid=found.uid,
+            resource_version=found.resource_version,
+        )

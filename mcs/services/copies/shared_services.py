@@ -3,25 +3,26 @@
 A target asks each source whose delegates run here, again and again: a Service may come later than
 its pods, and change. The source answers with all Services that select pods placed there. The target
 writes those, and deletes what it wrote before and is not among them. What it has under the same
-name for itself stays as it is.
+name for itself stays as it is, and so does a copy that the target has taken over.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 import msgspec
 
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, NotFound, Unavailable
-from mcs.kubernetes.kinds import SERVICES, Service, ServiceSpec
+from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import (
     copied_from,
     copy_manifest,
     copy_patch,
+    is_reserved_name,
     narrowed,
     portable,
 )
@@ -39,6 +40,10 @@ TOPIC: Final = "services"
 SOURCES: Final = 64  # asked at the same time
 SOON_S: Final = 0.2  # after a delegate was created: of many, one question is enough
 POLL_S: Final = 20.0
+# Each copy takes a cluster IP and a name. The limit for one source in one namespace grows with its
+# pods, because tools such as Kubeflow and JupyterHub create a Service for each pod.
+BASE_COPIES: Final = 16
+COPIES_PER_POD: Final = 4
 
 _logger = logging.getLogger(__name__)
 
@@ -100,8 +105,10 @@ class _Known(NamedTuple):
     """A Service of this cluster; ``source`` is empty unless it is a copy."""
 
     uid: str
+    resource_version: str
     source: str
     spec: ServiceSpec | None
+    has_last_applied: bool
 
 
 class ServiceController:
@@ -118,8 +125,10 @@ class ServiceController:
         self._running: defaultdict[str, dict[str, str]] = defaultdict(dict)
         """Namespaces of the delegates that run, or will, by source and placement."""
         self._silent: dict[str, str] = {}  # why a source does not answer
-        self._warned: set[Place] = set()
-        self._services = Informer(context.cluster, SERVICES, context.clock, keep=self._known)
+        self._warned: defaultdict[str, set[Place]] = defaultdict(set)  # by source
+        self._services = Informer(
+            context.cluster, SERVICES, context.clock, keep=self._known, on_change=self._on_service
+        )
         self._queue = WorkQueue(
             self._follow, context.clock, name="services", workers=SOURCES, describe=_describe
         )
@@ -137,7 +146,19 @@ class ServiceController:
 
     def _known(self, service: Service) -> _Known:
         metadata = service.metadata
-        return _Known(metadata.uid, copied_from(metadata, self._keys), portable(service.spec))
+        return _Known(
+            uid=metadata.uid,
+            resource_version=metadata.resource_version,
+            source=copied_from(service, self._keys),
+            spec=portable(service.spec),
+            has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
+        )
+
+    def _on_service(self, _before: _Known | None, after: _Known | None) -> None:
+        # Sources with delegates are polled. For any other source, this is the only retry of a
+        # deletion that conflicted with a harmless change.
+        if after is not None and after.source and not self._running[after.source]:
+            self._queue.add_after(after.source, SOON_S)
 
     def _copies(self, source: str = "") -> dict[Place, _Known]:
         """The copies from one source, or from all."""
@@ -170,13 +191,40 @@ class ServiceController:
             self._silent[source] = str(error)
             return POLL_S
         self._silent.pop(source, None)
-        for place, known in self._copies(source).items():
-            if place not in wanted:
+        copies = self._copies(source)
+        self._warned[source] &= wanted.keys() | copies.keys()
+        allowed = self._select_allowed(source, wanted, copies)
+        for place, known in copies.items():
+            if place not in allowed:
                 await self._delete(place, known)
         for place, spec in wanted.items():
-            if place.namespace in namespaces:
+            if place in allowed and place.namespace in namespaces:
                 await self._write(source, place, spec)
         return POLL_S if namespaces else None
+
+    def _select_allowed(
+        self, source: str, wanted: Mapping[Place, ServiceSpec], copies: Mapping[Place, _Known]
+    ) -> set[Place]:
+        """Return the Services that may be copied, and warn about the others."""
+        pods, counts = Counter(self._running[source].values()), Counter[str]()
+        allowed = set()
+        # Existing copies come first, so that a new Service never displaces one that is in use.
+        for place in sorted(wanted, key=lambda place: (place not in copies, place)):
+            if is_reserved_name(place.name):
+                why = "its name is reserved, because pods use it to find the API server. Rename it"
+                self._warn(source, place, wanted[place], why)
+                continue
+            limit = BASE_COPIES + COPIES_PER_POD * pods[place.namespace]
+            counts[place.namespace] += 1
+            if counts[place.namespace] <= limit:
+                allowed.add(place)
+            elif counts[place.namespace] == limit + 1:
+                why = (
+                    f"the pods of {source} in this namespace have reached the limit of {limit} "
+                    "copied Services. Select them with fewer Services"
+                )
+                self._warn(source, place, wanted[place], why)
+        return allowed
 
     async def _wanted(self, source: str) -> dict[Place, ServiceSpec]:
         """What the source shares with this cluster. Raises Unavailable."""
@@ -199,12 +247,14 @@ class ServiceController:
             own = known.spec.selector if known.spec else None
             why = "it has a Service of that name for other pods. Rename one of the two"
             self._warn(source, place, spec, why, but=own)
-        elif known.spec != spec:
-            patch = copy_patch(known.uid, known.spec or ServiceSpec(), spec)
-            if patch is None:
-                if await self._delete(place, known):
-                    self._queue.add_after(source, SOON_S)  # the next look makes it anew
-                return
+        elif known.spec is None or known.spec.cluster_ip != spec.cluster_ip:
+            # The cluster IP is immutable, so the next pass creates the copy again.
+            if await self._delete(place, known):
+                self._queue.add_after(source, SOON_S)
+        elif known.spec != spec or not known.has_last_applied:
+            manifest = copy_manifest(place.name, spec, source, self._keys)
+            version = known.resource_version
+            patch = copy_patch(manifest, known.spec, uid=known.uid, resource_version=version)
             try:
                 await self._cluster.patch(SERVICES, place.name, patch, namespace=place.namespace)
             except (NotFound, Conflict):
@@ -225,13 +275,17 @@ class ServiceController:
         """Delete a copy; False if that is refused."""
         try:
             await self._cluster.delete(
-                SERVICES, place.name, namespace=place.namespace, uid=known.uid
+                SERVICES,
+                place.name,
+                namespace=place.namespace,
+                uid=known.uid,
+                resource_version=known.resource_version,
             )
         except (NotFound, Conflict):
             pass  # the informer will show it
         except Forbidden as error:  # as in a namespace that takes delegates no longer
-            if place not in self._warned:
-                self._warned.add(place)
+            if place not in self._warned[known.source]:
+                self._warned[known.source].add(place)
                 _logger.warning("the copy of Service %s remains: %s", "/".join(place), error)
             return False
         return True
@@ -247,13 +301,13 @@ class ServiceController:
         """Say once why there is no copy, on a delegate that the Service selects. ``but``: those
         with these labels do without.
         """
-        for placement in self._running[source] if place not in self._warned else ():
+        for placement in self._running[source] if place not in self._warned[source] else ():
             pod = self._pods.delegates.get(placement)
             if pod is None or pod.metadata.namespace != place.namespace:
                 continue
             labels = pod.metadata.labels or {}
             if selects(spec.selector or {}, labels) and not (but and selects(but, labels)):
-                self._warned.add(place)
+                self._warned[source].add(place)
                 state = "is out of date" if place in self._copies(source) else "does not exist"
                 message = f"Service {place.name} {state} in cluster {self._name}: {why}"
                 self._recorder.warn(pod, "ServiceNotCopied", message)

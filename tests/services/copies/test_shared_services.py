@@ -7,13 +7,13 @@ import msgspec
 import pytest
 
 from mcs.errors import Forbidden, NotFound
-from mcs.kubernetes.kinds import PODS, SERVICES
-from mcs.kubernetes.pods.delegate import LAST_APPLIED
+from mcs.kubernetes.kinds import LAST_APPLIED, PODS, SERVICES
 from mcs.services.copies.shared_services import TOPIC, ServiceController, ServiceOriginals
 from mcs.services.informers.services import ServiceInformer
 from tests.services.copies.test_copy_controller import Pair, Source, sealed
 from tests.services.executor.test_updates import events
 from tests.services.members import KEYS, USER_POD, Log, Member, settled, until
+from tools.polling import eventually
 
 PEERS = {"job": "train"}
 HEADLESS = {"clusterIP": "None", "selector": PEERS}
@@ -261,3 +261,133 @@ async def test_a_new_process_removes_what_nothing_uses():
     again = Member(Log(), "c2", pair.target.cluster)
     async with again.running(ServiceController(again.context())):
         await pair.shows(None)
+
+
+async def copy_services(pair, *names):
+    """Create Services in the source, and wait for the copy of the last one."""
+    for name in names:
+        await pair.source.serve(name)
+    placed = await pair.source.run_peer()
+    await eventually(lambda: pair.service(names[-1]))
+    return placed
+
+
+async def list_names(pair):
+    return {each.metadata.name for each in (await pair.target.cluster.list(SERVICES)).items}
+
+
+def managed_by(manager, fields, **entry):
+    return {"managedFields": [{"manager": manager, "fieldsV1": fields, **entry}]}
+
+
+TAKEOVERS = {
+    "new selector": {"spec": {"selector": {"job": None, KEYS.source: None, "app": "own"}}},
+    "removed selector": {"spec": {"selector": None}},
+    "server-side apply": {
+        "metadata": managed_by("argocd", {"f:spec": {"f:selector": {}}}, operation="Apply")
+    },
+    "edited port": {
+        "metadata": managed_by("kubectl-edit", {"f:spec": {"f:ports": {}}}, operation="Update"),
+        "spec": {"ports": [{"port": 81}]},
+    },
+    "helm": {"metadata": {"annotations": {"meta.helm.sh/release-name": "shop"}}},
+    "operator": {"metadata": {"ownerReferences": [{"name": "db", "controller": True}]}},
+}
+
+
+@pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
+async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(takeover):
+    async with Clusters().running() as pair:
+        placed = await copy_services(pair, "train", "witness")
+        owned = await pair.target.cluster.patch(SERVICES, "train", takeover, namespace="default")
+
+        await pair.end(placed)
+
+        await pair.shows(None, "witness")
+        assert await pair.service() == owned
+
+
+@pytest.mark.parametrize("verb", ["patch", "delete"])
+@pytest.mark.parametrize("is_takeover", [True, False])
+async def test_a_write_that_races_with_another_client_is_decided_again(verb, is_takeover):
+    label = {"metadata": {"labels": {"team": "a"}}}
+    changes = [TAKEOVERS["new selector"] if is_takeover else label]
+    async with Clusters().running() as pair:
+        placed = await copy_services(pair, "train", "witness")
+
+        async def race(request):
+            if changes and (request.kind, request.verb, request.name) == (SERVICES, verb, "train"):
+                change = changes.pop()
+                await pair.target.cluster.patch(SERVICES, "train", change, namespace="default")
+
+        pair.target.cluster.before = race
+        expected = None
+        if verb == "delete":
+            await pair.end(placed)
+        else:
+            expected = narrowed(ports=[{"port": 80}])
+            for name in "train", "witness":
+                change = {"spec": {"ports": [{"port": 80}]}}
+                await pair.source.cluster.patch(SERVICES, name, change, namespace="default")
+
+        await pair.shows(expected, "witness")
+        await pair.shows(HEADLESS | {"selector": {"app": "own"}} if is_takeover else expected)
+        assert not changes
+
+
+async def test_a_copy_stays_a_copy_after_changes_of_its_metadata_and_status():
+    fields = {"f:metadata": {"f:labels": {"f:team": {}}}, "f:status": {"f:conditions": {}}}
+    metadata = {"labels": {"team": "a"}, "annotations": {"scanned": "yes"}}
+    change = {"metadata": metadata | managed_by("scanner", fields, operation="Apply")}
+    async with Clusters().running() as pair:
+        placed = await copy_services(pair, "train")
+        await pair.target.cluster.patch(SERVICES, "train", change, namespace="default")
+
+        await pair.end(placed)
+
+        await pair.shows(None)
+
+
+async def test_a_copy_of_an_earlier_version_is_prepared_for_kubectl_apply():
+    pair = Clusters()
+    marks = {"labels": {KEYS.source: "c1"}, "annotations": {KEYS.copy_of: "train"}}
+    async with pair.running():
+        await copy_services(pair, "witness")
+        earlier = {"metadata": {"name": "train", **marks}, "spec": narrowed()}
+        await pair.source.serve()
+        await eventually(lambda: pair.source.services.objects["default"].get("train"))
+        with contextlib.suppress(NotFound):
+            await pair.target.cluster.delete(SERVICES, "train", namespace="default")
+        await pair.target.cluster.create(SERVICES, earlier, namespace="default")
+
+        async def read_last_applied():
+            return (await pair.service()).metadata.annotations.get(LAST_APPLIED)
+
+        assert msgspec.json.decode(await eventually(read_last_applied))["spec"] == narrowed()
+
+
+@pytest.mark.parametrize(
+    "name", ["kubernetes", "kubernetes-service", "kubernetes-port-443-tcp", "default"]
+)
+async def test_a_service_that_would_hide_the_api_server_is_not_copied(name):
+    async with Clusters().running() as pair:
+        await copy_services(pair, name, "kubernetes-dashboard")
+
+        assert await list_names(pair) == {"kubernetes-dashboard"}
+        event = await eventually(lambda: events(pair.target))
+        assert f"Service {name} does not exist in cluster c2: its name is reserved" in event.message
+
+
+async def test_the_number_of_copies_is_limited_by_the_number_of_pods():
+    async with Clusters().running() as pair:
+        await copy_services(pair, "z")
+        for number in range(22):
+            await pair.source.serve(f"s{number:02}")
+
+        event = await eventually(lambda: events(pair.target))
+
+        assert "the limit of 20 copied Services" in event.message
+        await eventually(lambda: pair.service("s18"))
+        assert await list_names(pair) == {"z", *(f"s{number:02}" for number in range(19))}
+        await pair.source.run_peer("b")
+        await eventually(lambda: pair.service("s21"))
