@@ -98,7 +98,11 @@ class WorkloadGenerator:
         if self._random.random() > 1 / 8:
             return ()
         at_s, for_s = self._at_s(), self._for_s(5)
-        return (Upgrade(at_s=at_s, for_s=for_s, agents=self._random.choice((1, 2, 3, 0, 4))),)
+        agents = self._random.choice((1, 2, 3, 0, 4))
+        # Schemas 4 and 5 share one choice, because another would change the recorded seeds.
+        if agents == 4 and int(at_s) % 2:
+            agents = 5
+        return (Upgrade(at_s=at_s, for_s=for_s, agents=agents),)
 
     def _at_s(self) -> float:
         return round(self._random.uniform(_SETTLED_S, self._act_s * 0.8), 2)

@@ -5,8 +5,10 @@ from __future__ import annotations
 import numpy as np
 
 from mcs.decisions.capacity.shapes import Passing
-from mcs.decisions.reference_filter import is_bound_to_home, unmet_reference
+from mcs.decisions.reference_filter import check_default_class, is_bound_to_home, unmet_reference
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
+from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
+from mcs.kubernetes.objects.priority_classes import find_default_class
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.membership import Member
 from mcs.projections.state import State
@@ -28,6 +30,7 @@ class ClusterFilter:
         self.clusters = tuple(member.name for member in self.members)
         self._members = members
         self._objects = state.objects
+        self._default_classes: dict[str, tuple[str, str] | None] = {}  # a cache, by target
         self._exclusions = [_exclusion(member) for member in self.members]
         self._rests = state.rests.current(state.elapsed_ms)
         self.key = (
@@ -73,7 +76,8 @@ class ClusterFilter:
             return excluded
         if self._members[kind.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
-        if unmet := unmet_reference(self._objects, kind, name):
+        unmet = unmet_reference(self._objects, kind, name) or self._check_default_class(kind, name)
+        if unmet:
             return unmet
         for cluster, why, known_objects in kind.blocked:
             if cluster == name and self._objects.changed(name, kind.namespace) <= known_objects:
@@ -82,6 +86,13 @@ class ClusterFilter:
         if rest is not None and not kind.pin:  # a pinned pod shows at once when it is over
             return Excluded(reason=Exclusion.BACKOFF, detail=rest.reason)
         return None
+
+    def _check_default_class(self, kind: EquivalenceKey, target: str) -> Excluded | None:
+        if target not in self._default_classes:
+            classes = self._objects.list_classes(target, PRIORITY_CLASS)
+            self._default_classes[target] = find_default_class(classes.items())
+        default = self._default_classes[target]
+        return check_default_class(kind, *default) if default and target != kind.source else None
 
     def beyond(self, kind: EquivalenceKey) -> dict[str, Excluded]:
         """Verdicts on clusters that are no targets, but the only ones for pods of a class."""

@@ -10,7 +10,6 @@ In each cluster a pod is worth what its PriorityClass says there.
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import cached_property
@@ -22,6 +21,7 @@ from mcs.decisions.capacity.selection import Choice, Selection
 from mcs.decisions.node_fit import DEFAULT_PODS, filter_reason
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
+from mcs.kubernetes.objects.priority_classes import REPORTED_VALUE
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
 from mcs.quantities import PODS, Resources
@@ -31,8 +31,6 @@ MAX_PODS: Final = 20_000
 MAX_NODES: Final = 10_000
 """Nodes after which it looks at no further classes of pods."""
 
-_VALUE: Final = re.compile(r"(-?\d{1,10})(;Never)?(;default)?\Z")
-_KIND: Final = f"{PRIORITY_CLASS}/"
 _NOBODY: Final = -(1 << 40)
 _HIGHEST: Final = 1 << 40
 _GOLDEN: Final = 0x9E3779B1  # multiples of it are spread evenly over 32 bits
@@ -246,19 +244,15 @@ class Preemption:
         """What a class is worth in a cluster; None: not known, as its agent is older."""
         if (cluster, named) not in self._worths:
             values = self._classes(cluster)
-            default = next((value for value in values.values() if value.endswith(";default")), "0")
-            found = _VALUE.match(values.get(named, "") if named else default)
+            default = next((value for value in values.values() if ";default" in value), "0")
+            found = REPORTED_VALUE.match(values.get(named, "") if named else default)
             self._worths[cluster, named] = found and Worth(int(found[1]), not found[2])
         return self._worths[cluster, named]
 
     def _classes(self, cluster: str) -> dict[str, str]:
         """The values of a cluster's PriorityClasses, by name."""
         if cluster not in self._values:
-            place = self._state.objects.clusters.get(cluster, {}).get("")
-            known = place.objects.items() if place is not None else ()
-            self._values[cluster] = {
-                key.removeprefix(_KIND): each.value for key, each in known if key.startswith(_KIND)
-            }
+            self._values[cluster] = self._state.objects.list_classes(cluster, PRIORITY_CLASS)
         return self._values[cluster]
 
     @cached_property
@@ -286,7 +280,9 @@ class Preemption:
     def _least(self) -> dict[str, int]:
         """By cluster, a priority that none of its pods is below."""
         lowest = self._state.inventory.pods.least
-        values = {name: map(_VALUE.match, self._classes(name).values()) for name in self._turn}
+        values = {
+            name: map(REPORTED_VALUE.match, self._classes(name).values()) for name in self._turn
+        }
         return {
             name: min([lowest, *(int(value[1]) for value in found if value)])
             for name, found in values.items()

@@ -4,7 +4,7 @@ Namespaces, ServiceAccounts and classes mean the same where they have the same n
 that is not copied, such as a claim, stays in the pod's own cluster, and so does the pod.
 
 A target's namespaces, ServiceAccounts and claims are open to its own pods, and to those of the
-clusters that their labels name.
+clusters that their labels name. A target can also close a PriorityClass to other clusters.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from typing import Final
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.kubernetes.kinds import ROLES
-from mcs.kubernetes.objects.dependencies import CLAIM, CLASSES, SERVICE_ACCOUNT
+from mcs.kubernetes.objects.dependencies import CLAIM, CLASSES, PRIORITY_CLASS, SERVICE_ACCOUNT
+from mcs.kubernetes.objects.priority_classes import is_class_open_to
 from mcs.kubernetes.objects.referenced_objects import is_open_to, opening
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, Objects
@@ -39,6 +40,19 @@ def unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excl
     return None
 
 
+def check_default_class(pods: EquivalenceKey, name: str, value: str) -> Excluded | None:
+    """Exclude a remote target whose default PriorityClass the pods would get but may not use.
+
+    Args:
+        pods: The pods to place.
+        name: The name of the default class in the target.
+        value: The value that the target reported for that class.
+    """
+    if any(needed.kind == PRIORITY_CLASS for needed in pods.needs):
+        return None
+    return None if is_class_open_to(pods.source, value) else _closed(PRIORITY_CLASS, name, pods)
+
+
 def is_bound_to_home(pods: EquivalenceKey) -> bool:
     """Whether pods of a class refer to something of their own cluster."""
     return any(not _means_the_same(needed) for needed in pods.needs)
@@ -55,7 +69,10 @@ def _unmet(
         found = objects.get(target, needed.kind, needed.name, place)
         if found is None:
             return Exclusion.MISSING_OBJECT
-        closed = needed.kind == SERVICE_ACCOUNT and not is_open_to(pods.source, found)
+        if needed.kind == PRIORITY_CLASS:
+            closed = not is_class_open_to(pods.source, found)
+        else:
+            closed = needed.kind == SERVICE_ACCOUNT and not is_open_to(pods.source, found)
         return Exclusion.SOURCE_NOT_ACCEPTED if closed and not at_home else None
     if at_home:
         return None

@@ -61,6 +61,11 @@ def of_closed(
         placement.source, ",".join(sources(labels))
     ):
         return None
+    return reject_source(placement, kind, name)
+
+
+def reject_source(placement: Placement, kind: str, name: str) -> DelegateRejected:
+    """Return the rejection of a delegate whose source may not use an object of the target."""
     return _rejected(
         placement,
         SOURCE_NOT_ACCEPTED,

@@ -72,11 +72,23 @@ def _without_priorities(event: Observation) -> tuple[Observation, ...]:
             return (event,)
 
 
+def _without_class_consent(event: Observation) -> tuple[Observation, ...]:
+    """Remove the sources that may use a PriorityClass, which older schedulers cannot parse.
+
+    Such a scheduler may place a pod with a closed class. The executor then rejects the pod.
+    """
+    if isinstance(event, ObjectObserved) and event.kind == "PriorityClass":
+        value = event.value.partition(";only=")[0].partition(";except=")[0]
+        return (msgspec.structs.replace(event, value=value),)
+    return (event,)
+
+
 DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] = {
     2: _without_delays,
     3: _without_homes,
     4: _without_growth,
     5: _without_priorities,
+    6: _without_class_consent,
 }
 """By schema: converts an event of that schema to events of the schema before it. A change that adds
 a tag, or a field that older schedulers need, adds its entry here.

@@ -149,7 +149,7 @@ def proxy_observed(pod: Pod, keys: Keys) -> ProxyObserved:
             digest="" if home or ended else user.digest,
             gates=gates(pod.spec),
             requests=effective_requests(user.pod.spec),
-            constraints=constraints(user.pod.spec),
+            constraints=constraints(user.pod.spec, user.pod.admitted_tolerations),
             dependencies=(*dependencies(user.spec), *results_needs(pod)),
             pinned_to=_pinned_to(pod, keys),
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,

@@ -50,6 +50,14 @@ class Objects:
         found = place.objects.get(f"{kind}/{name}") if place is not None else None
         return found.value if found is not None else None
 
+    def list_classes(self, cluster: str, kind: str) -> dict[str, str]:
+        """Return the values of the cluster-scoped objects of one kind, by name."""
+        place, prefix = self.clusters.get(cluster, {}).get(_NOWHERE), f"{kind}/"
+        known = place.objects.items() if place is not None else ()
+        return {
+            key.removeprefix(prefix): each.value for key, each in known if key.startswith(prefix)
+        }
+
     def changed(self, cluster: str, namespace: str) -> int:
         """When an object that pods of a namespace may refer to last came or changed."""
         places = self.clusters.get(cluster, {})

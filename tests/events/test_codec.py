@@ -46,7 +46,7 @@ def test_a_frame_reads_as_it_was_written():
 
 def test_a_frame_is_one_line_that_people_can_read():
     assert codec.encode(frame(PodGone(uid="1"))) == (
-        b'{"schema":5,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
+        b'{"schema":6,"cluster":"c1","epoch":0,"channel":"capacity","number":0,"previous":"",'
         b'"at":"","events":[{"type":"pod.gone","uid":"1"}]}'
     )
 

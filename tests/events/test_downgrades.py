@@ -77,3 +77,12 @@ def test_schema_4_has_no_priorities_of_pods_that_run():
     ):
         assert downgrade(now, 4) == (before,)
         assert downgrade(now, 5) == (now,)
+
+
+@pytest.mark.parametrize("sources", [";only=", ";only=c1,c3", ";except=c1"])
+def test_schema_5_has_no_sources_of_priority_classes(sources):
+    plain = ObjectObserved(kind="PriorityClass", name="high", value="1000;default")
+    closed = ObjectObserved(kind="PriorityClass", name="high", value=plain.value + sources)
+
+    assert downgrade(closed, 5) == (plain,)
+    assert downgrade(closed, 6) == (closed,)

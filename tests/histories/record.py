@@ -188,6 +188,11 @@ def _make_room(world):
     world.capacity("c2", ObjectObserved(kind=now.kind, name=now.name, value="1000"))
     there = Constraints(selector={"zone": "z"})
     world.proxies("c1", proxy("v1", cpu=400, constraints=there, dependencies=(now,)))
+    # This pod waits, because the target has not opened the system class to its source.
+    system = Dependency(kind="PriorityClass", name="system-node-critical")
+    closed = ObjectObserved(kind=system.kind, name=system.name, value="2000001000;only=c3")
+    world.capacity("c2", closed)
+    world.proxies("c1", proxy("v2", cpu=400, constraints=there, dependencies=(system,)))
     world.cycle()
 
 

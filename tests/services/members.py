@@ -21,6 +21,7 @@ from mcs.names import OPEN_NAMESPACE, Keys, PodKey, delegate_name
 from mcs.ports import Patch, Stream
 from mcs.services.event_recorder import EventRecorder
 from mcs.services.informers.namespaces import NamespaceInformer
+from mcs.services.informers.objects import ObjectInformer
 from mcs.services.informers.pods import PodInformer
 from mcs.services.log.cluster_status import ClusterStatus
 from mcs.services.observer.publisher import Publisher
@@ -184,6 +185,7 @@ class Member:
             "recorder": self.recorder,
             "pods": self.pods,
             "namespaces": self.namespaces,
+            "objects": ObjectInformer(self.cluster, self.clock),
             "cluster_status": self.cluster_status,
             "observer": SimpleNamespace(proxies=proxies),
         }

@@ -3,8 +3,7 @@ that limit what a namespace accepts, since a change may let in what was rejected
 
 ``ObjectObserved.value`` is, of a Namespace, a ServiceAccount or a PersistentVolumeClaim, the source
 clusters whose pods may use it; of a Namespace, then ``;`` and its Pod Security level; of a quota or
-limit range, a digest of its specification; of a PriorityClass, its number, and then ``;Never`` if
-its pods preempt no others, and ``;default`` if pods without a class have it.
+limit range, a digest of its specification; of a PriorityClass, see ``priority_classes``.
 """
 
 from __future__ import annotations
@@ -31,6 +30,7 @@ from mcs.kubernetes.kinds import (
     PriorityClass,
 )
 from mcs.kubernetes.objects.dependencies import EVERYWHERE
+from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, format_priority_class
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
 REPORTED: Final[tuple[Kind[Any], ...]] = (
@@ -49,7 +49,6 @@ REPORTED: Final[tuple[Kind[Any], ...]] = (
 
 POD_SECURITY: Final = "pod-security.kubernetes.io/enforce"
 _OPENED: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)  # to clusters that their labels name
-_MAX_SOURCES: Final = 64  # of an object: thousands of labels must not fill the log
 
 
 def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
@@ -71,13 +70,8 @@ def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
     if isinstance(item, Limits):
         value = hashlib.blake2b(item.spec, digest_size=8).hexdigest()
     if isinstance(item, PriorityClass):
-        value = _worth(item)
+        value = format_priority_class(item)
     return ObjectObserved(kind=kind.name, name=metadata.name, namespace=namespace, value=value)
-
-
-def _worth(item: PriorityClass) -> str:
-    never = ";Never" if item.preemption_policy == "Never" else ""
-    return f"{item.value}{never}{';default' if item.global_default else ''}"
 
 
 def sources(labels: Mapping[str, str]) -> list[str]:
@@ -87,7 +81,7 @@ def sources(labels: Mapping[str, str]) -> list[str]:
         for key in labels
         if key.startswith(SOURCE_LABELS) and labels[key] == NAMESPACE_ENABLED
     )
-    return [ALL_SOURCES] if ALL_SOURCES in named else named[:_MAX_SOURCES]
+    return [ALL_SOURCES] if ALL_SOURCES in named else named[:MAX_SOURCES]
 
 
 def is_open_to(source: str, value: str) -> bool:
@@ -97,6 +91,9 @@ def is_open_to(source: str, value: str) -> bool:
 
 def opening(kind: str, name: str, namespace: str, source: str) -> str:
     """The command that opens an object to the pods of ``source``."""
-    where = "" if kind == NAMESPACES.name else f"--namespace {namespace} "
     label = f"{SOURCE_LABELS}{source}={NAMESPACE_ENABLED}"
+    if kind == PRIORITY_CLASSES.name:
+        # The class may be closed by another value of the same label.
+        return f"kubectl label priorityclass {name} {label} --overwrite"
+    where = "" if kind == NAMESPACES.name else f"--namespace {namespace} "
     return f"kubectl {where}label {kind.lower()} {name} {label}"

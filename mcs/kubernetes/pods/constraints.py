@@ -6,6 +6,7 @@ applies them.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -18,6 +19,7 @@ from mcs.kubernetes.kinds import (
     TermSpec,
     TolerationSpec,
 )
+from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
 from mcs.names import GATE
 
 MAX_PREFERRED: Final = 8 * 1024
@@ -26,8 +28,14 @@ MAX_PREFERRED: Final = 8 * 1024
 _encoder: Final = msgspec.json.Encoder()
 
 
-def constraints(spec: PodSpec) -> Constraints:
-    """What a node must have for this pod, and should have."""
+def constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) -> Constraints:
+    """Return what a node must have for this pod, and should have.
+
+    Args:
+        spec: The spec of the pod.
+        admitted: The tolerations that admission added in the source, if ``spec`` omits them.
+    """
+    stated, implied = spec.tolerations or (), find_implied_tolerations(spec, admitted)
     nodes = (spec.affinity and spec.affinity.node_affinity) or NodeAffinitySpec()
     required = nodes.required_during_scheduling_ignored_during_execution
     preferred = nodes.preferred_during_scheduling_ignored_during_execution or ()
@@ -41,7 +49,7 @@ def constraints(spec: PodSpec) -> Constraints:
         affinity=None
         if required is None
         else tuple(_term(term) for term in required.node_selector_terms or ()),
-        tolerations=tuple(_toleration(item) for item in spec.tolerations or ()),
+        tolerations=tuple(map(to_toleration, (*stated, *implied))),
         preferred=found if len(_encoder.encode(found)) <= MAX_PREFERRED else (),
     )
 
@@ -62,7 +70,8 @@ def _requirement(item: RequirementSpec) -> Requirement:
     return Requirement(key=item.key, operator=item.operator, values=tuple(item.values or ()))
 
 
-def _toleration(item: TolerationSpec) -> Toleration:
+def to_toleration(item: TolerationSpec) -> Toleration:
+    """Convert a toleration to the form that the log and the node filters use."""
     return Toleration(
         key=item.key or "",
         operator=item.operator or "Equal",

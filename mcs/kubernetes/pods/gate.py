@@ -10,6 +10,7 @@ Each patch is a strategic merge with the pod's uid as a precondition, and may be
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, cast
 
 import msgspec
@@ -24,14 +25,20 @@ _OPEN: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
-def run_here(pod: Pod, placement: PlacementId, keys: Keys) -> Json:
-    """The patch that lets a pod run in its own cluster, as ``placement``."""
+def run_here(
+    pod: Pod, placement: PlacementId, keys: Keys, tolerations: Sequence[Json] = ()
+) -> Json:
+    """Return the patch that lets a pod run in its own cluster, and adds ``tolerations`` to it."""
     metadata: Json = {
         "uid": pod.metadata.uid,
         "annotations": {keys.placement: placement, keys.delegate_name: pod.metadata.name},
         "$deleteFromPrimitiveList/finalizers": [keys.finalizer],
     }
-    return {"metadata": metadata, "spec": _OPEN}
+    if not tolerations:
+        return {"metadata": metadata, "spec": _OPEN}
+    # The patch replaces the whole list, so it must conflict if the pod has changed.
+    metadata["resourceVersion"] = pod.metadata.resource_version
+    return {"metadata": metadata, "spec": {**_OPEN, "tolerations": [*_stated(pod), *tolerations]}}
 
 
 def run_elsewhere(pod: Pod, keys: Keys) -> Json:

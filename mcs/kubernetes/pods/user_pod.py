@@ -7,7 +7,8 @@ Left out is what built-in admission plugins of the source filled in: the default
 account's pull secrets, a RuntimeClass's node selector, default tolerations and requests. The
 target's plugins fill in their own. The API server lists in ``managedFields`` which fields clients
 wrote, before its plugins run. It lists selectors and tolerations as a whole: where the user stated
-one, those that were added to it count as the user's.
+one, those that were added to it count as the user's. Tolerations that are left out are listed
+beside the spec, because the pod may need them (see ``implied_tolerations``).
 
 What other webhooks add (containers, volumes, annotations) follows to the delegate, and so does what
 clients change later, as Kueue does while a pod is gated.
@@ -22,9 +23,10 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, items
-from mcs.kubernetes.kinds import Origin, OwnerReference, Pod
-from mcs.kubernetes.pods.delegate import LAST_APPLIED, manifest_digest
+from mcs.kubernetes.kinds import LAST_APPLIED, Origin, OwnerReference, Pod
+from mcs.kubernetes.pods.delegate import manifest_digest
 from mcs.kubernetes.pods.delegate_sets import controller
+from mcs.kubernetes.pods.implied_tolerations import ADMITTED_TOLERATIONS, SentPod, is_portable
 from mcs.kubernetes.pods.mirror_record import own_annotations, without_mirrored
 from mcs.kubernetes.pods.proxy import restored
 from mcs.names import Keys
@@ -50,7 +52,7 @@ class UserPod(NamedTuple):
     """The user's pod: as JSON, decoded, and its whole ``spec``."""
 
     text: str
-    pod: Pod
+    pod: SentPod
     spec: Json
 
     @property
@@ -67,7 +69,7 @@ class _Managed(msgspec.Struct):
     fields: _Fields = msgspec.field(name="fieldsV1", default_factory=_Fields)
 
 
-_pods: Final = msgspec.json.Decoder(Pod)
+_pods: Final = msgspec.json.Decoder(SentPod)
 _specs: Final = msgspec.json.Decoder(Json)
 _managed: Final = msgspec.json.Decoder(list[_Managed] | None)
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
@@ -90,6 +92,7 @@ def user_pod(proxy: Pod, keys: Keys) -> UserPod:
         written: Json = {}
         for entry in managed:
             _add(written, entry.fields.spec)
+        stored = items(spec, "tolerations")
         if written:
             _leave_out(spec, written, limits=LIMIT_RANGER in annotations)
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
@@ -104,6 +107,8 @@ def user_pod(proxy: Pod, keys: Keys) -> UserPod:
         if kept:
             metadata["annotations"] = kept
         made: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+        if "tolerations" not in spec and (admitted := [*filter(is_portable, stored)]):
+            made[ADMITTED_TOLERATIONS] = admitted
         if conditions := _gate_conditions(proxy, keys):
             made["status"] = {"conditions": conditions}
         text = _encoder.encode(made)
@@ -152,14 +157,17 @@ def _leave_out(spec: Json, written: Json, *, limits: bool) -> None:
 
 
 def _stated(container: Json, written: Json) -> Iterator[tuple[str, object]]:
-    """The resources of a container that clients wrote."""
+    """The resources of a container that clients wrote.
+
+    A request that defaults to a written limit counts too. Server-side apply does not list it.
+    """
     for kind, value in cast(Json, container.get("resources") or {}).items():
         if kind not in {"requests", "limits"}:
             yield kind, value
         elif kept := {
             name: amount
             for name, amount in cast(Json, value).items()
-            if f"f:{name}" in _at(written, f"f:{kind}")
+            if f"f:{name}" in _at(written, f"f:{kind}") | _at(written, "f:limits")
         }:
             yield kind, kept
 

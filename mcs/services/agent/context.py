@@ -29,7 +29,7 @@ class AgentContext:
 
     ``name`` is the cluster's, ``cluster`` its API server: a write there ends the epoch, and is not
     sent, if this process leads no more. ``placements`` are those in this cluster; None without the
-    role target. The observer runs ``pods`` and ``nodes``, the agent ``recorder``,
+    role target. The observer runs ``pods``, ``nodes`` and ``objects``, the agent ``recorder``,
     ``namespaces``, ``cluster_status`` and ``placements``: subscribe before the first ``await``, and
     wait for ``synced`` and ``caught_up``.
     """
@@ -72,6 +72,7 @@ class AgentContext:
         self.cluster_status = ClusterStatus(log)
         is_target = TARGET in settings.roles
         self.placements = PlacementLedger.of_target(log, self.name) if is_target else None
+        self.objects = ObjectInformer(self.cluster, clock)
         self.observer = Observer(
             publisher,
             clock,
@@ -82,7 +83,7 @@ class AgentContext:
             cluster_status=self.cluster_status,
             source=SOURCE in settings.roles,
             placements=self.placements,
-            objects=ObjectInformer(self.cluster, clock) if is_target else None,
+            objects=self.objects if is_target else None,
             pools=settings.pools,
             labels=settings.all_labels,
             preferences=NamespacePreferences(self.namespaces, self.recorder, self.keys),

@@ -17,10 +17,11 @@ from mcs.decisions import rejections
 from mcs.decisions.delegate_reconciler import Creation
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
 from mcs.events.observations import DelegateRejected
-from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.json_data import Json, items
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
 from mcs.kubernetes.pods.cluster_labels import requires_any, without_fulfilled
 from mcs.kubernetes.pods.gate import run_here
+from mcs.kubernetes.pods.implied_tolerations import decode_sent_pod
 from mcs.kubernetes.pods.ownership import home_placement, is_gated, owner
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
@@ -29,7 +30,8 @@ from mcs.services.agent.context import AgentContext
 from mcs.services.copies.copy_controller import CopyController
 from mcs.services.executor.delays import PATIENCE_S
 from mcs.services.executor.delegate_sets import DelegateSets
-from mcs.services.executor.references import closed_reference
+from mcs.services.executor.references import check_priority_class, closed_reference
+from mcs.services.executor.tolerations import find_missing_tolerations
 from mcs.services.log_fields import placement_fields
 from mcs.services.peers.manifests import ManifestReader, delegate_of
 from mcs.services.pod_writes import key_of, patch_pod
@@ -155,6 +157,9 @@ class DelegateCreator:
             return manifest
         if closed := await closed_reference(self._cluster, placement, manifest):
             return self._reject(placement, closed)
+        objects, spec = self._context.objects, cast(Json, manifest["spec"])
+        if closed := await check_priority_class(self._cluster, objects, placement, spec):
+            return self._reject(placement, closed)
         metadata = msgspec.convert(manifest["metadata"], Metadata)
         owners = await self.sets.join(placement, metadata, namespace)
         stated = cast(Json, manifest["metadata"])
@@ -170,7 +175,8 @@ class DelegateCreator:
         if not is_gated(pod):
             return self._reject(placement, rejections.only_elsewhere(placement))
         self.requests.sent(placement.id)
-        patch = run_here(pod, PlacementId(placement.id), self._keys)
+        tolerations = find_missing_tolerations(self._context, pod.spec)
+        patch = run_here(pod, PlacementId(placement.id), self._keys, tolerations)
         try:
             await patch_pod(self._cluster, pod, patch)
         except (NotFound, Conflict):
@@ -191,9 +197,12 @@ class DelegateCreator:
             return rejections.not_sent(placement, late) if late else Blocked(why, None)
         try:
             manifest = delegate_of(placement, text, self._keys)
+            sent = decode_sent_pod(text)
         except BadManifest as error:
             return rejections.bad_manifest(placement, error)
         spec, labels = cast(Json, manifest["spec"]), self._context.settings.all_labels
+        if missing := find_missing_tolerations(self._context, sent.spec, sent.admitted_tolerations):
+            spec["tolerations"] = [*items(spec, "tolerations"), *missing]
         if requires_any(spec, labels):
             nodes = [node.labels for node in self._context.nodes.real.values()]
             manifest["spec"] = without_fulfilled(spec, labels, nodes)

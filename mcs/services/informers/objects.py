@@ -7,10 +7,10 @@ from __future__ import annotations
 import asyncio
 import functools
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Any, Final
 
 from mcs.events.observations import ObjectObserved
-from mcs.kubernetes.kinds import NAMESPACES, ROLES
+from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
 from mcs.kubernetes.objects.referenced_objects import REPORTED, object_observed
 from mcs.kubernetes.objects.results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
@@ -49,6 +49,13 @@ class ObjectInformer:
         for informer in self._informers:
             for named in informer.objects.values():
                 yield from named.values()
+
+    def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
+        """Return the reported values of a cluster-scoped kind by name, or None before its list."""
+        informer = self._informers[REPORTED.index(kind)]
+        if not informer.synced.is_set():
+            return None
+        return {name: item.value for name, item in informer.objects.get("", {}).items()}
 
     def add_event_handler(self, handler: ObjectHandler) -> None:
         """Call ``handler`` for every later change."""

@@ -14,6 +14,7 @@ import msgspec
 
 from mcs.decisions.reason_text import pool_text
 from mcs.events import subjects
+from mcs.events.constraints import Taint
 from mcs.events.observations import (
     NodeGone,
     NodeObserved,
@@ -79,6 +80,10 @@ class CapacityReporter:
         """What the pools may still add, where that has a limit."""
         there = ((pool, self._pools[name]) for name, pool in self._growing.items())
         return limited_growth(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in there)
+
+    def list_pool_taints(self) -> list[Taint]:
+        """Return the taints that the new nodes of the growing pools will have."""
+        return [taint for pool in self._growing.values() for taint in pool.taints]
 
     def set_growing(self, pools: Iterable[NodePoolObserved]) -> None:
         """Take the pools that can grow, in addition to those that the operator stated."""

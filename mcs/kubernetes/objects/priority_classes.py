@@ -1,0 +1,78 @@
+"""The PriorityClasses of a target: how they are reported, and which sources may use them.
+
+A system class is closed to other clusters by default, and any other class is open. The label
+``from.multicluster-scheduler/ALL`` overrides that default, and the label for one source overrides
+both. The value ``enabled`` opens the class, and any other value closes it.
+
+The reported value is the priority, followed by these optional parts:
+
+- ``;Never``: pods of the class do not preempt other pods.
+- ``;default``: pods without a class get this class.
+- ``;only=c1,c3`` or ``;except=c1,c3``: the sources that may, or may not, use the class.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from mcs.kubernetes.kinds import PriorityClass
+from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, SOURCE_LABELS
+
+HIGHEST_USER_PRIORITY: Final = 1_000_000_000
+"""Kubernetes reserves higher values for its system classes (``HighestUserDefinablePriority``)."""
+
+MAX_SOURCES: Final = 64
+"""The most sources that are reported for one object, so that its labels cannot fill the log."""
+
+REPORTED_VALUE: Final = re.compile(
+    r"(?P<priority>-?\d{1,10})(?P<never>;Never)?(?P<default>;default)?"
+    r"(?:;(?P<rule>only|except)=(?P<sources>[^;]*))?\Z"
+)
+
+
+def format_priority_class(item: PriorityClass) -> str:
+    """Return the value with which a PriorityClass is reported."""
+    never = ";Never" if item.preemption_policy == "Never" else ""
+    default = ";default" if item.global_default else ""
+    return f"{item.value}{never}{default}{_format_sources(item)}"
+
+
+def _format_sources(item: PriorityClass) -> str:
+    is_enabled = {
+        key.removeprefix(SOURCE_LABELS): value == NAMESPACE_ENABLED
+        for key, value in sorted((item.metadata.labels or {}).items())
+        if key.startswith(SOURCE_LABELS)
+    }
+    is_open = is_enabled.pop(ALL_SOURCES, item.value <= HIGHEST_USER_PRIORITY)
+    refused = [source for source, enabled in is_enabled.items() if not enabled]
+    # A truncated list of refused sources would admit the rest, so such a class counts as closed.
+    if is_open and len(refused) <= MAX_SOURCES:
+        return f";except={','.join(refused)}" if refused else ""
+    accepted = [source for source, enabled in is_enabled.items() if enabled]
+    return f";only={','.join(accepted[:MAX_SOURCES])}"
+
+
+def is_class_open_to(source: str, value: str) -> bool:
+    """Return whether pods of ``source`` may use a class that was reported with ``value``."""
+    parsed = REPORTED_VALUE.match(value)
+    if parsed is None or not parsed["rule"]:
+        return True
+    return (source in parsed["sources"].split(",")) == (parsed["rule"] == "only")
+
+
+def find_default_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
+    """Return the name and reported value of the class that pods without a class get.
+
+    If several classes are the default, Kubernetes uses the one with the lowest priority.
+
+    Args:
+        classes: The name and reported value of each class in a cluster.
+    """
+    defaults = [
+        (int(parsed["priority"]), name, value)
+        for name, value in classes
+        if (parsed := REPORTED_VALUE.match(value)) and parsed["default"]
+    ]
+    return min(defaults)[1:] if defaults else None

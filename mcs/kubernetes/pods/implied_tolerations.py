@@ -1,0 +1,82 @@
+"""Tolerations that a pod has although its user did not state them.
+
+There are two kinds:
+
+- A pod that requests an extended resource, such as ``nvidia.com/gpu``, tolerates the NoSchedule
+  taint with that key. The ExtendedResourceToleration plugin does this on GKE, EKS and AKS.
+- Admission in the source may have added others: a RuntimeClass, PodTolerationRestriction or a
+  mutating webhook.
+
+The scheduler counts on both kinds in every cluster. The executor therefore adds them to the pod in
+a cluster that has a matching taint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from mcs.errors import BadManifest
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
+
+ADMITTED_TOLERATIONS: Final = "admittedTolerations"
+"""The JSON key of ``SentPod.admitted_tolerations``."""
+
+
+class SentPod(Pod, frozen=True, kw_only=True):
+    """The user's pod as a source sends it, with the tolerations that admission added there."""
+
+    admitted_tolerations: tuple[TolerationSpec, ...] = ()
+
+
+_sent_pods: Final = msgspec.json.Decoder(SentPod)
+
+
+def decode_sent_pod(text: str) -> SentPod:
+    """Decode the pod that a source has sent.
+
+    Raises:
+        BadManifest: The text is not a valid pod.
+    """
+    try:
+        return _sent_pods.decode(text)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise BadManifest(f"unreadable manifest: {error}") from error
+
+
+def is_portable(toleration: Json) -> bool:
+    """Return whether a toleration from admission in the source also applies in other clusters.
+
+    Each cluster decides for itself which node conditions its pods tolerate, and for how long.
+    """
+    return not str(toleration.get("key")).startswith("node.kubernetes.io/")
+
+
+def find_implied_tolerations(
+    spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
+) -> list[TolerationSpec]:
+    """Return the implied tolerations that ``spec`` does not list.
+
+    Args:
+        spec: The spec of a pod, with its requests defaulted from its limits.
+        admitted: The tolerations that admission added in the source.
+    """
+    resources = {
+        name
+        for container in (*spec.containers, *(spec.init_containers or ()))
+        if container.resources is not None
+        for name, amount in (container.resources.requests or {}).items()
+        # Charts often request zero GPUs by default. Such a pod does not belong on a GPU node.
+        if "/" in name and "kubernetes.io/" not in name and amount not in {0, "0"}
+    }
+    if not resources and not admitted:
+        return []
+    for_resources = [
+        TolerationSpec(key=name, operator="Exists", effect="NoSchedule")
+        for name in sorted(resources)
+    ]
+    stated = set(spec.tolerations or ())
+    return [each for each in dict.fromkeys((*admitted, *for_resources)) if each not in stated]

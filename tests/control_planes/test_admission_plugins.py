@@ -1,0 +1,141 @@
+"""Pods whose tolerations or node selector come from admission plugins, as on GKE, EKS and AKS.
+
+The clusters `c1` and `c3` run the plugins. The cluster `c2` does not.
+"""
+
+import asyncio
+import json
+
+import pytest
+
+from tests.control_planes.pods import path, plain, pod
+from tools.api import ApiError
+from tools.commands import Options
+from tools.federation import Federation
+from tools.polling import eventually
+
+pytestmark = pytest.mark.kubernetes
+
+GPU = "nvidia.com/gpu"
+LIMITS_ONLY = {"resources": {"limits": {GPU: "1"}}}
+GPU_PODS = {
+    "main": {"container": LIMITS_ONLY},
+    "init": {"initContainers": [{"name": "init", "image": "busybox", **LIMITS_ONLY}]},
+}
+PLUGINS = "ExtendedResourceToleration,PodTolerationRestriction,PodNodeSelector"
+RESERVED = {"key": "reserved", "operator": "Exists", "effect": "NoSchedule"}
+
+
+@pytest.fixture(scope="module")
+def federation():
+    """Start three clusters in which every node has a taint."""
+    options = Options(flags={"apiserver": {"enable-admission-plugins": PLUGINS}})
+    federation = Federation("c1", "c2", "c3", options=options)
+    federation.planes["c2"].options = Options()
+
+    async def add_nodes(plane):
+        gpu = {"key": GPU, "value": "present", "effect": "NoSchedule"}
+        await plane.add_nodes(1, prefix="gpu", taints=[gpu], extended={GPU: "16"})
+        reserved = {"key": "reserved", "effect": "NoSchedule"}
+        await plane.add_nodes(1, prefix="reserved", taints=[reserved], labels={"pool": "reserved"})
+
+    async def start():
+        await federation.start()
+        await asyncio.gather(*map(add_nodes, federation.planes.values()))
+
+    try:
+        asyncio.run(start())
+        yield federation
+    finally:
+        federation.close()
+
+
+async def wait_for_real_node(federation, namespace, name, source, target):
+    """Wait until an elected pod runs in the target, and return the name of its node there."""
+    running = await federation.planes[source].api.wait_pod(name, "Running", namespace=namespace)
+    if target != source:
+        delegate = path(namespace, f"{source}-{namespace}-{name}")
+        running = await federation.planes[target].api.get(delegate)
+    return running["spec"]["nodeName"]
+
+
+@pytest.mark.parametrize(
+    ("source", "target"), [("c1", "c1"), ("c1", "c2"), ("c1", "c3"), ("c2", "c1"), ("c2", "c2")]
+)
+async def test_a_gpu_pod_without_tolerations_runs_on_a_tainted_gpu_node(
+    federation, namespace, source, target
+):
+    for name, fields in GPU_PODS.items():
+        manifest = pod(name, namespace=namespace, cluster=target, **fields)
+        await federation.planes[source].apply([manifest])
+
+    for name in GPU_PODS:
+        assert await wait_for_real_node(federation, namespace, name, source, target) == "gpu-0"
+
+
+async def test_a_gated_gpu_pod_can_leave_a_source_that_runs_the_plugins(federation, namespace):
+    await federation.planes["c1"].kubectl("cordon", "gpu-0")
+    try:
+        await federation.planes["c1"].apply([pod("p", namespace=namespace, container=LIMITS_ONLY)])
+        proxy = await federation.planes["c1"].api.wait_pod("p", "Running", namespace=namespace)
+    finally:
+        await federation.planes["c1"].kubectl("uncordon", "gpu-0")
+
+    assert proxy["spec"]["nodeName"] in {"mcs-c2", "mcs-c3"}
+
+
+async def test_mcs_ask_predicts_that_a_gpu_pod_starts(federation, tmp_path):
+    file = tmp_path / "pod.json"
+    file.write_text(json.dumps(pod("p", namespace="default", container=LIMITS_ONLY)))
+
+    answer = await federation.mcs("ask", "-f", str(file), "--cluster", "c1")
+
+    assert "would start now" in answer
+
+
+async def wait_until_admission_adds_tolerations(plane, namespace, **spec):
+    """Wait until the admission plugins have seen the new configuration in their caches."""
+
+    async def is_added():
+        manifest = plain("dry", namespace, **spec)
+        admitted = await plane.api.create(f"{path(namespace)}?dryRun=All", manifest)
+        return RESERVED in admitted["spec"]["tolerations"]
+
+    await eventually(is_added, ignoring=(ApiError,))
+
+
+@pytest.mark.parametrize("target", ["c1", "c3"])
+async def test_a_pod_runs_on_the_tainted_nodes_of_its_runtime_class(federation, namespace, target):
+    runtime_class = {
+        "apiVersion": "node.k8s.io/v1",
+        "kind": "RuntimeClass",
+        "metadata": {"name": "sandbox"},
+        "handler": "runsc",
+        "scheduling": {"nodeSelector": {"pool": "reserved"}, "tolerations": [RESERVED]},
+    }
+    for plane in (federation.planes["c1"], federation.planes[target]):
+        await plane.apply([runtime_class])
+        await wait_until_admission_adds_tolerations(plane, namespace, runtimeClassName="sandbox")
+
+    manifest = pod("p", namespace=namespace, cluster=target, runtimeClassName="sandbox")
+    await federation.planes["c1"].apply([manifest])
+
+    assert await wait_for_real_node(federation, namespace, "p", "c1", target) == "reserved-0"
+
+
+@pytest.mark.parametrize("target", ["c1", "c2"])
+async def test_a_pod_runs_with_the_default_tolerations_of_its_namespace(
+    federation, namespace, target
+):
+    source = federation.planes["c1"]
+    annotations = {
+        "scheduler.alpha.kubernetes.io/defaultTolerations": json.dumps([RESERVED]),
+        "scheduler.alpha.kubernetes.io/node-selector": "pool=reserved",
+    }
+    patch = {"metadata": {"annotations": annotations}}
+    await source.api.merge(f"/api/v1/namespaces/{namespace}", patch)
+    await wait_until_admission_adds_tolerations(source, namespace)
+
+    await source.apply([pod("p", namespace=namespace, cluster=target)])
+
+    assert await wait_for_real_node(federation, namespace, "p", "c1", target) == "reserved-0"

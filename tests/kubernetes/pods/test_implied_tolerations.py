@@ -1,0 +1,80 @@
+"""Tolerations that a pod has without its user stating them."""
+
+import pytest
+
+from mcs.decisions.node_fit import tolerated
+from mcs.events.constraints import Taint
+from mcs.kubernetes.observations import proxy_observed
+from mcs.kubernetes.pods.templates import pod_templates
+from mcs.kubernetes.pods.user_pod import user_pod
+from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
+
+GPU = "nvidia.com/gpu"
+MAIN = {"name": "main"}
+WITH_GPU = {"name": "gpu", "resources": {"requests": {GPU: "1"}, "limits": {GPU: "1"}}}
+SANDBOX = {"key": "sandbox", "operator": "Exists", "effect": "NoSchedule"}
+
+
+def create_proxy(annotations=None, written=None, **spec):
+    """Return a proxy whose client wrote only the containers."""
+    metadata = {
+        "name": "a",
+        "annotations": ELECTED | (annotations or {}),
+        "managedFields": [{"fieldsV1": {"f:spec": {"f:containers": written or {}}}}],
+    }
+    return as_read(admitted({"metadata": metadata, "spec": {"containers": [MAIN], **spec}}))
+
+
+def tolerates(observed, key, effect="NoSchedule"):
+    return tolerated(Taint(key=key, value="x", effect=effect), observed.constraints.tolerations)
+
+
+@pytest.mark.parametrize("field", ["containers", "initContainers"])
+def test_a_pod_tolerates_the_taint_of_an_extended_resource_that_it_requests(field):
+    observed = proxy_observed(create_proxy(**{field: [WITH_GPU]}), KEYS)
+
+    assert tolerates(observed, GPU)
+    assert not tolerates(observed, GPU, "NoExecute")
+    assert not tolerates(observed, "amd.com/gpu")
+
+
+@pytest.mark.parametrize(
+    ("name", "amount"),
+    [("cpu", "1"), ("hugepages-2Mi", "2Mi"), ("a.kubernetes.io/b", "1"), (GPU, "0")],
+)
+def test_other_requests_imply_no_toleration(name, amount):
+    container = MAIN | {"resources": {"requests": {name: amount}}}
+
+    assert not proxy_observed(create_proxy(containers=[container]), KEYS).constraints.tolerations
+
+
+def test_a_template_with_only_a_gpu_limit_tolerates_the_gpu_taint():
+    container = MAIN | {"resources": {"limits": {GPU: 1}}}
+    (template,) = pod_templates([{"spec": {"containers": [container]}}], "default")
+
+    assert tolerates(template.proxy(KEYS, number=0, source="c1", created=""), GPU)
+
+
+def test_a_gpu_limit_stays_a_request_in_a_namespace_with_a_limit_range():
+    written = {'k:{"name":"gpu"}': {"f:resources": {"f:limits": {f"f:{GPU}": {}}}}}
+    annotations = {"kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu request"}
+
+    observed = proxy_observed(create_proxy(annotations, written, containers=[WITH_GPU]), KEYS)
+
+    assert observed.requests.keys() == {GPU}
+    assert tolerates(observed, GPU)
+
+
+def test_tolerations_from_admission_count_for_placement_but_are_not_in_the_spec():
+    proxy = create_proxy(tolerations=[SANDBOX])
+
+    assert tolerates(proxy_observed(proxy, KEYS), "sandbox")
+    assert "tolerations" not in user_pod(proxy, KEYS).spec
+
+
+def test_tolerations_of_node_conditions_are_left_to_each_cluster():
+    pressure = SANDBOX | {"key": "node.kubernetes.io/memory-pressure"}
+
+    observed = proxy_observed(create_proxy(tolerations=[pressure]), KEYS)
+
+    assert observed == proxy_observed(create_proxy(), KEYS)
