@@ -29,8 +29,8 @@ def guest(name, namespace, **fields):
     return manifest
 
 
-async def list_by_name(plane, namespace, resource="services"):
-    items = await plane.api.items(f"/api/v1/namespaces/{namespace}/{resource}")
+async def list_by_name(plane, namespace):
+    items = await plane.api.items(f"/api/v1/namespaces/{namespace}/services")
     return {item["metadata"]["name"]: item for item in items}
 
 
@@ -106,7 +106,7 @@ async def test_a_copied_configmap_that_the_target_applies_is_left_alone(federati
     await source.apply([guest("second", namespace, container=uses)])
 
     await source.api.wait(path(namespace, "second"), shows("is not a copy of mcs"))
-    assert (await list_by_name(target, namespace, "configmaps"))[name] == applied
+    assert await target.api.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}") == applied
 
 
 def shows(words):
