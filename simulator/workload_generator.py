@@ -99,8 +99,8 @@ class WorkloadGenerator:
             return ()
         at_s, for_s = self._at_s(), self._for_s(5)
         agents = self._random.choice((1, 2, 3, 0, 4))
-        # Schemas 4 and 5 share one choice, because another would change the recorded seeds.
-        if agents == 4 and int(at_s) % 3 == 0:
+        # Schemas 4 and 5 share one choice, because another would shift all later draws.
+        if agents == 4 and int(at_s) % 2 == 0:
             agents = 5
         return (Upgrade(at_s=at_s, for_s=for_s, agents=agents),)
 
