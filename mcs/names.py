@@ -121,6 +121,11 @@ class Keys(msgspec.Struct, frozen=True):
         return self.key(PLACEMENT)
 
     @property
+    def force_local(self) -> str:
+        """Annotation on a gated pod: an administrator removes the gate of mcs on purpose."""
+        return self.key("force-local")
+
+    @property
     def quota(self) -> str:
         """On a ClusterQueue of Kueue: its share of the federation, such as ``50%``."""
         return self.key("quota")
@@ -205,6 +210,16 @@ class Keys(msgspec.Struct, frozen=True):
     def target(self) -> str:
         """Label on a virtual node: the target that it represents."""
         return self.key("target")
+
+    @property
+    def local(self) -> str:
+        """Label on the virtual node that represents the source cluster itself."""
+        return self.key("local")
+
+    @property
+    def cluster_labels(self) -> str:
+        """Annotation on the ``local`` virtual node: the cluster's labels, as ``a=1,b=2``."""
+        return self.key("cluster-labels")
 
     @property
     def delegate_ips(self) -> str:

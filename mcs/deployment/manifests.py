@@ -22,7 +22,20 @@ from mcs.deployment.workloads import (
     service_account,
 )
 from mcs.kubernetes.admission.agent_policies import agent_policies
+from mcs.kubernetes.admission.annotation_policies import (
+    ANNOTATIONS_POLICY,
+    BINDINGS_POLICY,
+    annotations_policy,
+    bindings_policy,
+)
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, changes_policy
+from mcs.kubernetes.admission.fallback_policy import fallback_policy
+from mcs.kubernetes.admission.gate_policies import (
+    GATE_POLICY,
+    GATE_WARNING_POLICY,
+    gate_policy,
+    gate_warning_policy,
+)
 from mcs.kubernetes.admission.policies import (
     DELEGATES_POLICY,
     NODES_POLICY,
@@ -175,6 +188,15 @@ def _policies(namespace: str, keys: Keys) -> list[Json]:
         policy_binding(NODES_POLICY),
         changes_policy(keys),
         policy_binding(CHANGES_POLICY),
+        annotations_policy(user, keys),
+        policy_binding(ANNOTATIONS_POLICY),
+        bindings_policy(user, keys),
+        policy_binding(BINDINGS_POLICY),
+        gate_policy(user, keys),
+        policy_binding(GATE_POLICY),
+        gate_warning_policy(keys),
+        policy_binding(GATE_WARNING_POLICY, "Warn"),
+        *fallback_policy(keys),
         *agent_policies(namespace, user, keys),
     ]
 

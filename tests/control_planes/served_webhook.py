@@ -30,8 +30,10 @@ ELECTED = {KEYS.elect: ""}
 class Serving:
     """A webhook with its event loop in a thread, since each test has a loop of its own."""
 
-    def __init__(self, plane):
+    def __init__(self, plane, *, home="", labels=None):
         self.plane = plane
+        self.home, self.labels = home, labels or {}
+        self.away = ""  # why the scheduler cannot place new pods
         self.asked = []  # the names of the pods in its requests
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -45,7 +47,7 @@ class Serving:
     async def answer(self, body):
         pod = json.loads(body)["request"]["object"]["metadata"]
         self.asked.append(pod.get("name") or pod.get("generateName"))
-        return review(body, KEYS)
+        return review(body, KEYS, home=self.home, labels=self.labels, away=self.away)
 
     async def hint(self, body):
         self.asked.append("hint")
@@ -73,7 +75,7 @@ class Serving:
             await self.server.use(material.certificate, material.key)
             self.port = self.server.url_port
         self.registration = Registration(
-            self.cluster, KEYS, clock, at=Url(f"https://127.0.0.1:{self.port}")
+            self.cluster, KEYS, clock, at=Url(f"https://127.0.0.1:{self.port}"), home=self.home
         )
         self.webhook = WebhookController(self.server, source, self.registration, clock)
         await self.webhook.step()

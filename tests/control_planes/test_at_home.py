@@ -14,11 +14,22 @@ from tools.federation import Federation
 pytestmark = pytest.mark.kubernetes
 
 OWN = {"nodeName", "volumes", "containers"}  # each pod has a token volume with a name of its own
+AVOIDS_GERMANY = {
+    "nodeAffinity": {
+        "requiredDuringSchedulingIgnoredDuringExecution": {
+            "nodeSelectorTerms": [
+                {"matchExpressions": [{"key": "country", "operator": "NotIn", "values": ["de"]}]}
+            ]
+        }
+    }
+}
 
 
 @pytest.fixture(scope="module")
 def federation():
-    federation = Federation("c1", "c2", policy={"stuck-after": 10})
+    federation = Federation(
+        "c1", "c2", policy={"stuck-after": 10}, environment={"MCS_LABEL": "country=de"}
+    )
 
     async def start():
         await federation.start()
@@ -54,6 +65,8 @@ async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
     home = federation.planes["c1"]
     await home.apply([pod("early", namespace="default", cluster="c1")])
     await home.api.wait_pod("early", "Running")
+    await home.apply([pod("waiting", namespace="default", cpu="64")])
+    await home.api.wait("/api/v1/nodes/mcs-c1", bool)
 
     federation.nats.kill()
     try:
@@ -67,6 +80,10 @@ async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
         assert late["metadata"].keys().isdisjoint({"finalizers", "labels"})
         with pytest.raises(ApiError, match=r"failed calling webhook .*connection refused"):
             await home.apply([pod("there", namespace="default", cluster="c2")])
+        with pytest.raises(ApiError, match="uses a cluster label"):
+            await home.apply([pod("abroad", namespace="default", affinity=AVOIDS_GERMANY)])
+        with pytest.raises(ApiError, match="could run twice"):
+            await home.api.merge(path("default", "waiting"), {"spec": {"schedulingGates": []}})
         await home.kubectl("delete", "pod", "early", "late", "--grace-period=1")
     finally:
         await federation.nats.start()
@@ -75,7 +92,19 @@ async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
     (said,) = await event_messages(home, "default", "told", "NotElected")
     assert "pods are elected when they are created, if mcs answers then" in said
     assert (await home.api.wait_pod("told", "Running"))["spec"]["nodeName"].startswith("node-")
-    await home.kubectl("delete", "pod", "told", "--grace-period=1")
+    await home.kubectl("delete", "pod", "told", "waiting", "--grace-period=1")
+
+
+async def test_a_pod_is_placed_after_its_user_removes_their_own_gate(federation):
+    home, apply = federation.planes["c1"], ("apply", "-f", "-")
+    large = pod("held", namespace="default", cpu="5")
+    held = {**large, "spec": {**large["spec"], "schedulingGates": [{"name": "example.com/hold"}]}}
+    await home.kubectl(*apply, stdin=json.dumps(held))
+
+    await home.kubectl(*apply, stdin=json.dumps(large))
+
+    assert (await home.api.wait_pod("held", "Running"))["spec"]["nodeName"] == "mcs-c2"
+    await home.kubectl("delete", "pod", "held", "--grace-period=1")
 
 
 async def test_a_pod_that_could_run_at_home_is_the_plain_one_elsewhere_too(federation):

@@ -18,7 +18,7 @@ from mcs.events.constraints import Group
 from mcs.kubernetes.admission.hints import MAX_HINTS, hints
 from mcs.kubernetes.admission.not_elected import elects
 from mcs.kubernetes.admission.review_response import Creator
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, child, items
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import dependencies
 from mcs.kubernetes.observations import log_size, size_problem
@@ -35,8 +35,8 @@ from mcs.kubernetes.pods.proxy import (
     tolerant,
     ungated,
 )
-from mcs.kubernetes.pods.tolerations import identity
-from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys
+from mcs.kubernetes.pods.tolerations import identity, is_default
+from mcs.names import GATE, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys
 
 _TOO_LARGE: Final = 413
 _INVALID: Final = 422
@@ -137,23 +137,27 @@ def _read(pod: Mapping[str, object], user: Json) -> Pod:
 def _changed(
     pod: Mapping[str, object], old: Mapping[str, object], keys: Keys, namespace: str
 ) -> Admitted | Refused:
-    """The answer for a change of a proxy: what ``kubectl apply`` states again, such as the user's
-    tolerations, replaces nothing of mcs, and no user changes who created it.
+    """Answer an update of a pod, and restore what the update overwrites of the changes by mcs.
+
+    For example, ``kubectl apply`` replaces the tolerations and the scheduling gates as a whole.
     """
     metadata, spec = cast(Json, pod.get("metadata") or {}), cast(Json, pod.get("spec") or {})
     was = cast(Json, old.get("spec") or {})
-    if not is_proxy(spec) and not is_proxy(was):
-        return Admitted()
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     before = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
-    created = {key: str(before[key]) for key in keys.creators() if key in before}
-    if is_gated(was):
-        marked = _annotate(metadata, created, drops=keys.creators())
-        if not created or created.keys() & annotations.keys():
-            return Admitted(operations=tuple(marked))
-        # ``kubectl replace``: its user did not mean to open the gate, and it may run elsewhere.
-        held = _hold(metadata, keys.finalizer)
-        return Admitted(operations=(*marked, *held, *_replace(spec, gated(spec))))
+    marks = {key: str(before[key]) for key in keys.creators() if key in before}
+    if keys.placement in before:
+        # The agent may change the placement. An admission policy stops all other users.
+        marks[keys.placement] = annotations.get(keys.placement, str(before[keys.placement]))
+    if is_gated(was) or not (is_proxy(spec) or is_proxy(was)):
+        marked = tuple(_annotate(metadata, marks, drops=keys.creators()))
+        if not is_gated(was) or _opens_gate_on_purpose(pod, old, keys):
+            return Admitted(operations=marked)
+        gate = () if is_gated(spec) else _replace(spec, gated(spec))
+        return Admitted(
+            operations=(*marked, *_hold(metadata, keys.finalizer), *gate),
+            warnings=_warn_about_kept_gate(_name(metadata, namespace), spec, was),
+        )
     try:
         kept = {**spec, "schedulerName": was.get("schedulerName")}  # it can never change
         user = restored(kept, annotations.get(keys.set_aside, ""))
@@ -165,11 +169,39 @@ def _changed(
     if was.get("schedulerName") == SCHEDULER_NAME:
         wanted, aside = proxied(user)
     else:
-        stated, aside = tolerant(items(user, "tolerations"))
+        # ``restored`` omits the default tolerations, but the API server forbids removing them.
+        defaults = filter(is_default, items(spec, "tolerations"))
+        stated, aside = tolerant([*items(user, "tolerations"), *defaults])
         wanted = {**spec, "tolerations": stated}
     return Admitted(
-        operations=(*_held(metadata, aside, keys, created), *_replace(spec, wanted)),
+        operations=(*_held(metadata, aside, keys, marks), *_replace(spec, wanted)),
     )
+
+
+def _opens_gate_on_purpose(
+    pod: Mapping[str, object], old: Mapping[str, object], keys: Keys
+) -> bool:
+    """Return whether an update of a gated pod may remove the gate and the finalizer.
+
+    See ``gate_policies``, which also checks that the user is the agent or an administrator.
+    """
+    now, before = (child(child(each, "metadata"), "annotations") for each in (pod, old))
+    spec = child(pod, "spec")
+    return (
+        "deletionTimestamp" in child(old, "metadata")
+        or keys.placement in now
+        or (is_proxy(spec) and not is_gated(spec))
+        or (now.get(keys.force_local) == "true" and before.get(keys.force_local) != "true")
+    )
+
+
+def _warn_about_kept_gate(name: str, spec: Json, was: Json) -> tuple[str, ...]:
+    """Return a warning if the gate of mcs is the only gate that an update tried to remove."""
+    if is_gated(spec) or len(items(spec, "schedulingGates")) + 1 < len(
+        items(was, "schedulingGates")
+    ):
+        return ()
+    return (f"pod {name} keeps the scheduling gate {GATE} until mcs has chosen a cluster",)
 
 
 def _name_group(pod: Pod, group: Group | None, keys: Keys) -> Iterator[Json]:
@@ -236,12 +268,12 @@ def _user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> Json:
     return user
 
 
-def _held(metadata: Json, aside: Json, keys: Keys, created: Mapping[str, str]) -> Iterator[Json]:
-    """The operations on a proxy's metadata; ``aside``: what its spec sets aside; ``created``: who
-    created it.
+def _held(metadata: Json, aside: Json, keys: Keys, trusted: Mapping[str, str]) -> Iterator[Json]:
+    """The operations on a proxy's metadata; ``aside``: what its spec sets aside; ``trusted``: the
+    annotations with its creator and its placement.
     """
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    marks = {keys.elect: annotations.get(keys.elect, ""), **created}
+    marks = {keys.elect: annotations.get(keys.elect, ""), **trusted}
     if aside:
         marks[keys.set_aside] = _encoder.encode(aside).decode()
     yield from _annotate(metadata, marks, drops=_marks(keys))

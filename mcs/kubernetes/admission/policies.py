@@ -14,8 +14,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from mcs.kubernetes.admission.not_elected import DECLINED
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import OURS
+from mcs.kubernetes.pods import tolerations
 from mcs.names import (
     GATE,
     NAMESPACE_ENABLED,
@@ -32,6 +34,7 @@ DELEGATES_POLICY: Final = "mcs-delegates"
 NODES_POLICY: Final = "mcs-virtual-nodes"
 
 API: Final = "admissionregistration.k8s.io/v1"
+OPTED_IN: Final[Json] = {"matchLabels": {NAMESPACE_LABEL: NAMESPACE_ENABLED}}
 NOT_OPTED_IN: Final[Json] = {
     "matchExpressions": [
         {"key": NAMESPACE_LABEL, "operator": "NotIn", "values": [NAMESPACE_ENABLED]}
@@ -57,16 +60,9 @@ def proxies_policy() -> Json:
 
 
 def delegates_policy(user: str, keys: Keys) -> Json:
-    """Lets only ``user``, the agent, write the labels by which it knows its delegates, and the
-    annotations that name their creators.
-    """
+    """Lets only ``user``, the agent, write the labels by which it knows its delegates."""
     labels = [keys.proxy_uid, keys.attempt, keys.source]
-    changed = " || ".join(
-        [
-            *(f"{label('object', key)} != {label('oldObject', key)}" for key in labels),
-            *map(annotation_changed, keys.creators()),
-        ]
-    )
+    changed = " || ".join(f"{label('object', key)} != {label('oldObject', key)}" for key in labels)
     return policy(
         DELEGATES_POLICY,
         rules=[rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
@@ -79,8 +75,7 @@ def delegates_policy(user: str, keys: Keys) -> Json:
         validations=[
             refusal(
                 f"only mcs writes the labels {', '.join(labels)}, which tie a pod to one of "
-                f"another cluster, and the creator of such a pod: leave them as they are, and out "
-                f"of copies"
+                f"another cluster: leave them as they are, and out of copies"
             )
         ],
         objects={"matchExpressions": [{"key": keys.proxy_uid, "operator": "Exists"}]},
@@ -142,13 +137,13 @@ def policy(
     }
 
 
-def policy_binding(name: str) -> Json:
-    """The binding that applies a policy to the whole cluster."""
+def policy_binding(name: str, action: str = "Deny") -> Json:
+    """Build the binding that applies a policy to the whole cluster, to ``Deny`` or to ``Warn``."""
     return {
         "apiVersion": API,
         "kind": "ValidatingAdmissionPolicyBinding",
         "metadata": {"name": name},
-        "spec": {"policyName": name, "validationActions": ["Deny"]},
+        "spec": {"policyName": name, "validationActions": [action]},
     }
 
 
@@ -182,12 +177,17 @@ def rule(
 def proxy_marks(place: str) -> str:
     """What ``proxy.is_proxy`` checks of pods without a gate, in CEL."""
     spec = f"{place}.spec"
+    # The toleration must match exactly. Otherwise, the policies would treat a pod with a similar
+    # toleration as a proxy, and its user could turn it into a real proxy without admission.
+    is_ours = " && ".join(
+        f"t.?{field}.orValue('') == {literal(str(value))}"
+        for field, value in tolerations.OURS[0].items()
+    )
     return (
         f"({spec}.?schedulerName.orValue('') == {literal(SCHEDULER_NAME)} || "
         f"{spec}.?nodeSelector[?{literal(VIRTUAL_NODE_TAINT)}].orValue('') == {literal(PROVIDER)} "
         f"|| {spec}.?nodeName.orValue('').startsWith({literal(VIRTUAL_NODE_PREFIX)})) && "
-        f"{spec}.?tolerations.orValue([])"
-        f".exists(t, has(t.key) && t.key == {literal(VIRTUAL_NODE_TAINT)})"
+        f"{spec}.?tolerations.orValue([]).exists(t, {is_ours})"
     )
 
 
@@ -196,16 +196,34 @@ def gated(place: str) -> str:
     return f"{place}.spec.?schedulingGates.orValue([]).exists(g, g.name == {literal(GATE)})"
 
 
+def elected(metadata: str, keys: Keys) -> str:
+    """Return the CEL version of ``not_elected.elects``."""
+    elect, declined = literal(keys.elect), ", ".join(map(literal, sorted(DECLINED)))
+    return (
+        f"has({metadata}.annotations) && {elect} in {metadata}.annotations && "
+        f"!({metadata}.annotations[{elect}].trim().lowerAscii() in [{declined}])"
+    )
+
+
 def label(place: str, key: str) -> str:
     """A label's value in CEL, empty if missing."""
     return f"{place}.metadata.?labels[?{literal(key)}].orValue('')"
 
 
+def annotation(place: str, key: str) -> str:
+    """Return a CEL expression for an annotation's value, which is empty if it is missing."""
+    return f"{place}.metadata.?annotations[?{literal(key)}].orValue('')"
+
+
+def has_annotation(place: str, key: str) -> str:
+    """Return a CEL expression that is true if an object has an annotation."""
+    return f"{place}.metadata.?annotations[?{literal(key)}].hasValue()"
+
+
 def annotation_changed(key: str) -> str:
-    """Whether an update changes an annotation's value, in CEL."""
+    """Return a CEL expression that is true if an update adds, changes or removes an annotation."""
     old, new = (
-        f"{place}.metadata.?annotations[?{literal(key)}].orValue('')"
-        for place in ("oldObject", "object")
+        f"{place}.metadata.?annotations[?{literal(key)}]" for place in ("oldObject", "object")
     )
     return f"{new} != {old}"
 

@@ -1,8 +1,9 @@
 """The registration of the webhooks with an API server.
 
 Kubernetes calls the webhooks only in namespaces that opted in: for new pods with the annotation,
-new copies of proxies, changes of a proxy's spec, newly elected workloads, evictions, and results of
-delegates. So no other pod depends on mcs, and neither does a status or the removal of a finalizer.
+new copies of proxies, changes of a proxy's spec, updates that overwrite what mcs added to a pod,
+newly elected workloads, evictions, and results of delegates. So no other pod depends on mcs, and
+neither does a status or the removal of a deleted pod's finalizer.
 
 API servers show webhooks no credentials. So the registered paths end in a random word
 (``/evict/3f9c…``), which only API servers and readers of the registration know, and agents answer
@@ -19,12 +20,16 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from mcs.kubernetes.admission.fallback_policy import depends_on_cluster_labels
+from mcs.kubernetes.admission.gate_policies import drops_gate_or_finalizer
 from mcs.kubernetes.admission.hints import GROUPS, resembles
-from mcs.kubernetes.admission.not_elected import DECLINED
 from mcs.kubernetes.admission.policies import (
     API,
+    OPTED_IN,
     annotation_changed,
+    elected,
     gated,
+    has_annotation,
     literal,
     named,
     proxy_marks,
@@ -32,7 +37,8 @@ from mcs.kubernetes.admission.policies import (
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.results import INSTANCE, INSTANCE_LABEL, TASK_RESULTS
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.names import Keys
 
 WEBHOOK: Final = "mcs-elected-pods"
 PATH: Final = "/mutate"
@@ -49,7 +55,6 @@ ANSWERS: Final = {"mcs/webhook-paths": "as-registered"}
 
 _HOME: Final = re.compile(r"in \['', '([^']+)'\]")
 _OF_DELEGATE: Final = f"object.metadata.?labels['{INSTANCE_LABEL}'].orValue('') == '{INSTANCE}'"
-_OPT_IN: Final[Json] = {"matchLabels": {NAMESPACE_LABEL: NAMESPACE_ENABLED}}
 
 
 class Url(msgspec.Struct, frozen=True):
@@ -124,7 +129,7 @@ def webhook_configuration(
         "metadata": {"name": WEBHOOK},
         "webhooks": [
             *(_elections(at, ca_bundle, keys, home, PATH + end) if source else []),
-            *([workloads, hints] if source else []),
+            *([workloads, hints, _restoring(at, ca_bundle, keys, PATH + end)] if source else []),
             *([evicted, results] if target else []),
         ],
     }
@@ -132,7 +137,7 @@ def webhook_configuration(
 
 def _elections(at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path: str) -> list[Json]:
     """The webhooks of elected pods: of all, or of those that cannot run ``home`` and the others."""
-    elected: Json = {
+    required: Json = {
         **_webhook("proxypod", at, ca_bundle, keys, path),
         "rules": [rule(["CREATE", "UPDATE"], ["pods"])],
         "matchConditions": named({"elected": _elected(keys)}),
@@ -140,14 +145,14 @@ def _elections(at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path:
         "reinvocationPolicy": "IfNeeded",
     }
     if not home:
-        return [elected]
+        return [required]
     stays = _stays(home, keys)
     elsewhere = {
         "elected": _elected(keys),
         "runs-elsewhere": f"request.operation != 'CREATE' || !({stays})",
     }
     staying = {
-        **elected,
+        **required,
         **_webhook("here", at, ca_bundle, keys, path),
         "rules": [rule(["CREATE"], ["pods"])],
         "matchConditions": named({"may-run-here": stays}),
@@ -155,7 +160,24 @@ def _elections(at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path:
         "reinvocationPolicy": "IfNeeded",
         "timeoutSeconds": AWAY_S,
     }
-    return [{**elected, "matchConditions": named(elsewhere)}, staying]
+    return [{**required, "matchConditions": named(elsewhere)}, staying]
+
+
+def _restoring(at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+    """Build the webhook that restores the gate, the finalizer and the annotations of mcs.
+
+    If no agent answers, the admission policies refuse the update and explain what to do. Delegates
+    are excluded, because the agent itself writes their annotations.
+    """
+    return {
+        **_webhook("restore", at, ca_bundle, keys, path),
+        "rules": [rule(["UPDATE"], ["pods"])],
+        "objectSelector": {
+            "matchExpressions": [{"key": keys.proxy_uid, "operator": "DoesNotExist"}]
+        },
+        "matchConditions": named({"drops-marks": _drops_marks(keys)}),
+        "timeoutSeconds": AWAY_S,
+    }
 
 
 def _webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
@@ -174,7 +196,7 @@ def _webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: s
     return {
         "name": f"{name}.{keys.domain}",
         "clientConfig": client,
-        "namespaceSelector": _OPT_IN,
+        "namespaceSelector": OPTED_IN,
         "objectSelector": {},
         "matchPolicy": "Equivalent",
         "timeoutSeconds": TIMEOUT_S,
@@ -236,11 +258,11 @@ def _holds(actual: object, wanted: object) -> bool:
 def _elected(keys: Keys) -> str:
     """Matches new elected pods and copies of proxies, and changes of a proxy's spec or creator.
 
-    Of a pod with a gate only the latter matter: the API server lets nobody add a gate again.
+    For a gated pod, only a change of the creator matches. ``_restoring`` protects the gate.
     """
     changed = " || ".join(map(annotation_changed, keys.creators()))
     now, before, waits = proxy_marks("object"), proxy_marks("oldObject"), gated("oldObject")
-    asks = f"({_asks('object.metadata', keys)}) || {gated('object')} || ({now})"
+    asks = f"({elected('object.metadata', keys)}) || {gated('object')} || ({now})"
     return (
         f"request.operation == 'CREATE' ? {asks} "
         f": ({waits} ? ({changed}) "
@@ -248,30 +270,37 @@ def _elected(keys: Keys) -> str:
     )
 
 
-def _asks(metadata: str, keys: Keys) -> str:
-    """What ``not_elected.elects`` checks, in CEL."""
-    elect, declined = literal(keys.elect), ", ".join(map(literal, sorted(DECLINED)))
-    return (
-        f"has({metadata}.annotations) && {elect} in {metadata}.annotations && "
-        f"!({metadata}.annotations[{elect}].trim().lowerAscii() in [{declined}])"
+def _drops_marks(keys: Keys) -> str:
+    """Return a CEL expression that matches updates that overwrite what mcs added to a pod."""
+    drops_placement = (
+        f"{has_annotation('oldObject', keys.placement)} && "
+        f"!{has_annotation('object', keys.placement)}"
     )
+    changes_creator = " || ".join(map(annotation_changed, keys.creators()))
+    return f"{changes_creator} || ({drops_placement}) || ({drops_gate_or_finalizer(keys)})"
 
 
 def _stays(home: str, keys: Keys) -> str:
-    """Matches new elected pods that may run in this cluster, without copies of proxies."""
-    asks = _asks("object.metadata", keys)
+    """Matches new elected pods that may run in this cluster, without copies of proxies.
+
+    The cluster's name is the only cluster label that is known here. ``fallback_policy`` checks the
+    other labels.
+    """
+    asks = elected("object.metadata", keys)
     pinned = f"object.metadata.?annotations[?{literal(keys.clustername)}].orValue('').trim()"
     copied = f"{gated('object')} || ({proxy_marks('object')})"
-    return f"{asks} && {pinned} in ['', {literal(home)}] && !({copied})"  # see _HOME
+    has_rule = depends_on_cluster_labels(literal(f",{CLUSTER_LABEL}={home},"))
+    # ``registered_home`` finds the cluster's name in this expression.
+    return f"{asks} && {pinned} in ['', {literal(home)}] && !({copied}) && !({has_rule})"
 
 
 def _newly_elected(keys: Keys) -> str:
     """Matches workloads of users whose pods are elected from now on."""
 
-    def elected(place: str) -> str:
-        return f"({_asks(f'{place}.spec.template.metadata', keys)})"
+    def template_elected(place: str) -> str:
+        return f"({elected(f'{place}.spec.template.metadata', keys)})"
 
     return (
-        f"{elected('object')} && !has(object.metadata.ownerReferences) && "
-        f"(request.operation == 'CREATE' || !{elected('oldObject')})"
+        f"{template_elected('object')} && !has(object.metadata.ownerReferences) && "
+        f"(request.operation == 'CREATE' || !{template_elected('oldObject')})"
     )

@@ -34,13 +34,31 @@ _OBSOLETE: Final = ("failure-domain.beta.kubernetes.io/region", "topology.kubern
 others then spread over virtual nodes."""
 
 
-def node_manifest(target: str, keys: Keys) -> Json:
-    """The node as it is created; ``status_patch`` then sets its status."""
+def node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}) -> Json:
+    """Build the node as it is created. ``status_patch`` then sets its status.
+
+    Pass ``cluster_labels`` only if the target is the source cluster itself. The node then records
+    these labels for ``mcs.kubernetes.admission.fallback_policy``.
+    """
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": virtual_node(target), "labels": node_labels(target, keys)},
+        "metadata": {"name": virtual_node(target), **_metadata(target, keys, cluster_labels)},
         "spec": {"taints": [dict(TAINT)], "providerID": provider_id(target, keys)},
+    }
+
+
+def _metadata(
+    target: str, keys: Keys, cluster_labels: Mapping[str, str]
+) -> dict[str, dict[str, str]]:
+    """Return the labels and annotations that the node must have."""
+    if not cluster_labels:
+        return {"labels": node_labels(target, keys)}
+    # As labels of the node, they would attract DaemonSets and affect topology spread constraints.
+    recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
+    return {
+        "labels": {**node_labels(target, keys), keys.local: "true"},
+        "annotations": {keys.cluster_labels: recorded},
     }
 
 
@@ -70,17 +88,21 @@ def node_labels(target: str, keys: Keys) -> dict[str, str]:
     }
 
 
-def node_patch(node: Node, target: str, keys: Keys) -> Json | None:
+def node_patch(
+    node: Node, target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}
+) -> Json | None:
     """The merge patch for what is missing, or left from older versions; None: nothing is.
 
     With a resourceVersion if it replaces the list of taints, so that concurrent changes are not
     lost.
     """
-    have = node.metadata.labels or {}
-    changes: Json = {k: v for k, v in node_labels(target, keys).items() if have.get(k) != v}
+    have, wanted = node.metadata.labels or {}, _metadata(target, keys, cluster_labels)
+    changes: Json = {k: v for k, v in wanted["labels"].items() if have.get(k) != v}
     changes |= {key: None for key in _OBSOLETE if have.get(key) == target}
     spec: Json = {} if node.spec.provider_id else {"providerID": provider_id(target, keys)}
     metadata: Json = {"labels": changes} if changes else {}
+    if not wanted.get("annotations", {}).items() <= (node.metadata.annotations or {}).items():
+        metadata["annotations"] = wanted["annotations"]
     taints = node.spec.taints or ()
     if not any((taint.key, taint.value, taint.effect) == tuple(TAINT.values()) for taint in taints):
         others = [

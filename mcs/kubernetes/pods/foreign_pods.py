@@ -15,7 +15,7 @@ from typing import Final
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Container, Pod
 from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.ownership import of_daemon_set
+from mcs.kubernetes.pods.ownership import of_daemon_set, tolerates_as_proxy
 from mcs.kubernetes.status.reachability import is_ready
 from mcs.kubernetes.status.status_patch import condition_changes, patch_of
 from mcs.names import SCHEDULER_NAME
@@ -44,7 +44,8 @@ def next_step(pod: Pod) -> Step | None:
         return Step.REMOVE if pod.metadata.deletion_grace_period_seconds else None
     if not pod.spec.node_name:
         waits = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
-        return None if waits else Step.BIND
+        # With the toleration of proxies, the Binding would make the pod a proxy without admission.
+        return None if waits or tolerates_as_proxy(pod) else Step.BIND
     return None if phase_of(pod).ended or (is_ready(pod) and of_daemon_set(pod)) else Step.SHOW
 
 

@@ -88,7 +88,12 @@ def is_proxy(pod: Pod) -> bool:
         or (pod.spec.node_selector or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER
         or is_virtual_name(pod.spec.node_name)
     )
-    return ours and _TOLERATION in (pod.spec.tolerations or ())
+    return ours and tolerates_as_proxy(pod)
+
+
+def tolerates_as_proxy(pod: Pod) -> bool:
+    """Return whether the pod has exactly the toleration that mcs gives to proxies."""
+    return _TOLERATION in (pod.spec.tolerations or ())
 
 
 def is_gated(pod: Pod) -> bool:

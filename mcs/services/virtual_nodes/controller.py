@@ -62,6 +62,7 @@ class VirtualNodeController:
         self._pods = context.pods
         self._clock = clock = context.clock
         self._keys = context.keys
+        self._cluster_labels = context.settings.all_labels
         self._targets = targets
         self._endpoint_of = endpoint_of
         self._queue = WorkQueue(self._reconcile, clock, name="virtual nodes", workers=WORKERS)
@@ -140,15 +141,19 @@ class VirtualNodeController:
             node = await self._create(target)
             if node is None:
                 return RENEW_S
-        elif patch := virtual_nodes.node_patch(node, target, self._keys):
+        elif patch := virtual_nodes.node_patch(node, target, self._keys, self._labels_of(target)):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
             _logger.debug("patched node %s", node.metadata.name)
         await self._update_status(node, lost=lost)
         return None
 
+    def _labels_of(self, target: str) -> dict[str, str]:
+        """Return the cluster labels that a target's node records, which only our own node does."""
+        return self._cluster_labels if target == self._name else {}
+
     async def _create(self, target: str) -> Node | None:
         """Create the node and its lease; None if a real node has its name."""
-        manifest = virtual_nodes.node_manifest(target, self._keys)
+        manifest = virtual_nodes.node_manifest(target, self._keys, self._labels_of(target))
         try:
             node = await self._cluster.create(NODES, manifest)
             _logger.debug("created node %s for target %s", node.metadata.name, target)

@@ -165,11 +165,29 @@ def test_a_pod_that_waits_still_does_when_its_user_replaces_it():
     assert admitted(pod(), old=waits) == waits
 
 
-def test_whoever_opens_the_gate_of_a_pod_that_waits_lets_it_run():
+def test_a_user_who_removes_only_the_gate_of_mcs_gets_it_back_with_a_warning():
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = {**waits, "spec": pod()["spec"]}
 
-    assert admitted(opened, old=waits) == opened
+    assert admitted(opened, old=waits) == waits
+    [warning] = mutate(opened, KEYS, old=waits).warnings
+    assert "default/a keeps the scheduling gate" in warning
+
+
+@pytest.mark.parametrize("added", [{KEYS.placement: "u.1"}, {KEYS.force_local: "true"}])
+def test_the_gate_is_not_restored_for_the_agent_or_for_a_forced_update(added):
+    waits = admitted(pod(), home="c1", creator=ANN)
+    opened = pod(annotations=waits["metadata"]["annotations"] | added)
+
+    assert mutate(opened, KEYS, old=waits) == Admitted()
+
+
+def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation():
+    left = copied(admitted(pod(), creator=ANN))
+    left["metadata"]["annotations"][KEYS.placement] = ""
+    changed = {**left, "spec": {**left["spec"], "activeDeadlineSeconds": 5}}
+
+    assert admitted(changed, old=left) == changed
 
 
 def test_a_pod_that_becomes_a_proxy_by_a_change_is_elected():

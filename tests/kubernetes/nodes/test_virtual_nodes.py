@@ -1,4 +1,5 @@
 import msgspec
+import pytest
 
 from mcs.kubernetes.kinds import Node
 from mcs.kubernetes.nodes.virtual_nodes import (
@@ -180,3 +181,14 @@ def test_the_lease_is_owned_by_its_node():
     assert lease["spec"]["leaseDurationSeconds"] == 40
     renewed = patched(lease, lease_patch(holder="agent-2", at="later"), Patch.MERGE)
     assert renewed["spec"] == lease["spec"] | {"holderIdentity": "agent-2", "renewTime": "later"}
+
+
+@pytest.mark.parametrize("before", [{}, {"country": "fr", "old": "1"}])
+def test_the_local_node_is_patched_to_record_the_current_cluster_labels(before):
+    labels, document = {"price": "3", "country": "de"}, node_manifest("c1", KEYS, before)
+
+    after = patched(document, node_patch(as_node(document), "c1", KEYS, labels), Patch.MERGE)
+
+    assert after["metadata"]["annotations"] == {KEYS.cluster_labels: "country=de,price=3"}
+    assert after == node_manifest("c1", KEYS, labels)
+    assert node_patch(as_node(after), "c1", KEYS, labels) is None

@@ -3,6 +3,7 @@ import pytest
 
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.foreign_pods import REJECTED, Step, next_step, shown
+from mcs.kubernetes.pods.tolerations import OURS
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
 from tests.kubernetes.daemon_pods import daemon_manifest, daemon_pod
@@ -30,6 +31,10 @@ def test_a_daemon_sets_pod_is_bound_then_shown_as_running():
 @pytest.mark.parametrize("spec", [{"schedulingGates": [{"name": "x"}]}, {"schedulerName": "mcs"}])
 def test_a_pod_that_waits_for_somebody_else_is_not_bound(spec):
     assert next_step(daemon_pod(NODE, **spec)) is None
+
+
+def test_a_pod_that_the_binding_would_turn_into_a_proxy_is_not_bound():
+    assert next_step(daemon_pod(NODE, tolerations=[*OURS])) is None
 
 
 def test_a_running_pod_says_that_nothing_runs_and_needs_no_further_step():

@@ -26,7 +26,8 @@ spec:
     expression: object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
       || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
       == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == 'virtual-kubelet.io/provider'))
+      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))
   variables: []
   validations:
   - expression: 'false'
@@ -67,15 +68,12 @@ spec:
       && (request.operation == 'CREATE' || object.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('')
       != oldObject.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].orValue('') || object.metadata.?labels[?'{{ .Values.domain }}/attempt'].orValue('')
       != oldObject.metadata.?labels[?'{{ .Values.domain }}/attempt'].orValue('') || object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
-      != oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('') || object.metadata.?annotations[?'{{ .Values.domain }}/creator'].orValue('')
-      != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator'].orValue('') || object.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'].orValue('')
-      != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'].orValue(''))
+      != oldObject.metadata.?labels[?'{{ .Values.domain }}/source'].orValue(''))
   variables: []
   validations:
   - expression: 'false'
     message: 'only mcs writes the labels {{ .Values.domain }}/proxy-uid, {{ .Values.domain }}/attempt, {{ .Values.domain }}/source,
-      which tie a pod to one of another cluster, and the creator of such a pod: leave them as they are,
-      and out of copies'
+      which tie a pod to one of another cluster: leave them as they are, and out of copies'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -145,24 +143,27 @@ spec:
     expression: '(oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
       || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == ''virtual-kubelet.io/provider'')) ? ((has(request.subResource) ? request.subResource
-      : '''') != '''' || (has(oldObject.spec.nodeName) && ((has(object.metadata.annotations) && ''{{ .Values.domain }}/elect''
-      in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']] : [])
-      != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) ? ((has(request.subResource)
+      ? request.subResource : '''') != '''' || (has(oldObject.spec.nodeName) && ((has(object.metadata.annotations)
+      && ''{{ .Values.domain }}/elect'' in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/elect'']]
+      : []) != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/elect'' in oldObject.metadata.annotations
       ? [oldObject.metadata.annotations[''{{ .Values.domain }}/elect'']] : []) || (has(object.metadata.annotations)
       && ''{{ .Values.domain }}/clustername'' in object.metadata.annotations ? [object.metadata.annotations[''{{ .Values.domain }}/clustername'']]
       : []) != (has(oldObject.metadata.annotations) && ''{{ .Values.domain }}/clustername'' in oldObject.metadata.annotations
       ? [oldObject.metadata.annotations[''{{ .Values.domain }}/clustername'']] : [])))) : ((object.spec.?schedulerName.orValue('''')
       == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs''
       || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == ''virtual-kubelet.io/provider''))'
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))'
   variables:
   - name: change
     expression: '(oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
       || (oldObject.spec.?schedulerName.orValue('''') == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == ''virtual-kubelet.io/provider'')) ? (has(request.subResource) ? request.subResource
-      : '''') : ''election'''
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) ? (has(request.subResource)
+      ? request.subResource : '''') : ''election'''
   validations:
   - expression: variables.change != 'ephemeralcontainers'
     message: 'an elected pod takes no debug containers here: its Event Placed names cluster and pod where
@@ -187,6 +188,243 @@ metadata:
 spec:
   policyName: mcs-changes
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-annotations
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [pods, pods/status]
+      scope: Namespaced
+  matchConditions:
+  - name: not-by-mcs
+    expression: 'request.userInfo.username != ''system:serviceaccount:{{ .Release.Namespace }}:mcs-agent''
+      && (request.operation == ''CREATE'' ? (!(object.metadata.?annotations[?''{{ .Values.domain }}/creator''].orValue('''')
+      in ['''', request.userInfo.username]) || !(object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''].orValue('''')
+      in ['''', request.userInfo.?groups.orValue([]).filter(g, !g.contains(''\n'')).join(''\n'')])) :
+      (object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/placement''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/placement'']))'
+  variables: []
+  validations:
+  - expression: 'false'
+    message: only mcs writes the annotations {{ .Values.domain }}/creator, {{ .Values.domain }}/creator-groups,
+      {{ .Values.domain }}/placement. Leave them unchanged on an existing pod, and remove them from the
+      manifest of a new pod
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-annotations
+spec:
+  policyName: mcs-annotations
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-bindings
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods/binding, bindings]
+      scope: Namespaced
+  matchConditions:
+  - name: not-by-mcs
+    expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+      && (object.metadata.?annotations[?'{{ .Values.domain }}/creator'].hasValue() || object.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'].hasValue()
+      || object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() || object.metadata.?labels[?'{{ .Values.domain }}/proxy-uid'].hasValue()
+      || object.metadata.?labels[?'{{ .Values.domain }}/attempt'].hasValue() || object.metadata.?labels[?'{{ .Values.domain }}/source'].hasValue())
+  variables: []
+  validations:
+  - expression: 'false'
+    message: only mcs writes the annotations {{ .Values.domain }}/creator, {{ .Values.domain }}/creator-groups,
+      {{ .Values.domain }}/placement and the labels {{ .Values.domain }}/proxy-uid, {{ .Values.domain }}/attempt,
+      {{ .Values.domain }}/source. Remove them from the Binding
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-bindings
+spec:
+  policyName: mcs-bindings
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-gate
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: not-by-mcs
+    expression: request.userInfo.username != 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent'
+      && ((!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == 'multicluster-scheduler/placement') && !object.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == 'multicluster-scheduler/placement')) || (('{{ .Values.domain }}/delegate' in oldObject.metadata.?finalizers.orValue([]))
+      && !('{{ .Values.domain }}/delegate' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
+      && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
+      == 'multicluster-scheduler/placement') || (oldObject.spec.?schedulerName.orValue('') == 'mcs' ||
+      oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
+      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
+      == 'NoSchedule'))))
+  variables:
+  - name: forced
+    expression: object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true'
+      && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true' && authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicies').name('mcs-gate').check('delete').allowed()
+  validations:
+  - expression: '!(!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == ''multicluster-scheduler/placement'') && !object.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == ''multicluster-scheduler/placement'')) || variables.forced'
+    message: 'this update removes the scheduling gate multicluster-scheduler/placement, so the pod could
+      run twice: here and in another cluster. Remove only your own gates and keep this gate, or try again
+      when the mcs agent is running. To start the pod here without mcs, a cluster administrator can add
+      the annotation {{ .Values.domain }}/force-local=true in the same update'
+    reason: Forbidden
+  - expression: '!((''{{ .Values.domain }}/delegate'' in oldObject.metadata.?finalizers.orValue([])) &&
+      !(''{{ .Values.domain }}/delegate'' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
+      && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
+      == ''multicluster-scheduler/placement'') || (oldObject.spec.?schedulerName.orValue('''') == ''mcs''
+      || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-''))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule''))) || variables.forced'
+    message: this update removes the finalizer {{ .Values.domain }}/delegate from a pod that may be starting
+      in another cluster. Keep the finalizer, or delete the pod first
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-gate
+spec:
+  policyName: mcs-gate
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-gate-warning
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [UPDATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: forced
+    expression: object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true'
+      && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') != 'true' && !has(oldObject.metadata.deletionTimestamp)
+      && oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
+      && !object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
+  variables: []
+  validations:
+  - expression: 'false'
+    message: this pod may also be running in another cluster until the mcs agent of this cluster is back.
+      In the other clusters, delete the pod whose label {{ .Values.domain }}/proxy-uid is the UID of this
+      pod
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-gate-warning
+spec:
+  policyName: mcs-gate-warning
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: mcs-fallback
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        multicluster-scheduler: enabled
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: ['']
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+      scope: Namespaced
+  matchConditions:
+  - name: has-cluster-rule
+    expression: has(object.metadata.annotations) && '{{ .Values.domain }}/elect' in object.metadata.annotations
+      && !(object.metadata.annotations['{{ .Values.domain }}/elect'].trim().lowerAscii() in ['0', 'false',
+      'no', 'off']) && !object.spec.?schedulingGates.orValue([]).exists(g, g.name == 'multicluster-scheduler/placement')
+      && !((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
+      == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
+      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule')) && !has(object.spec.nodeName) && !object.metadata.?ownerReferences.orValue([]).exists(o,
+      o.kind == 'DaemonSet' && o.?controller.orValue(false)) && (object.spec.?nodeSelector.orValue({}).exists(k,
+      (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('') + ',').contains(','
+      + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('')
+      + ',').contains(',' + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v,
+      (',' + params.metadata.?annotations[?'{{ .Values.domain }}/cluster-labels'].orValue('') + ',').contains(','
+      + e.key + '=' + v + ','))))))
+  variables: []
+  validations:
+  - expression: 'false'
+    message: the node selector or node affinity of this pod uses a cluster label, so only mcs can place
+      the pod, but the mcs webhook did not admit it. Create the pod again when the mcs agent of this cluster
+      is running
+    reason: Forbidden
+  paramKind:
+    apiVersion: v1
+    kind: Node
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: mcs-fallback
+spec:
+  policyName: mcs-fallback
+  validationActions: [Deny]
+  paramRef:
+    selector:
+      matchLabels:
+        '{{ .Values.domain }}/local': 'true'
+    parameterNotFoundAction: Allow
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -43,18 +43,21 @@ webhooks:
       in [''0'', ''false'', ''no'', ''off''])) || object.spec.?schedulingGates.orValue([]).exists(g, g.name
       == ''multicluster-scheduler/placement'') || ((object.spec.?schedulerName.orValue('''') == ''mcs''
       || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-''))
-      && object.spec.?tolerations.orValue([]).exists(t, has(t.key) && t.key == ''virtual-kubelet.io/provider''))
-      : (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
-      ? (object.metadata.?annotations[?''{{ .Values.domain }}/creator''].orValue('''') != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator''].orValue('''')
-      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''].orValue('''') != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''].orValue(''''))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('''') == ''virtual-kubelet.io/provider''
+      && t.?operator.orValue('''') == ''Equal'' && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''')
+      == ''NoSchedule'')) : (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
+      ? (object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''])
       : (((object.spec.?schedulerName.orValue('''') == ''mcs'' || object.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' || object.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && object.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == ''virtual-kubelet.io/provider'')) || ((oldObject.spec.?schedulerName.orValue('''')
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule'')) || ((oldObject.spec.?schedulerName.orValue('''')
       == ''mcs'' || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs''
       || oldObject.spec.?nodeName.orValue('''').startsWith(''mcs-'')) && oldObject.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == ''virtual-kubelet.io/provider''))) && (object.spec != oldObject.spec || object.metadata.?annotations[?''{{ .Values.domain }}/creator''].orValue('''')
-      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator''].orValue('''') || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''].orValue('''')
-      != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''].orValue('''')))'
+      t.?key.orValue('''') == ''virtual-kubelet.io/provider'' && t.?operator.orValue('''') == ''Equal''
+      && t.?value.orValue('''') == ''mcs'' && t.?effect.orValue('''') == ''NoSchedule''))) && (object.spec
+      != oldObject.spec || object.metadata.?annotations[?''{{ .Values.domain }}/creator''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator'']
+      || object.metadata.?annotations[?''{{ .Values.domain }}/creator-groups''] != oldObject.metadata.?annotations[?''{{ .Values.domain }}/creator-groups'']))'
   {{- if and (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
   - name: runs-elsewhere
     expression: request.operation != 'CREATE' || !(has(object.metadata.annotations) && '{{ .Values.domain }}/elect'
@@ -63,7 +66,12 @@ webhooks:
       in ['', '{{ .Values.agent.cluster }}'] && !(object.spec.?schedulingGates.orValue([]).exists(g, g.name
       == 'multicluster-scheduler/placement') || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
       == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == 'virtual-kubelet.io/provider'))))
+      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))) && !(object.spec.?nodeSelector.orValue({}).exists(k,
+      ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
+      + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
+      + e.key + '=' + v + ',')))))))
   {{- end }}
 {{- end }}
 {{- if and (has "source" .Values.agent.roles) (has "target" .Values.agent.roles) (not .Values.agent.refuseWhileAway) }}
@@ -100,7 +108,12 @@ webhooks:
       in ['', '{{ .Values.agent.cluster }}'] && !(object.spec.?schedulingGates.orValue([]).exists(g, g.name
       == 'multicluster-scheduler/placement') || ((object.spec.?schedulerName.orValue('') == 'mcs' || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('')
       == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-')) && object.spec.?tolerations.orValue([]).exists(t,
-      has(t.key) && t.key == 'virtual-kubelet.io/provider')))
+      t.?key.orValue('') == 'virtual-kubelet.io/provider' && t.?operator.orValue('') == 'Equal' && t.?value.orValue('')
+      == 'mcs' && t.?effect.orValue('') == 'NoSchedule'))) && !(object.spec.?nodeSelector.orValue({}).exists(k,
+      ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(',' + k + '=')) || object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution.?nodeSelectorTerms.orValue([]).exists(t,
+      t.?matchExpressions.orValue([]).exists(e, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
+      + e.key + '=') && (e.operator != 'NotIn' || e.?values.orValue([]).exists(v, ',cluster.clusterset.k8s.io={{ .Values.agent.cluster }},'.contains(','
+      + e.key + '=' + v + ','))))))
 {{- end }}
 {{- if has "source" .Values.agent.roles }}
 - name: workloads.{{ .Values.domain }}
@@ -174,6 +187,55 @@ webhooks:
       object.?spec.?jobTemplate.?spec.?template.?metadata.?annotations.orValue({}), object.?spec.?jobTemplate.?spec.?template.?metadata.?labels.orValue({})].exists(m,
       m.exists(k, k.matches(''(?i)(^|/)elect$|^{{ .Values.domain }}/|admir''))) && !(request.resource.resource
       == ''pods'' && ''{{ .Values.domain }}/elect'' in object.metadata.?annotations.orValue({}))'
+- name: restore.{{ .Values.domain }}
+  clientConfig:
+    service:
+      namespace: {{ .Release.Namespace | quote }}
+      name: mcs-agent
+      port: 443
+      {{- if .Values.agent.foreignCertificate }}
+      path: /mutate
+      {{- end }}
+  namespaceSelector:
+    matchLabels:
+      multicluster-scheduler: enabled
+  objectSelector:
+    matchExpressions:
+    - key: '{{ .Values.domain }}/proxy-uid'
+      operator: DoesNotExist
+  matchPolicy: Equivalent
+  timeoutSeconds: 3
+  failurePolicy: Ignore
+  reinvocationPolicy: Never
+  sideEffects: None
+  admissionReviewVersions: [v1]
+  rules:
+  - apiGroups: ['']
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [pods]
+    scope: Namespaced
+  matchConditions:
+  - name: drops-marks
+    expression: object.metadata.?annotations[?'{{ .Values.domain }}/creator'] != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator']
+      || object.metadata.?annotations[?'{{ .Values.domain }}/creator-groups'] != oldObject.metadata.?annotations[?'{{ .Values.domain }}/creator-groups']
+      || (oldObject.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue() && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue())
+      || (((!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == 'multicluster-scheduler/placement') && !object.spec.?schedulingGates.orValue([]).exists(g,
+      g.name == 'multicluster-scheduler/placement') && !((object.spec.?schedulerName.orValue('') == 'mcs'
+      || object.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || object.spec.?nodeName.orValue('').startsWith('mcs-'))
+      && object.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
+      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
+      == 'NoSchedule'))) || (('{{ .Values.domain }}/delegate' in oldObject.metadata.?finalizers.orValue([]))
+      && !('{{ .Values.domain }}/delegate' in object.metadata.?finalizers.orValue([])) && !has(oldObject.metadata.deletionTimestamp)
+      && !has(oldObject.spec.nodeName) && (oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name
+      == 'multicluster-scheduler/placement') || (oldObject.spec.?schedulerName.orValue('') == 'mcs' ||
+      oldObject.spec.?nodeSelector[?'virtual-kubelet.io/provider'].orValue('') == 'mcs' || oldObject.spec.?nodeName.orValue('').startsWith('mcs-'))
+      && oldObject.spec.?tolerations.orValue([]).exists(t, t.?key.orValue('') == 'virtual-kubelet.io/provider'
+      && t.?operator.orValue('') == 'Equal' && t.?value.orValue('') == 'mcs' && t.?effect.orValue('')
+      == 'NoSchedule')))) && !object.metadata.?annotations[?'{{ .Values.domain }}/placement'].hasValue()
+      && !(object.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('') == 'true' && oldObject.metadata.?annotations[?'{{ .Values.domain }}/force-local'].orValue('')
+      != 'true'))
 {{- end }}
 {{- if has "target" .Values.agent.roles }}
 - name: eviction.{{ .Values.domain }}

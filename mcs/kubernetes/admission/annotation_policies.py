@@ -1,0 +1,87 @@
+"""Admission policies that protect the annotations that mcs trusts on pods.
+
+Targets authorize a pod by its creator, and `mcs usage` charges the creator. The placement
+annotation makes an agent report an ordinary pod as a local pod. No mark identifies an elected pod
+during its whole life, and a user could remove such a mark first. These policies therefore apply to
+every pod in every namespace.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.kubernetes.admission.policies import (
+    annotation,
+    annotation_changed,
+    literal,
+    policy,
+    refusal,
+    rule,
+)
+from mcs.kubernetes.json_data import Json
+from mcs.names import Keys
+
+ANNOTATIONS_POLICY: Final = "mcs-annotations"
+BINDINGS_POLICY: Final = "mcs-bindings"
+
+
+def annotations_policy(agent: str, keys: Keys) -> Json:
+    """Build the policy that keeps the creator and placement annotations of all pods correct.
+
+    A new pod may name only the user who creates it, whether or not the webhook was called. After
+    that, only the user ``agent`` may change the annotations. A new pod may have a placement
+    annotation, because the annotation has no effect unless it contains the pod's own UID.
+    """
+    # This is the CEL version of ``Creator.annotations``.
+    groups = r"request.userInfo.?groups.orValue([]).filter(g, !g.contains('\n')).join('\n')"
+    names_another_user = " || ".join(
+        f"!({annotation('object', key)} in ['', {actual}])"
+        for key, actual in (
+            (keys.creator, "request.userInfo.username"),
+            (keys.creator_groups, groups),
+        )
+    )
+    protected = (*keys.creators(), keys.placement)
+    changed = " || ".join(map(annotation_changed, protected))
+    return policy(
+        ANNOTATIONS_POLICY,
+        rules=[rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
+        conditions={
+            "not-by-mcs": (
+                f"request.userInfo.username != {literal(agent)} && "
+                f"(request.operation == 'CREATE' ? ({names_another_user}) : ({changed}))"
+            )
+        },
+        validations=[
+            refusal(
+                f"only mcs writes the annotations {', '.join(protected)}. Leave them unchanged on "
+                f"an existing pod, and remove them from the manifest of a new pod"
+            )
+        ],
+    )
+
+
+def bindings_policy(agent: str, keys: Keys) -> Json:
+    """Build the policy that refuses Bindings with the annotations or labels that mcs trusts.
+
+    The API server copies the annotations of a Binding to the pod, and newer versions also copy the
+    labels. The policies for pods do not see that change.
+    """
+    protected = {
+        "annotations": (*keys.creators(), keys.placement),
+        "labels": (keys.proxy_uid, keys.attempt, keys.source),
+    }
+    has_protected_key = " || ".join(
+        f"object.metadata.?{field}[?{literal(key)}].hasValue()"
+        for field, names in protected.items()
+        for key in names
+    )
+    listed = " and ".join(f"the {field} {', '.join(names)}" for field, names in protected.items())
+    return policy(
+        BINDINGS_POLICY,
+        rules=[rule(["CREATE"], ["pods/binding", "bindings"])],
+        conditions={
+            "not-by-mcs": f"request.userInfo.username != {literal(agent)} && ({has_protected_key})"
+        },
+        validations=[refusal(f"only mcs writes {listed}. Remove them from the Binding")],
+    )
