@@ -65,11 +65,19 @@ class Source:
             await plane.api.wait(f"/api/v1/namespaces/{name}/serviceaccounts/default", bool)
         self.user = await plane.api_for(f"{OPEN}/dev")
         self._agent_kubeconfig = str(await plane.kubeconfig_for("mcs-system/mcs-agent"))
-        self.webhook.call(self.webhook.start())
+
+        async def policies_are_enforced():
+            try:
+                await self.dry_run(elected(**CLUSTER_RULES["custom-not-in"]))
+            except ApiError as error:
+                return "cluster label" in str(error)
+            return False
 
         async def is_registered():
             return GATE in gates(await self.dry_run(elected()))
 
+        await eventually(policies_are_enforced)
+        self.webhook.call(self.webhook.start())
         await eventually(is_registered, ignoring=(ApiError,))
 
     async def dry_run(self, manifest):
