@@ -7,6 +7,7 @@ import json
 
 import pytest
 
+from mcs.kubernetes.nodes.virtual_nodes import node_manifest
 from mcs.kubernetes.pods.origin import decoded
 from mcs.kubernetes.pods.user_pod import user_pod
 from tests.control_planes.served_webhook import (
@@ -84,6 +85,8 @@ async def bind(plane, name):
         "metadata": {"name": name},
         "target": {"apiVersion": "v1", "kind": "Node", "name": "mcs-c2"},
     }
+    # The pod garbage collector deletes the pods of a node that has been missing for 40 seconds.
+    await plane.apply([node_manifest("c2", KEYS)])
     path = f"{pods('elected')}/{name}/binding"
     await plane.kubectl("create", "--raw", path, "-f", "-", stdin=json.dumps(body))
 
