@@ -5,24 +5,28 @@ A failed test shows the last log lines of its federation's processes.
 
 import gc
 import os
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tools.parts import is_built
-
-pytest_plugins = ["tests.coroutines", "tests.repeats"]
+pytest_plugins = ["tests.coroutines", "tests.repeats", "tests.tiers"]
 
 settings.register_profile(
     "mcs",
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=os.environ.get("CI") == "true",  # the same cases for the same code
+    derandomize=True,  # the same cases for the same code
 )
 settings.load_profile("mcs")
 
 for name in ("COLUMNS", "LINES"):  # set by readline in pytest, inherited by its workers
     os.environ.pop(name, None)
+
+# The tests start hundreds of mcs processes. Without a bytecode cache, each of them would compile
+# the whole package again, and each worker would compile all tests.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
 
 LONGEST = (  # minutes each; those that mostly wait run beside those that need a core
     "tests/containers/test_same_pod.py",
@@ -41,12 +45,12 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: places.get(item.nodeid.partition("::")[0], len(LONGEST)))
 
 
-def pytest_runtest_setup(item):
-    """Skip tests of controllers that are not built: that takes longer than all other tests."""
-    named = [mark.args[0] for mark in item.iter_markers("controllers")]
-    if missing := " ".join(name for name in named if not is_built(name)):
-        command = f".venv/bin/python -m tools.parts {missing}"
-        pytest.skip(f"not built: `{command}` does it, in up to ten minutes each")
+def pytest_collection_finish():
+    """Exempt the imported modules and collected tests from garbage collection.
+
+    They stay alive until the end, and scanning them would make each full collection slow.
+    """
+    gc.freeze()
 
 
 def pytest_runtest_teardown(item):

@@ -22,7 +22,7 @@ from mcs.testing.virtual_time import VirtualClock, VirtualLoop
 from tools.polling import WaitTimeout, eventually
 
 VIRTUAL_FOLDERS = [Path(__file__).parent / name for name in ("app", "services", "testing")]
-REAL_TIME_MARKS = {"real_time", "live", "kubernetes", "controllers", "docker", "browser"}
+REAL_TIME_MARKS = {"real_time", "live", "kubernetes", "needs", "controllers", "docker", "browser"}
 ITERATION_LIMIT = 300_000
 CLOSING_S = 30.0  # for closed connections to disappear, on a busy machine
 

@@ -1,8 +1,8 @@
 """Waits for conditions that no event reports. All tests and tools poll through this module."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import TypeVar, overload
 
 T = TypeVar("T")
 
@@ -17,8 +17,30 @@ class WaitTimeout(TimeoutError):
     """The condition of `eventually` was not met in time."""
 
 
+@overload
 async def eventually(
-    condition: Callable[[], Coroutine[Any, Any, T] | T],
+    condition: Callable[[], Awaitable[T]],
+    *,
+    what: str = ...,
+    timeout_s: float = ...,
+    ignoring: Ignored = ...,
+    accept: Callable[[T], object] = ...,
+    interval_s: float | None = ...,
+    details: Callable[[], str] | None = ...,
+) -> T: ...
+@overload
+async def eventually(
+    condition: Callable[[], T],
+    *,
+    what: str = ...,
+    timeout_s: float = ...,
+    ignoring: Ignored = ...,
+    accept: Callable[[T], object] = ...,
+    interval_s: float | None = ...,
+    details: Callable[[], str] | None = ...,
+) -> T: ...
+async def eventually(
+    condition: Callable[[], Awaitable[T] | T],
     *,
     what: str = "",
     timeout_s: float = 60.0,
@@ -73,7 +95,7 @@ async def eventually(
 
 
 async def retry(
-    call: Callable[[], Coroutine[Any, Any, T]], *, ignoring: Ignored, timeout_s: float = 60.0
+    call: Callable[[], Awaitable[T]], *, ignoring: Ignored, timeout_s: float = 60.0
 ) -> T:
     """Repeat a call while it raises an ignored exception, and return its result, even if false.
 

@@ -24,7 +24,7 @@ from tools.free_ports import reserve_port
 from tools.kube_proxy import kube_proxy
 from tools.polling import eventually
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "curl")]
 
 _WAIT = "while :; do sleep 1; done"
 _AGAIN = f"[ -f /data/x ] && echo second && {_WAIT}; touch /data/x; echo first; exit 3"

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.containers.conftest import need_containers
 from tools.new_clusters import NewClusters
 from tools.polling import eventually
 
@@ -54,8 +53,8 @@ async def perform(clusters, command, wanted):
 
 
 @pytest.mark.kubernetes
+@pytest.mark.needs("containerd")
 async def test_the_quickstart_works_as_written_and_leaves_nothing_behind():
-    need_containers()
     async with NewClusters("c1", "c2") as clusters:
         before = await clusters.objects()
         for note, commands in blocks():

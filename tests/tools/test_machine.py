@@ -9,13 +9,10 @@ from pathlib import Path
 import pytest
 
 from tools.controlplane import ControlPlane, NodeOptions
-from tools.machine import Machine, obstacle
+from tools.machine import Machine
 from tools.polling import eventually
 
-pytestmark = [
-    pytest.mark.kubernetes,
-    pytest.mark.skipif(obstacle() is not None, reason=str(obstacle())),
-]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
 
 POD = """
 apiVersion: v1
