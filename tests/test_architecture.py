@@ -55,7 +55,7 @@ ALONE = ("simulator.checkers", "simulator.nats")
 """Parts that import nothing else of the simulator."""
 TESTS_AND_TOOLS = sorted([*(ROOT / "tests").rglob("*.py"), *(ROOT / "tools").rglob("*.py")])
 POLLING = ROOT / "tools/polling.py"
-WAITER_NAME = re.compile(r"_*(wait_)?(until|eventually)(_.*)?")
+WAITER_NAME = re.compile(r"_*(wait_until|(until|eventually)(_.*)?)")
 LOOPS_THAT_MAY_SLEEP = {
     # These programs run in a container or in another environment, and cannot import `tools`.
     "tests/containers/ring.py",
