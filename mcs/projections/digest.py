@@ -32,6 +32,17 @@ class Digest(Generic[K]):
         """Mark an entry that was added, changed or removed."""
         self._marked[key] = None
 
+    def remove(self, key: K) -> None:
+        """Mark an entry that was removed.
+
+        Agents never settle their digests. A key that was never hashed is therefore dropped at
+        once, or its mark would stay in memory for ever.
+        """
+        if key in self._hashes:
+            self._marked[key] = None
+        else:
+            self._marked.pop(key, None)
+
     def settle(self, read: Callable[[K], object | None]) -> str:
         """The digest now. ``read`` returns the entry of a key, None if it was removed."""
         total, hashes, encoded = self._total, self._hashes, bytearray()

@@ -187,7 +187,7 @@ class Ledger:
             self._unname(placement)
             self.attention.pop(placement.id, None)
             del self.placements[placement.id]
-            self._digest.touch(placement.id)
+            self._digest.remove(placement.id)
 
     def dump(self) -> LedgerDump:
         """Everything as data; not a copy."""

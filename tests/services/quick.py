@@ -4,7 +4,7 @@ import pytest
 
 from mcs.services import event_recorder
 from mcs.services.copies import copy_collector, copy_controller, shared_services
-from mcs.services.executor import creations, delays, delegate_sets, executor
+from mcs.services.executor import creations, delays, delegate_sets, executor, retention
 from mcs.services.feedback import feedback
 from mcs.services.gateway import gateway
 from mcs.services.virtual_nodes import controller
@@ -16,7 +16,8 @@ TIMES = (
     (creations, {"SETTLE_S": 0.1, "VIEW_S": 0.05, "BLOCKED_S": 0.01, "PATIENCE_S": 0.02}),
     (delays, {"PATIENCE_S": 0.02}),
     (delegate_sets, {"UNUSED_S": 0.1, "RETRY_S": 0.01}),
-    (executor, {"VIEW_S": 0.05, "FORGET_S": 0.05}),
+    (executor, {"VIEW_S": 0.05}),
+    (retention, {"FORGET_S": 0.05}),
     (event_recorder, {"DELAY_S": 0.0, "PER_SECOND": 10_000}),
     (feedback, {"STATUS_DELAY_S": 0.05, "CONFLICT_S": 0.01, "FORGET_S": 0.05}),
     (gateway, {"SOON_S": 0.0, "ENDED_S": 0.0}),

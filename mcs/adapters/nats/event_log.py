@@ -117,7 +117,7 @@ class JetStream:
         self.connection = connection
         self.snapshots = JetStreamSnapshots(connection)
         self._readers: list[JetStreamReader] = []
-        self._responders: list[Responder] = []
+        self._responders: set[Responder] = set()
 
     @property
     def disconnects(self) -> int:
@@ -197,16 +197,27 @@ class JetStream:
     ) -> Callable[[], Awaitable[None]]:
         """See ``mcs.ports.Requests.answer``."""
         responder = Responder(self.connection, reply)
-        await responder.start(subject)
-        self._responders.append(responder)
-        return responder.stop
+
+        async def stop() -> None:
+            # The responder refers to its handler, and through it to all state of a leader term.
+            self._responders.discard(responder)
+            await responder.stop()
+
+        self._responders.add(responder)
+        try:
+            await responder.start(subject)
+        except BaseException:
+            # The caller cannot stop a responder that has subscribed but failed to start.
+            await stop()
+            raise
+        return stop
 
     async def close(self) -> None:
         """Close readers, responders and the connection."""
         for reader in self._readers:
             await reader.close()
-        for responder in self._responders:
-            await responder.stop()
+        while self._responders:
+            await self._responders.pop().stop()
         await self.connection.close()
 
     async def _append_batch(self, messages: Sequence[tuple[str, bytes]], fence: Headers) -> PubAck:

@@ -14,6 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
+from mcs.adapters.process.log_rate_limit import LogRateLimit
+
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _POD_FIELDS: Final = ("pod", "uid", "placement")  # see ``mcs.services.log_fields``
 _logger = logging.getLogger(__name__)
@@ -28,6 +30,7 @@ def configure_logging(*, form: str, level: str, component: str, cluster: str) ->
     handler.setFormatter(
         _Json(component, cluster) if form == "json" else _Plain(cluster or component)
     )
+    handler.addFilter(LogRateLimit())
     # Of libraries, only warnings and errors.
     logging.basicConfig(handlers=[handler], level=logging.WARNING, force=True)
     logging.getLogger("mcs").setLevel(level.upper())

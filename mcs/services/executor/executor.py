@@ -32,7 +32,7 @@ from mcs.events import Decision, Observation, subjects
 from mcs.events.observations import DelegateGone, DelegateRejected
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.ports import Stored
-from mcs.projections.placement import Intent, Placement, Stage
+from mcs.projections.placement import Placement, Stage
 from mcs.services.agent.context import AgentContext
 from mcs.services.executor.creations import (
     VIEW_S,
@@ -43,13 +43,13 @@ from mcs.services.executor.creations import (
 )
 from mcs.services.executor.delays import Delays
 from mcs.services.executor.home_pods import settle
+from mcs.services.executor.retention import PlacementRetention, has_ended
 from mcs.services.executor.updates import DelegateUpdater
 from mcs.services.informers.pods import PodEvent
 from mcs.services.log_fields import Fields, placement_fields
 from mcs.services.workqueue import WorkQueue
 
 WORKERS: Final = 32  # concurrent writes: more would only queue in the API server
-FORGET_S: Final = 600.0  # an ended placement is remembered for so long after its release
 NO_ANSWER: Final = "its API server has not answered yet, or not shown the change"
 _logger = logging.getLogger(__name__)
 
@@ -89,7 +89,7 @@ class Executor:
         self._left: set[str] = set()  # the watch showed their deletion: the observer reports it
         self._reported: set[str] = set()  # reported by us, and not yet read back from the log
         self._deleted: dict[str, Delete] = {}  # deletions accepted, and not yet shown by the watch
-        self._old: set[str] = set()  # ended and released: forgotten the next time
+        self._retention = PlacementRetention(context)
         context.placements.subscribe(self._on_event)
         context.pods.add_event_handler(self._on_pod)
 
@@ -180,6 +180,9 @@ class Executor:
         if pod is None and self._requests.is_unanswered(id):
             self._wait(placement, "a create has no definite answer yet")
             return await self._try(placement, self._creator.settle)
+        if pod is None and has_ended(placement):
+            del self._waiting[id]
+            return await self._settle(placement, pod)
         view = DelegateView(
             pod=pod,
             creation=self._requests.state(id),
@@ -283,28 +286,17 @@ class Executor:
             _logger.debug("reported the end of %s: %s", delegate, event.end, extra=fields)
 
     async def _settle(self, placement: Placement, pod: Pod | None) -> float | None:
-        """Update a delegate that runs. Of an ended placement, drop what is no longer needed: its
-        record only some time after its proxy's release, so that a delegate that appears late is
-        recognised, and deleted.
-        """
+        """Update a running delegate, or drop the state of a placement that has ended."""
         if pod is not None:
             return await self._updates.update(placement, pod)
-        if not placement.stage.over:
+        if not has_ended(placement):
             return None
         self._creator.manifests.forget(placement)
         self._requests.forget(placement.id)
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
         self._left.discard(placement.id)
-        siblings = self._placements.ledger.of(placement.uid)
-        if placement.intent is not Intent.RELEASED or not all(each.stage.over for each in siblings):
-            return None
-        if placement.id not in self._old:
-            self._old.add(placement.id)
-            return FORGET_S
-        self._old.difference_update(each.id for each in siblings)
-        self._placements.ledger.forget(placement.uid)
-        return None
+        return self._retention.forget_if_due(placement)
 
     def _removed(self) -> int:
         removal = self._cluster_status.removed.get(self._name)

@@ -138,8 +138,15 @@ class ProxyViews:
         return target != self._name and (target in status.lost or removed)
 
     def known(self) -> set[str]:
-        """Uids of the proxies that the log names."""
-        return self._ledger.by_proxy.keys() | self._deferred.keys() | self._released.keys()
+        """Return the uids of all proxies that have an entry here."""
+        return {
+            *self._ledger.by_proxy,
+            *self._deferred,
+            *self._released,
+            *self._evicted,
+            *self._expected,
+            *self.ignored,
+        }
 
     def forget(self, uid: str) -> None:
         """Drop the entries of a deleted proxy."""

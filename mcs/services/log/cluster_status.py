@@ -70,6 +70,11 @@ class ClusterStatus:
         """The last decision read."""
         return self._consumer.last
 
+    @property
+    def newest_based_on(self) -> int:
+        """The last observation that the scheduler had read at its newest global decision."""
+        return self._consumer.newest_based_on
+
     def subscribe(self, listener: Listener) -> None:
         """Call ``listener`` for every change from now on."""
         self._listeners.append(listener)

@@ -26,9 +26,23 @@ F = TypeVar("F", bound=ObservationFrame | DecisionFrame)
 
 READ_LIMIT: Final = 64  # frames between two turns of the event loop: some 10 ms of decoding
 LOOK_AGAIN_S: Final = 0.1  # while catching up: the last frames may be on other subjects
+MAX_UNKNOWN_TAGS: Final = 64  # series of the metric for skipped frames, as in the scheduler
+_UNREADABLE_EVENT: Final = "unreadable event"
 
 _Decode = Callable[[str, bytes], tuple[F, tuple[Unknown, ...]]]
 _logger = logging.getLogger(__name__)
+
+
+def _unreadable_event_reason(event: Unknown) -> str:
+    """Return the metric label for an event that cannot be read.
+
+    The writer chooses the event's tag, so only the first tags get a series of their own.
+    """
+    reason = f"{_UNREADABLE_EVENT} {event.named}"
+    if ("frames_skipped", reason) in COUNTERS:
+        return reason
+    tags = sum(label.startswith(_UNREADABLE_EVENT) for _, label in COUNTERS)
+    return reason if tags < MAX_UNKNOWN_TAGS else "others"
 
 
 class StreamConsumer(Generic[F]):
@@ -73,6 +87,7 @@ class StreamConsumer(Generic[F]):
         self._decode: _Decode[F] = cast("_Decode[F]", decode)
         self.floor = 0  # frames before this sequence are not read
         self.based_on: int | None = None  # of the first decision handled
+        self.newest_based_on = 0  # of the last decision handled
         self._chains = SubjectChains()
         self._numbers: dict[str, tuple[int, int]] = {}  # epoch and number, by subject
         self._beyond: dict[str, tuple[int, str]] = {}  # number and digest of a frame after a gap
@@ -139,7 +154,7 @@ class StreamConsumer(Generic[F]):
             self._skip(stored, "unreadable frame", str(error))
             return None
         for event in unknown:
-            self._skip(stored, f"unreadable event {event.named}", event.error)
+            self._skip(stored, _unreadable_event_reason(event), event.error)
         return frame
 
     def _is_old(self, stored: Stored, frame: ObservationFrame | DecisionFrame) -> bool:
@@ -202,6 +217,8 @@ class StreamConsumer(Generic[F]):
         if found and self.based_on is None and found[0].frame is not None:
             self.based_on = found[0].frame.based_on
         for stored, frame in found:
+            if frame is not None:
+                self.newest_based_on = frame.based_on
             handler(stored, cast("F", frame))
 
     def _skip(self, stored: Stored, reason: str, detail: str) -> None:

@@ -27,6 +27,8 @@ from mcs.services.log.consumer import StreamConsumer
 
 MAX_EARLY: Final = 10_000
 """Observations of one cluster that are kept until their decision is read."""
+EARLY_RETENTION_NS: Final = 600 * 10**9
+"""How long such an observation is kept, in log time. This allows for skew between NATS servers."""
 
 _logger = logging.getLogger(__name__)
 
@@ -112,6 +114,7 @@ class PlacementLedger:
             self._notify(stored, event, placement)
             if placement is not None and placement.target:
                 self._believe(placement)
+        self._drop_early(before_ns=stored.time_ns - EARLY_RETENTION_NS)
 
     def _observe(self, stored: Stored, frame: ObservationFrame) -> None:
         source = subjects.delegate_source(frame.channel) or ""
@@ -147,6 +150,19 @@ class PlacementLedger:
                 self._notify(stored, event, self.ledger.apply(event))
             else:
                 self._reject(stored, event)
+
+    def _drop_early(self, *, before_ns: int) -> None:
+        """Drop observations whose decision will never be read.
+
+        A decision is stored before the observations of its delegate. Once much newer decisions were
+        read, the placement must have been forgotten or trimmed, or it never existed.
+        """
+        while self._early:
+            placement, held = next(iter(self._early.items()))
+            if held[0][0].time_ns >= before_ns:
+                return
+            for _, cluster, _ in self._early.pop(placement):
+                self._early_of[cluster] -= 1
 
     def _reject(self, stored: Stored, event: DelegateEvent) -> None:
         COUNTERS["frames_skipped", "delegate of another cluster"] += 1

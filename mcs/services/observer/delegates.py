@@ -57,7 +57,7 @@ class DelegateReporter:
         self._filters: dict[str, ChangeFilter] = {}  # by source
         self._problems: dict[str, str] = {}  # by placement: why it cannot start, by its Events
         self._refusals: dict[str, str] = {}  # by placement: why no node is added for it
-        self._gone: dict[str, set[str]] = {}  # by source: reported gone since the resync began
+        self._gone: dict[str, set[str]] = {}  # by source: reported gone during its current resync
 
     def sources(self) -> list[str]:
         """Sources whose channels need a resync."""
@@ -72,10 +72,11 @@ class DelegateReporter:
         """Report the end of delegates that an earlier epoch saw and that the complete list of pods
         does not contain.
         """
+        gone = self._gone.pop(source, set())
         for placement in list(self._placements.ledger.placements.values()):
             if placement.source != source:
                 continue
-            if placement.stage not in _SEEN or placement.id in self._gone.get(source, ()):
+            if placement.stage not in _SEEN or placement.id in gone:
                 continue
             if placement.id not in self._pods.delegates and placement.seen is not None:
                 seen = PodKey(placement.seen.namespace, placement.seen.name)
@@ -167,7 +168,8 @@ class DelegateReporter:
         self._usage.remove_delegate(placement)
         self._problems.pop(placement, None)
         self._refusals.pop(placement, None)
-        self._gone.setdefault(source, set()).add(placement)
+        if source in self._gone:
+            self._gone[source].add(placement)
         self._filter(source).forget(placement)
         gone = DelegateGone(placement=placement, namespace=pod.namespace, name=pod.name, end=end)
         self._publisher.offer(delegate_channel(source), gone)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
+from typing import Final
 
 import msgspec
 
@@ -21,6 +22,8 @@ from mcs.services.log.cluster_status import Removal
 from mcs.services.log.consumer import StreamConsumer
 from mcs.services.timestamps import timestamp
 from mcs.settings import TARGET
+
+MAX_EPOCHS: Final = 32  # for each cluster name; a faulty agent can invent uids and epoch numbers
 
 Listener = Callable[[str], None]
 """Called with the name of a cluster that joined or sent a heartbeat. It must not block."""
@@ -122,7 +125,7 @@ class TargetHeartbeats:
         older = [epoch for epoch in epochs if epoch.uid == join.uid]
         for epoch in older[1:-1]:
             epochs.remove(epoch)
-        epochs.append(AgentEpoch(number=sequence, uid=join.uid, is_target=TARGET in join.roles))
+        _append(epochs, AgentEpoch(number=sequence, uid=join.uid, is_target=TARGET in join.roles))
 
     def _epoch(self, name: str, number: int) -> AgentEpoch:
         """The epoch with this number; created if its join is not in the log."""
@@ -132,5 +135,12 @@ class TargetHeartbeats:
                 return epoch
         unknown = AgentEpoch(number=number)
         if not epochs or number > epochs[-1].number:
-            epochs.append(unknown)
+            _append(epochs, unknown)
         return unknown
+
+
+def _append(epochs: list[AgentEpoch], epoch: AgentEpoch) -> None:
+    """Append an epoch, and keep only the oldest and the newest epochs of a list that is full."""
+    epochs.append(epoch)
+    if len(epochs) > MAX_EPOCHS:
+        del epochs[MAX_EPOCHS // 2]

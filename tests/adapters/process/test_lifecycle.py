@@ -141,3 +141,29 @@ def test_json_lines_have_the_fields_of_a_pod_that_they_concern(restored, capsys)
     assert list(about) == ["time", "level", "component", "logger", "message", "pod", "placement"]
     assert (about["component"], about["pod"], about["placement"]) == ("scheduler", "ns/a", "u.1")
     assert "pod" not in other
+
+
+def test_a_flood_of_errors_is_limited_and_hides_no_other_line(restored, capsys):
+    configure_logging(form="plain", level="info", component="agent", cluster="c1")
+    logger = logging.getLogger("mcs.test")
+    for number in range(2000):
+        logger.error("skipped frame %d: %s", number, "x" * 10_000)
+        logger.info("created pod %d", number)
+    logger.error("another problem")
+
+    lines = capsys.readouterr().err.splitlines()
+    skipped = [line for line in lines if "skipped frame" in line]
+    assert len(skipped) == 100
+    assert max(map(len, skipped)) < 4200
+    assert skipped[-1].endswith("(similar lines are dropped for up to 60 s)")
+    assert sum("created pod" in line for line in lines) == 2000
+    assert lines[-1].endswith("another problem")
+
+
+def test_the_first_line_after_a_flood_counts_the_dropped_lines(restored, capsys):
+    configure_logging(form="plain", level="info", component="agent", cluster="c1")
+    for created in [0.0] * 150 + [61.0]:
+        fields = {"msg": "skipped", "levelno": logging.ERROR, "levelname": "ERROR", "name": "mcs"}
+        logging.getLogger("mcs").handle(logging.makeLogRecord({**fields, "created": created}))
+
+    assert capsys.readouterr().err.endswith("(50 similar lines were dropped before this one)\n")

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 
 import msgspec
 import pytest
@@ -333,3 +334,22 @@ async def test_frames_of_an_epoch_without_a_join_are_skipped():
 
     assert [sequence for sequence, _ in reading.frames] == [2]
     assert reading.consumer.skipped == 1
+
+
+async def test_invented_tags_add_a_limited_number_of_metric_series():
+    COUNTERS.clear()
+    log = Log()
+    frame = ObservationFrame(cluster="c1", epoch=1, channel="capacity", events=(gone("a"),))
+    tags = itertools.product("abcdefghij", repeat=3)
+    invented = "".join(f'{{"type":"node.{"".join(tag)}"}},' for tag in tags).encode()
+    data = codec.encode(frame).replace(b'"events":[', b'"events":[' + invented)
+    log.broker.store([("mcs.obs.c1.capacity", data)])
+    log.broker.store([("mcs.obs.c1.capacity", b"garbage")])
+    async with observations(log) as reading:
+        await reading.consumer.caught_up.wait()
+
+    assert len(COUNTERS) == 64 + 2
+    assert COUNTERS["frames_skipped", "unreadable event node.aaa"] == 1
+    assert COUNTERS["frames_skipped", "others"] == 1000 - 64
+    assert COUNTERS["frames_skipped", "unreadable frame"] == 1
+    COUNTERS.clear()

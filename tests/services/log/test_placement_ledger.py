@@ -1,10 +1,14 @@
 """An agent's ledger has only the placements of its own cluster."""
 
+import asyncio
 import contextlib
 
 from mcs.events.observations import Phase
 from mcs.events.subjects import delegate_channel
+from mcs.services.log import placement_ledger
 from mcs.services.log.placement_ledger import PlacementLedger
+from mcs.testing.event_log import MemoryBroker
+from mcs.testing.virtual_time import VirtualClock, run_virtually
 from tests.decisions.placements import ID, observed, placed, updated, withdrawn
 from tests.services.members import Log, running, until
 
@@ -66,3 +70,22 @@ async def test_handlers_are_called_after_each_event_was_folded():
 
     assert calls == [(placed(), sequence), (withdrawn(), sequence)]
     assert followed.last.sequence == sequence + 1
+
+
+def test_observations_without_a_decision_expire_and_make_room_for_new_ones(monkeypatch):
+    monkeypatch.setattr(placement_ledger, "MAX_EARLY", 3)
+
+    async def scenario():
+        log = Log()
+        log.broker = MemoryBroker(VirtualClock())
+        followed = PlacementLedger.of_source(log.broker.connect(), "c1")
+        async with read(followed) as ledger:
+            log.observe("c2", delegate_channel("c1"), observed(7), observed(8), observed(9))
+            await asyncio.sleep(3600)
+            await followed.decisions.reached(log.decide(placed(2, "c3"), target="c3", source="c1"))
+            early = log.observe("c2", delegate_channel("c1"), observed(phase=Phase.RUNNING))
+            await followed.observations.reached(early)
+            await followed.decisions.reached(log.decide(placed(), target="c2", source="c1"))
+            return ledger.placements[ID].phase
+
+    assert run_virtually(scenario()) is Phase.RUNNING

@@ -90,3 +90,14 @@ async def test_many_joins_cost_no_memory():
     async with world.read() as targets:
         assert targets.heartbeat("c2").nodes == 19
         assert len(targets._epochs["c2"]) <= 3
+
+
+async def test_invented_uids_and_epochs_take_limited_memory():
+    world = World()
+    world.beat(world.join(), 7)
+    for number in range(200):
+        world.join(uid=f"invented-{number}")
+        world.beat(world.join("c3"), 1, name="c4")
+    async with world.read() as targets:
+        assert targets.heartbeat("c2").nodes == 7
+        assert max(map(len, targets._epochs.values())) <= 32
