@@ -5,7 +5,7 @@ McsError
   BadQuantity             not a Kubernetes quantity: report it
   BadSubject              not a subject of the log: skip the message
   BadFrame                not a frame: skip the message
-  BadManifest             a saved pod that cannot be read: skip the object
+  BadManifest             a saved pod or a YAML text that cannot be read: skip or report it
   BadGroup                annotations that describe no group of pods: report it
   BadSettings             a wrong option or file: report it
   BadSeal                 a message that is not sealed to this process: ask again
@@ -63,7 +63,7 @@ class BadFrame(McsError):
 
 
 class BadManifest(McsError):
-    """A pod, saved on a proxy or in a decision, that cannot be read."""
+    """A manifest that cannot be read: a YAML text, or a pod saved on a proxy or in a decision."""
 
 
 class BadGroup(McsError):

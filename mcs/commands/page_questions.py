@@ -35,6 +35,7 @@ from mcs.services.peers.forecasts import decoded
 from mcs.services.scheduler.forecaster import PODS_MOST
 
 EVERY_S: Final = 60.0  # between two forecasts for a pod
+ASK_S: Final = 120.0  # for one manifest, during which all others wait
 _TELL_S: Final = 1.0  # between two reports of progress; a page that went away is noticed by them
 _ENDING_S: Final = 3.0
 _CHANGES: Final = ("since", "until", "policy", "without", "add", "load")
@@ -83,11 +84,17 @@ class Questions:
         """What ``mcs ask --json`` prints for the manifest ``body``, whose pods are created in
         ``cluster``, and in ``namespace`` if it states none.
         """
-        state = await self._present()
 
         async def answer() -> bytes:
-            async with self._asking:
-                return await self._fork.start(lambda: _try(state, asked, body))
+            try:
+                async with self._asking, asyncio.timeout(ASK_S):
+                    state = await self._present()
+                    return await self._fork.start(lambda: _try(state, asked, body))
+            except TimeoutError:
+                raise Unavailable(
+                    f"there is no answer after {ASK_S:g} s, which is the limit of the web UI. "
+                    "Ask about fewer pods, or use `mcs ask`"
+                ) from None
 
         work = asyncio.create_task(answer())
         async with aclosing(_reports(work, deque([""]))) as reports:

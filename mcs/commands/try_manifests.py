@@ -15,6 +15,7 @@ from mcs.errors import BadManifest, BadSettings
 from mcs.estimate.trial import Answer, create_accounts, source_of, try_pods
 from mcs.estimate.trial_view import answer_data, answer_view
 from mcs.kubernetes.pods.templates import pod_templates
+from mcs.kubernetes.yaml_loading import load_documents
 from mcs.names import Keys
 from mcs.projections.state import State
 from mcs.services.audit.reader import Ends
@@ -67,9 +68,12 @@ def documents_in(data: bytes, name: str) -> list[object]:
         BadManifest.
     """
     try:
-        return list(yaml.load_all(data, yaml.CSafeLoader))
-    except (yaml.YAMLError, RecursionError, ValueError) as error:
-        raise BadManifest(f"{name} is no YAML: {' '.join(str(error).split())}") from error
+        return load_documents(data)
+    except BadManifest as error:
+        raise BadManifest(f"{name}: {error}") from error
+    except yaml.YAMLError as error:
+        problem = " ".join(str(error).replace('in "<file>",', "at").split())
+        raise BadManifest(f"{name} is not valid YAML: {problem}") from error
 
 
 def _documents(file: str) -> list[object]:

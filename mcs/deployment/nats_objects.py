@@ -5,9 +5,8 @@ from __future__ import annotations
 from importlib import resources
 from typing import Final, cast
 
-import yaml
-
 from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.yaml_loading import load_documents
 
 SERVICE: Final = "nats"
 SERVER_POD: Final = "nats-0"
@@ -20,8 +19,8 @@ def nats_objects(*, exposed: bool = False, checksum: str = "") -> list[Json]:
     ``exposed``: other clusters reach the Service, by a load balancer or a port of each node.
     ``checksum``: of the Secret ``nats-server``; when it changes, the server restarts.
     """
-    text = resources.files("mcs.deployment").joinpath("nats.yaml").read_text()
-    objects = cast(list[Json], list(yaml.safe_load_all(text)))
+    text = resources.files("mcs.deployment").joinpath("nats.yaml").read_bytes()
+    objects = cast(list[Json], load_documents(text))
     for each in objects:
         spec = cast(Json, each.get("spec", {}))
         if each["kind"] == "Service" and exposed:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from itertools import count
+from itertools import count, islice
 from typing import Final
 
 import msgspec
@@ -93,10 +93,7 @@ def try_pods(
     created = iso_time(state.now_ns)
     numbers = count()  # two objects may have the same name
     tried = [
-        [
-            each.proxy(keys, number=next(numbers), source=source, created=created)
-            for _ in range(each.pods)
-        ]
+        each.proxies(keys, numbers=islice(numbers, each.pods), source=source, created=created)
         for each in templates
     ]
     for pods in tried:

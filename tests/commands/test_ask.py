@@ -171,7 +171,7 @@ def test_standard_input(ask, monkeypatch):
 @pytest.mark.parametrize(
     ("text", "arguments", "words"),
     [
-        ("a: [", (), "is no YAML"),
+        ("a: [", (), "is not valid YAML"),
         ("kind: Service", (), "no pod"),
         (JOB.format(pods=1, cpu="lots"), (), "'lots' is not a quantity"),
         (JOB.format(pods=1, cpu=1), ("--cluster", "c3"), "'c3', but in c1, c2"),

@@ -19,6 +19,7 @@ from mcs.errors import BadSettings, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.projections.serialization import dump
 from mcs.testing.fork import InlineFork
+from mcs.testing.virtual_time import run_virtually
 from tests.estimate.histories import Working, busy
 from tests.log_builder import node, proxy
 from tests.stored_log import exported
@@ -71,7 +72,7 @@ async def test_a_manifest_is_tried_without_a_change_of_the_state(encoding):
 @pytest.mark.parametrize(
     ("body", "cluster", "message"),
     [
-        (b"a: [", "", "this text is no YAML"),
+        (b"a: [", "", "this text is not valid YAML"),
         (b"<b>hello</b>", "", "no pod"),
         (JOB % b"1", "c9", "no pods are created in 'c9', but in c1"),
     ],
@@ -189,3 +190,17 @@ async def test_a_what_if_ends_when_its_page_went_away(log, started, caplog):
     assert [each.returncode for each in started] == [-15, -15]
     gc.collect()
     assert caplog.records == []  # asyncio reports errors that nothing awaits
+
+
+def test_a_manifest_that_takes_too_long_is_cancelled_and_blocks_no_other():
+    class EndlessFork:
+        def start(self, _work):
+            return asyncio.Event().wait()
+
+    async def scenario():
+        asked = questions(None, fork=EndlessFork())
+        for _ in range(2):
+            with pytest.raises(Unavailable, match="no answer after 120 s"):
+                await last(asked.ask({}, JOB % b"1"))
+
+    run_virtually(scenario())

@@ -46,7 +46,7 @@ async def shown(address, **settings):
             "console",
             lambda said: (
                 errors.append(said.text)
-                if said.type == "error" and "400 (Bad Request)" not in said.text
+                if said.type == "error" and not re.search(r"status of (400|429)", said.text)
                 else None
             ),
         )

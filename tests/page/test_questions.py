@@ -95,3 +95,23 @@ async def test_a_page_of_another_origin_cannot_ask(address):
         async with page.expect_response(f"{address}/api/policies") as refused:
             await page.evaluate(ask, address)
         assert (await refused.value).status == 403
+
+
+async def test_the_page_shows_that_the_server_is_busy(address):
+    busy_text = "mcs ui is busy with 4 requests"
+
+    async def refuse(route):
+        await route.fulfill(status=429, json={"error": busy_text})
+
+    async with shown(address) as page:
+        await page.route("**/api/ask?*", refuse)
+        await page.evaluate(DROP, POD.format("web"))
+        questions = page.get_by_role("region", name="Questions")
+        await questions.get_by_text(busy_text, exact=True).wait_for()
+
+        await page.route("**/api/live", refuse)
+        await page.reload()
+        notice = page.get_by_role("status").filter(has_text=busy_text)
+        await notice.wait_for()
+        await page.unroute("**/api/live")
+        await notice.wait_for(state="detached")

@@ -7,7 +7,9 @@ this page may ask at all: any other in the same browser could keep this machine 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import functools
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from importlib import resources
 from typing import Final
@@ -17,6 +19,7 @@ from aiohttp import web
 from aiohttp.typedefs import Handler, Middleware
 
 from mcs.adapters.http.request_bodies import RequestBodies
+from mcs.adapters.http.request_slots import limit_concurrency, write_in_time
 from mcs.adapters.http.serving import served
 from mcs.errors import McsError
 
@@ -29,6 +32,11 @@ Question = Callable[[Mapping[str, str], bytes], AsyncGenerator[bytes, None]]
 Raises McsError. It is closed when the page went away.
 """
 
+MAX_QUESTIONS: Final = 4  # of each kind; each keeps its body in memory while it waits
+MAX_LOOKUPS: Final = 32  # of each kind; a page sends one at a time
+MAX_PAGES: Final = 256
+LOOKUP_S: Final = 300.0  # a lookup may wait until the past is read: a minute per million events
+
 _TYPES: Final = {"html": "text/html", "js": "text/javascript", "css": "text/css"}
 _HEADERS: Final = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
@@ -39,7 +47,7 @@ _HEADERS: Final = {
     "Cache-Control": "no-store",
 }
 _BODY_MAX: Final = 3 * 1024 * 1024  # an API server takes no larger object
-_BODIES_MAX: Final = 4 * _BODY_MAX
+_BODIES_MAX: Final = MAX_QUESTIONS * _BODY_MAX
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 
 
@@ -58,14 +66,19 @@ async def page_server(
         path = "/" if file.name == "index.html" else f"/{file.name}"
         kind = _TYPES[file.name.rpartition(".")[2]]
         app.router.add_get(path, _file(file.read_bytes(), kind))
+    limit = functools.partial(limit_concurrency, headers=_HEADERS)
     for name, answer in answers.items():
-        app.router.add_get(f"/api/{name}", _json(answer))
+        handler = limit(_json(answer), MAX_LOOKUPS, what=f"`{name}` requests")
+        app.router.add_get(f"/api/{name}", handler)
     bodies = RequestBodies(_BODY_MAX, _BODIES_MAX)
     for name, question in (questions or {}).items():
-        app.router.add_post(f"/api/{name}", _lines(question, bodies))
-    app.router.add_get("/api/live", _stream(news))
+        handler = limit(_lines(question, bodies), MAX_QUESTIONS, what=f"`{name}` requests")
+        app.router.add_post(f"/api/{name}", handler)
+    app.router.add_get("/api/live", limit(_stream(news), MAX_PAGES, what="open pages"))
     where, remedy = f"on {host}:{port}", "give another with --listen"
-    async with served(app, host, port, what=where, remedy=remedy, ending_s=0.1) as bound:
+    async with served(
+        app, host, port, what=where, remedy=remedy, ending_s=0.1, cancel_on_disconnect=True
+    ) as bound:
         yield bound
 
 
@@ -99,12 +112,19 @@ def _file(body: bytes, kind: str) -> Handler:
 def _json(answer: Answer) -> Handler:
     async def send(request: web.Request) -> web.Response:
         try:
-            body, status = await answer(request.query), 200
+            async with asyncio.timeout(LOOKUP_S):
+                body = await answer(request.query)
         except McsError as error:
             return web.json_response({"error": str(error)}, status=400, headers=_HEADERS)
-        return web.Response(
-            body=body, status=status, content_type="application/json", headers=_HEADERS
-        )
+        except TimeoutError:
+            late = f"mcs ui did not read this part of the log within {LOOKUP_S:g} s. Try again"
+            return web.json_response({"error": late}, status=503, headers=_HEADERS)
+        response = web.Response(body=body, content_type="application/json", headers=_HEADERS)
+        # The response is sent here so that it counts against the limit while it is in memory.
+        with contextlib.suppress(ConnectionResetError):
+            await response.prepare(request)
+            await write_in_time(request, response.write_eof())
+        return response
 
     return send
 
@@ -119,9 +139,10 @@ def _lines(question: Question, bodies: RequestBodies) -> Handler:
             try:
                 async with contextlib.aclosing(question(request.query, body)) as lines:
                     async for line in lines:
-                        await response.write(line + b"\n")
+                        await write_in_time(request, response.write(line + b"\n"))
             except McsError as error:
-                await response.write(msgspec.json.encode({"error": str(error)}) + b"\n")
+                line = msgspec.json.encode({"error": str(error)})
+                await write_in_time(request, response.write(line + b"\n"))
         return response
 
     return send
@@ -135,7 +156,7 @@ def _stream(news: News) -> Handler:
         with contextlib.suppress(ConnectionResetError):
             async with contextlib.aclosing(news()) as events:
                 async for data in events:
-                    await response.write(b"event: now\ndata: %b\n\n" % data)
+                    await write_in_time(request, response.write(b"event: now\ndata: %b\n\n" % data))
         return response
 
     return send

@@ -10,7 +10,6 @@ https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/
 from __future__ import annotations
 
 import functools
-import io
 import os
 from collections.abc import Mapping
 from pathlib import Path
@@ -21,7 +20,8 @@ import yaml
 from kubernetes_asyncio.config import kube_config
 from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigMerger
 
-from mcs.errors import BadSettings
+from mcs.errors import BadManifest, BadSettings
+from mcs.kubernetes.yaml_loading import Loader, load_documents
 
 _KINDS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
 _FILES: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
@@ -140,7 +140,7 @@ def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
         OSError: it cannot be written.
     """
     file = Path(path).resolve()
-    content = yaml.safe_load(file.read_bytes())
+    (content,) = load_documents(file.read_bytes())
     for each in content["users"]:
         if str(each["name"]) == user:
             each["user"]["auth-provider"]["config"].update(tokens)
@@ -155,7 +155,7 @@ def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
         made.unlink(missing_ok=True)
 
 
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+class _Loader(Loader):
     """Leaves numbers and dates as text: a name or a password may look like one."""
 
     yaml_implicit_resolvers = {
@@ -167,11 +167,9 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
 def _content(file: Path) -> dict[str, Any]:
     try:
         data = _piped(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
-        loader = _Loader(io.BytesIO(data))  # of bytes, it would show a part in its errors
-        try:
-            content = loader.get_data() if loader.check_data() else None  # the first document
-        finally:
-            loader.dispose()
+        content = next(iter(load_documents(data, loader=_Loader, first_only=True)), None)
+    except BadManifest as error:
+        raise BadSettings(f"kubeconfig {file}: {error}") from None
     except OSError as error:
         raise BadSettings(f"kubeconfig {file} cannot be read: {error.strerror}") from error
     except yaml.MarkedYAMLError as error:

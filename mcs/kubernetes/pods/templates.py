@@ -29,6 +29,7 @@ MAX_PODS: Final = 10_000
 _COUNTS: Final = ("replicas", "parallelism")
 _NO_WORKLOADS: Final = ("CustomResourceDefinition", "ConfigMap", "Secret")
 _MAX_PARTS: Final = 100_000  # an alias in YAML may name a part a million times
+_MAX_NAME: Final = 1000  # each pod gets a copy; Kubernetes allows 253 characters for a name
 _ARGO: Final = ("container", "script")
 _pods: Final = msgspec.json.Decoder(Pod)
 
@@ -73,6 +74,23 @@ class PodTemplate(NamedTuple):
             group=group_of(pod, keys),
         )
         return with_claims(proxy, self.claims)
+
+    def proxies(
+        self, keys: Keys, *, numbers: Iterable[int], source: str, created: str
+    ) -> list[ProxyObserved]:
+        """Return what ``proxy`` returns for each number.
+
+        The template is read once and its parts are shared, because ten thousand copies of a large
+        template would not fit in memory.
+        """
+        pods: list[ProxyObserved] = []
+        for number in numbers:
+            if pods:
+                name = f"{self.name}#{number}"
+                pods.append(msgspec.structs.replace(pods[0], uid=name, name=name))
+            else:
+                pods.append(self.proxy(keys, number=number, source=source, created=created))
+        return pods
 
     def elected(self, keys: Keys) -> bool:
         """Whether its pods have the annotation."""
@@ -192,6 +210,11 @@ def _template(node: Json, place: _Place) -> PodTemplate | None:
         spec = {**node, "containers": [main]}
         place = place._replace(within=str(node["name"]))
     name = f"{place.title} {place.within}".strip()
+    if len(name) + len(place.namespace) > _MAX_NAME:
+        raise BadManifest(
+            f"{name[:60]}: its name and namespace have more than {_MAX_NAME:,} characters. "
+            "Use shorter names"
+        )
     metadata = {**child(node, "metadata"), "name": name, "namespace": place.namespace}
     return PodTemplate(name, place.pods, metadata, spec)
 

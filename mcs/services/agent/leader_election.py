@@ -150,7 +150,7 @@ class LeaderElector:
         text = (lease.metadata.annotations or {}).get(self._annotation, "{}")
         try:
             found = msgspec.json.decode(text, type=dict[str, KnownLog])
-        except msgspec.DecodeError as error:
+        except (msgspec.DecodeError, RecursionError) as error:
             raise BadSettings(
                 f"the log positions in the Lease {self.name} cannot be read ({error}), so a loss "
                 "of messages would go unnoticed: start the version that wrote them; or, if "

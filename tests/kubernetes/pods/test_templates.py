@@ -154,3 +154,24 @@ def test_a_wrong_pod_is_refused_by_name(spec, error):
     (template,) = pod_templates([document])
     with pytest.raises(error):
         template.proxy(KEYS, number=0, source="a", created="")
+
+
+def _deployment(name, **spec):
+    template = {"spec": {"containers": [{"name": "main"}], **spec}}
+    head = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}}
+    return {**head, "spec": {"replicas": 10_000, "template": template}}
+
+
+def test_a_long_name_is_refused_before_it_is_copied_for_each_pod():
+    with pytest.raises(BadManifest, match="more than 1,000 characters"):
+        pod_templates([_deployment("x" * 100_000)])
+
+
+def test_the_pods_of_a_template_share_its_parts():
+    (template,) = pod_templates([_deployment("web", nodeSelector={"disk": "ssd"})])
+    where = {"source": "c1", "created": "2026-01-01T00:00:00Z"}
+
+    first, second = template.proxies(Keys(), numbers=[4, 5], **where)
+
+    assert second == template.proxy(Keys(), number=5, **where)
+    assert second.constraints is first.constraints

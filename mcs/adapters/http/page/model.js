@@ -28,6 +28,7 @@ export const model = {
   behind: false, // whether somebody asked for the events behind verdicts
   error: "",
   connected: true,
+  refused: "", // why the server sends this page no news
   draw: () => {},
 };
 
@@ -43,10 +44,16 @@ async function ask(what, parameters = {}) {
   return data;
 }
 
+// Return the reason for which the server refused a request.
+async function refusal(response) {
+  const text = await response.text();
+  return response.headers.get("Content-Type")?.startsWith("application/json") ? read(text).error : straight(text);
+}
+
 // Ask what takes long. `tell` gets its progress, `signal` takes the question back.
 export async function question(what, parameters, body, tell, signal) {
   const response = await fetch(`api/${what}?${new URLSearchParams(parameters)}`, { method: "POST", body, signal });
-  if (!response.ok) throw new Error(straight(await response.text()));
+  if (!response.ok) throw new Error(await refusal(response));
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
@@ -272,12 +279,17 @@ function merged(old, news) {
 // Begin: follow the present, and open what the address names.
 export function start(draw) {
   model.draw = draw;
+  follow(draw);
+  addEventListener("hashchange", open);
+}
+
+function follow(draw) {
   const news = new EventSource("api/live");
   news.addEventListener("now", (event) => {
     const first = !model.now;
     const reading = !first && model.now.read < 1;
     model.now = merged(model.now, read(event.data));
-    model.connected = true;
+    [model.connected, model.refused] = [true, ""];
     if (first) {
       open();
       look();
@@ -288,9 +300,15 @@ export function start(draw) {
       tell();
     }
   });
-  news.addEventListener("error", () => {
+  news.addEventListener("error", async () => {
     model.connected = false;
+    // After an error status, an EventSource neither shows the response nor connects again.
+    if (news.readyState === EventSource.CLOSED) {
+      const response = await fetch("api/live").catch(() => null);
+      model.refused = response?.status === 429 ? await refusal(response) : "";
+      if (response?.ok) response.body.cancel();
+      setTimeout(() => follow(draw), AGAIN_MS);
+    }
     draw();
   });
-  addEventListener("hashchange", open);
 }

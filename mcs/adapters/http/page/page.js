@@ -16,6 +16,7 @@ const [MANY, TILES] = [12, 40]; // more clusters than that are drawn smaller, an
 const KEPT = "the page shows what it knew last";
 
 function notice() {
+  if (model.refused) return model.refused;
   if (!model.connected) return `mcs ui does not answer, start it again: ${KEPT}`;
   if (model.now && model.now.missing) return `${model.now.missing}: ${KEPT}`;
   if (model.now && model.now.read < 1) return `Reading the past: ${Math.floor(model.now.read * 100)} %`;

@@ -1,0 +1,156 @@
+"""Loads YAML and JSON files within limits on the size to which they expand.
+
+All YAML that mcs reads goes through this module. A few hundred bytes of aliases can stand for
+gigabytes, and deep nesting overflows the stack of PyYAML's C loader. So the parser's events are
+checked first, which builds no objects and needs no recursion.
+"""
+
+from __future__ import annotations
+
+import io
+from dataclasses import dataclass
+from typing import Any, Final
+
+import yaml
+
+from mcs.errors import BadManifest
+
+MAX_VALUES: Final = 500_000  # loading that many takes about 180 MiB
+MAX_ALIASED_CHARACTERS: Final = 16 * 1024 * 1024
+MAX_DEPTH: Final = 100  # far beyond any manifest, and far below Python's recursion limit
+MAX_DOCUMENTS: Final = 20_000
+MAX_INTEGER_CHARACTERS: Final = 100  # PyYAML converts integers such as 1:2:3 in quadratic time
+_TOO_DEEP: Final = f"values are nested more than {MAX_DEPTH} levels deep. Use fewer levels"
+
+
+class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+    """PyYAML's safe loader, in C if that is installed. Subclass it to change how tags resolve."""
+
+    def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
+        """Construct a value, and report an invalid one with its position."""
+        try:
+            if node.tag == "tag:yaml.org,2002:int" and len(node.value) > MAX_INTEGER_CHARACTERS:
+                raise BadManifest(
+                    f"line {node.start_mark.line + 1}: an integer has more than "
+                    f"{MAX_INTEGER_CHARACTERS} characters. Put it in quotes if it is a string"
+                )
+            return super().construct_object(node, deep)
+        except (ValueError, LookupError, AttributeError, OverflowError, TypeError):
+            # PyYAML lets these escape for values such as `2026-13-01` or `!!bool maybe`.
+            problem = f"invalid {node.tag.rpartition(':')[2]}"
+            raise yaml.MarkedYAMLError(problem=problem, problem_mark=node.start_mark) from None
+
+
+def load_documents(
+    data: bytes, *, loader: type[Loader] = Loader, first_only: bool = False
+) -> list[Any]:
+    """Load the documents of a YAML or JSON text in UTF-8 or UTF-16.
+
+    Args:
+        data: The text.
+        loader: The loader class.
+        first_only: Ignore everything after the first document.
+
+    Raises:
+        BadManifest: The text exceeds a limit. The message has the line and the limit, and quotes
+            nothing from the text, which may be secret.
+        yaml.YAMLError: The text is not valid YAML.
+    """
+    expansion, documents = _Expansion(), []
+    # With bytes instead of a stream, PyYAML would quote the text in its errors.
+    try:
+        for event in yaml.parse(io.BytesIO(data), loader):
+            expansion.add(event)
+            if first_only and isinstance(event, yaml.DocumentEndEvent):
+                break
+    except yaml.MarkedYAMLError as error:
+        # Newer versions of LibYAML reach their own limit while they scan ahead of the events.
+        if "maximum nesting depth" in str(error.problem) and error.problem_mark:
+            raise BadManifest(f"line {error.problem_mark.line + 1}: {_TOO_DEEP}") from None
+        raise
+    for document in yaml.load_all(io.BytesIO(data), loader):
+        documents.append(document)
+        if first_only:
+            break
+    return documents
+
+
+@dataclass(slots=True)
+class _Size:
+    """The size of a value with all aliases expanded. ``depth`` counts nested collections."""
+
+    values: int = 1
+    characters: int = 0
+    depth: int = 0
+    is_complete: bool = True
+
+
+class _Expansion:
+    """Adds up the size to which a stream of parser events expands."""
+
+    def __init__(self) -> None:
+        self._documents = self._values = self._aliased_characters = 0
+        self._open: list[_Size] = []  # the collections around the next event
+        self._anchors: dict[str, _Size] = {}
+
+    def add(self, event: yaml.Event) -> None:
+        """Count an event.
+
+        Raises:
+            BadManifest: A limit is exceeded.
+        """
+        if problem := self._count(event) or self._find_excess():
+            line = event.start_mark.line + 1 if event.start_mark else 1
+            raise BadManifest(f"line {line}: {problem}")
+
+    def _count(self, event: yaml.Event) -> str:
+        """Count an event, and return its problem if it has one."""
+        if isinstance(event, yaml.ScalarEvent):
+            self._add_to_parent(self._begin(event.anchor, _Size(characters=len(event.value))))
+        elif isinstance(event, yaml.CollectionStartEvent):
+            self._open.append(self._begin(event.anchor, _Size(depth=1, is_complete=False)))
+            return self._check_depth(0)
+        elif isinstance(event, yaml.CollectionEndEvent):
+            self._open[-1].is_complete = True
+            self._add_to_parent(self._open.pop())
+        elif isinstance(event, yaml.AliasEvent):
+            # A merge key counts like any other alias. The loader reports an undefined alias.
+            size = self._anchors.get(event.anchor or "", _Size())
+            if not size.is_complete:
+                return "an alias refers to a value that contains the alias. Remove the alias"
+            self._values += size.values
+            self._aliased_characters += size.characters
+            self._add_to_parent(size)
+            return self._check_depth(size.depth)
+        elif isinstance(event, yaml.DocumentStartEvent):
+            self._documents += 1
+            self._anchors.clear()
+        return ""
+
+    def _begin(self, anchor: str | None, size: _Size) -> _Size:
+        self._values += 1
+        if anchor is not None:
+            self._anchors[anchor] = size
+        return size
+
+    def _add_to_parent(self, size: _Size) -> None:
+        if self._open:
+            parent = self._open[-1]
+            parent.values += size.values
+            parent.characters += size.characters
+            parent.depth = max(parent.depth, size.depth + 1)
+
+    def _check_depth(self, further_levels: int) -> str:
+        return _TOO_DEEP if len(self._open) + further_levels > MAX_DEPTH else ""
+
+    def _find_excess(self) -> str:
+        if self._values > MAX_VALUES:
+            return (
+                f"the text has more than {MAX_VALUES:,} values with its aliases expanded. "
+                "Use fewer aliases or fewer objects"
+            )
+        if self._aliased_characters > MAX_ALIASED_CHARACTERS:
+            return f"aliases expand to more than {MAX_ALIASED_CHARACTERS >> 20} MiB. Use fewer"
+        if self._documents > MAX_DOCUMENTS:
+            return f"the text has more than {MAX_DOCUMENTS:,} documents. Split it"
+        return ""
