@@ -12,7 +12,8 @@ jobs:
   plugin:
     strategy:
       matrix:
-        runner: [ubuntu-22.04-arm, macos-15, macos-15-intel]
+        # tests/deploy/test_locks.py checks that the locked packages have wheels for each runner.
+        runner: [ubuntu-24.04-arm, macos-15, macos-15-intel]
     runs-on: ${{ matrix.runner }}
     permissions:
       contents: read
@@ -32,7 +33,7 @@ jobs:
 
   publish:
     needs: plugin
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     permissions:
       contents: write
       packages: write

@@ -13,6 +13,15 @@ ROOT = Path(__file__).parents[2]
 LOCKS = ROOT / "deploy" / "image"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 DOCKERFILE = (ROOT / "Dockerfile").read_text().replace("\\\n", "")
+PLATFORMS = [
+    {"sys_platform": system, "platform_machine": machine, "python_full_version": python}
+    for system, machine in (("linux", "x86_64"), ("darwin", "x86_64"), ("darwin", "arm64"))
+    for python in ("3.11.0", "3.13.0")
+]
+
+
+def applies(requirement, platform):
+    return requirement.marker is None or requirement.marker.evaluate(platform)
 
 
 def locked(name):
@@ -38,9 +47,11 @@ def test_the_locks_fit_pyproject_else_run_make_lock(lock, asked):
     found = locked(lock)
     for requirement in map(Requirement, asked):
         name = requirement.name.replace("_", "-")
-        versions = [str(pin.specifier)[2:] for pin in found if pin.name == name]
-        assert versions, f"{name} is not locked: run make lock"
-        assert all(map(requirement.specifier.contains, versions)), f"{name}: run make lock"
+        for platform in (each for each in PLATFORMS if applies(requirement, each)):
+            pins = [pin for pin in found if pin.name == name and applies(pin, platform)]
+            versions = [str(pin.specifier)[2:] for pin in pins]
+            assert versions, f"{name} is not locked: run make lock"
+            assert all(map(requirement.specifier.contains, versions)), f"{name}: run make lock"
 
 
 @pytest.mark.parametrize("lock", ["requirements.txt", "build-requirements.txt"])
