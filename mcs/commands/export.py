@@ -10,6 +10,7 @@ from typing import Any, Final
 import click
 
 from mcs.adapters.archive.writer import open_archive
+from mcs.adapters.extras import install_advice
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.options import epilog, log_source, option, reading_options
@@ -72,7 +73,7 @@ async def _export_tables(source: LogSource, folder: Path) -> None:
         from mcs.adapters.parquet import open_tables
     except ImportError as error:
         raise BadSettings(
-            f"{error}: install mcs with its extra `parquet`, or `pip install pyarrow`"
+            f"--parquet needs pyarrow ({error}). {install_advice('parquet')}"
         ) from error
 
     async with open_log(source, name="mcs export") as log:

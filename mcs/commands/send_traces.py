@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from mcs.adapters.extras import install_advice
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.read_log import Selection, settled
@@ -60,7 +61,9 @@ def _sender() -> SpanSender:
     try:
         from mcs.adapters.otlp import SpanSender
     except ImportError as error:
-        raise BadSettings(f"{error}: install mcs with its extra `otel`") from error
+        raise BadSettings(
+            f"mcs trace needs the OpenTelemetry exporter ({error}). {install_advice('otel')}"
+        ) from error
     return SpanSender()
 
 

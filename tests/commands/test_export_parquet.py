@@ -93,4 +93,4 @@ def test_without_the_extra_the_error_names_it(tmp_path, monkeypatch, capsys):
     monkeypatch.delitem(sys.modules, "mcs.adapters.parquet", raising=False)
 
     assert export("--parquet", tmp_path / "tables", "--log", tmp_path) == 2
-    assert "install mcs with its extra `parquet`" in capsys.readouterr().err
+    assert "'pyarrow>=21'`" in capsys.readouterr().err

@@ -72,7 +72,7 @@ def test_without_the_extra_the_error_names_it(folder, monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "mcs.adapters.otlp", None)
 
     assert trace("--log", folder) == 2
-    assert "install mcs with its extra `otel`" in capsys.readouterr().err
+    assert "'opentelemetry-exporter-otlp-proto-http>=" in capsys.readouterr().err
 
 
 async def test_with_follow_a_refused_batch_delays_no_other(monkeypatch, caplog):
