@@ -296,6 +296,8 @@ class Executor:
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
         self._left.discard(placement.id)
+        # The watch may have reported the deletion before the response to the request arrived.
+        self._deleted.pop(placement.id, None)
         return self._retention.forget_if_due(placement)
 
     def _removed(self) -> int:

@@ -105,9 +105,11 @@ class DelegateEvents:
     def _publish(self, events: Iterable[tuple[CoreEvent, Owner | None]]) -> None:
         """Publish those about delegates, in one observation for each."""
         found: dict[Owner, list[KubernetesEvent]] = {}
+        placements: set[str] = set()
         for event, known in events:
             owner = known or self._pods.owner_of(event.involved_object.uid)
             if owner is not None:
+                placements.add(owner.placement)
                 one = reported(event)
                 if not self._is_news(owner.placement, one):
                     continue
@@ -119,6 +121,10 @@ class DelegateEvents:
                 problem = start_problem(one)
                 if problem or not one.warning:  # other warnings say nothing about its start
                     self._delegates.set_problem(owner, problem)
+        # Events are published in batches, so a delegate may be gone before its last Events.
+        for placement in placements:
+            if placement not in self._pods.delegates:
+                self._repeated.pop(placement, None)
         for owner, news in found.items():
             observed = DelegateReported(placement=owner.placement, events=tuple(news))
             self._publisher.offer(delegate_channel(owner.source), observed)

@@ -5,8 +5,10 @@ structure that is added later. A failure names the attributes that grew.
 """
 
 import asyncio
+import functools
 import itertools
 import logging
+import operator
 from collections import Counter
 
 import pytest
@@ -18,7 +20,7 @@ from mcs.services.agent.agent import Agent
 from mcs.services.counters import COUNTERS
 from mcs.services.executor import retention
 from mcs.services.feedback import feedback, unelected
-from mcs.services.workqueue import QUEUES
+from mcs.services.workqueue import QUEUES, WorkQueue
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.stream import MemoryStream
@@ -30,6 +32,7 @@ from tools.polling import eventually
 
 RETENTION_S = 10.0
 SETTLE_S = 40.0  # Longer than all retention periods and grace periods together.
+LAST_ITEM_SIZE = 100
 NOT_IN_THE_AGENT = (
     asyncio.AbstractEventLoop,
     logging.Logger,
@@ -47,6 +50,13 @@ def short_retention(monkeypatch):
     monkeypatch.setattr(feedback, "FORGET_S", RETENTION_S)
     monkeypatch.setattr(event_recorder, "MAX_NAMES", 1)
     monkeypatch.setattr(unelected, "REMEMBERED", 1)
+    # An idle worker still refers to its last key, so the warm-up must use every worker.
+    create_queue = WorkQueue.__init__
+
+    def create_small_queue(*arguments, workers, **options):
+        create_queue(*arguments, workers=min(workers, 3), **options)
+
+    monkeypatch.setattr(WorkQueue, "__init__", create_small_queue)
 
 
 class Workload:
@@ -63,7 +73,14 @@ class Workload:
         )
         self.source, self.target = (self.federation.clusters[name].api for name in ("c1", "c2"))
         self.target.validators.append(_reject_marked_pods)
+        for cluster in (self.source, self.target):
+            cluster.after = self._delay_response
         await self.run_commands("wait 10s")
+
+    async def _delay_response(self, request):
+        """Let the watch report some writes before their response arrives, as API servers may."""
+        if request.kind is PODS and "slow" in request.name:
+            await asyncio.sleep(2)
 
     async def run_commands(self, *commands):
         for command in commands:
@@ -77,6 +94,8 @@ class Workload:
             self._delete_while_pending,
             self._get_rejected,
             self._get_evicted,
+            self._get_slow_responses,
+            self._get_an_event_while_ending,
             self._remove_the_finalizer,
             self._use_a_config_map_and_a_service,
         )
@@ -177,12 +196,24 @@ class Workload:
         await self.run_commands("delete c1 kube-system/filler")
         await self._delete_later(*names)
 
-    async def _get_evicted(self):
-        name = await self._create("only=c2", prefix="evicted")
+    async def _get_evicted(self, prefix="pod"):
+        name = await self._create("only=c2", prefix)
         await self._wait_for_phase(name, "Running")
-        for pod in (await self.target.list(PODS)).items:
-            if pod.metadata.name == f"c1-default-{name}":
-                await self.target.delete(PODS, pod.metadata.name, namespace="default")
+        await self.run_commands(f"delete c2 default/c1-default-{name} grace=0s")
+
+    async def _get_slow_responses(self):
+        name = await self._create("only=c2 for=1s", prefix="slow")
+        await self._get_evicted(prefix="slow")
+        await self._wait_for_phase(name, "Succeeded")
+        await self.run_commands(f"delete c1 default/{name}")
+
+    async def _get_an_event_while_ending(self):
+        name = await self._create("only=c2")
+        await self._wait_for_phase(name, "Running")
+        await self.run_commands(
+            f"event c2 default/c1-default-{name}: Normal Killing Stopping container main",
+            f"delete c1 default/{name} grace=0s",
+        )
 
     async def _remove_the_finalizer(self):
         name = await self._create("only=c2")
@@ -217,9 +248,15 @@ def _reject_leases(request):
 
 
 def _assert_flat(before, after, *, leak):
-    """Fail if even the smallest later sample exceeds the largest earlier one by ``leak``."""
-    before, after = max(before, key=Counter.total), min(after, key=Counter.total)
-    assert after.total() - before.total() < leak, f"grown: {dict(after - before)}"
+    """Fail if something holds ``leak`` more references in all later samples than in any before."""
+    growth = functools.reduce(operator.and_, after) - functools.reduce(operator.or_, before)
+    leaks = {
+        holder: count
+        for holder, count in growth.items()
+        # The variables of a loop still refer to the last item, whose size varies.
+        if count >= leak + (LAST_ITEM_SIZE if holder.startswith(("variables", "tasks")) else 0)
+    }
+    assert leaks == {}
 
 
 def test_memory_stays_flat_over_many_local_and_remote_pods():
@@ -242,7 +279,7 @@ def test_memory_stays_flat_over_many_local_and_remote_pods():
 
 
 def test_memory_stays_flat_over_many_leader_terms():
-    terms = 6
+    terms = 8
 
     async def scenario():
         workload = Workload()
