@@ -2,6 +2,8 @@
 
 import inspect
 import re
+import subprocess
+import sys
 import textwrap
 from pathlib import Path
 from typing import get_args
@@ -302,6 +304,19 @@ def test_every_promise_of_security_has_tests_that_exist():
     assert rows
     assert all(rows.values())
     assert {test for tests in rows.values() for test in tests} - written_tests() == set()
+
+
+def test_every_promise_of_the_readme_has_tests_in_the_end_to_end_tier():
+    rows = table(sections("tests.md", level=2)["Promises of the README"])
+    listed = [re.findall(r"`(tests/\S+::\S+)`", row[1]) for row in rows]
+    tests = {test for each in listed for test in each}
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "e2e", *tests]
+
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+    assert all(listed)
+    assert done.returncode == 0, done.stderr
+    assert tests - {line.partition("[")[0] for line in done.stdout.splitlines()} == set()
 
 
 def test_the_map_of_layers_names_every_package_and_is_on_the_architecture_page():

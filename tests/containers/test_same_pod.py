@@ -17,29 +17,40 @@ from tools.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
 
+# The end-to-end tier compares these pods, which cover the main features. The soak tier compares all
+# the others.
+SAMPLE = (
+    *("plain", "exit-code", "out-of-memory", "server", "server-unready", "image-missing"),
+    *("env-from-config", "secret-volume", "projected-token", "self-fields", "sidecar", "hooks"),
+)
+NAMES = [pytest.param(name, marks=() if name in SAMPLE else pytest.mark.soak) for name in TEMPLATES]
+IN_BOTH_TIERS = pytest.mark.parametrize(
+    "tier", ["e2e", pytest.param("soak", marks=pytest.mark.soak)]
+)
+
 
 @pytest.fixture(scope="module")
 def runs(federation, request):
     """The runs of the pods that the chosen tests (``pytest -k``) name."""
     tests = [item for item in request.session.items if item.module is request.module]
-    named = {test.callspec.params["name"] for test in tests if hasattr(test, "callspec")}
+    named = {test.callspec.params.get("name") for test in tests if hasattr(test, "callspec")}
     return asyncio.run(all_runs(federation, [name for name in TEMPLATES if name in named]))
 
 
-@pytest.mark.parametrize("name", TEMPLATES)
+@pytest.mark.parametrize("name", NAMES)
 def test_containers_see_the_same_as_in_their_own_cluster(runs, name):
     plain, elected, _ = runs[name]
     assert not elected.unlike(plain)
 
 
-@pytest.mark.parametrize("name", TEMPLATES)
+@pytest.mark.parametrize("name", NAMES)
 def test_people_see_the_same_as_in_the_cluster_where_it_runs(runs, name):
     plain, elected, _ = runs[name]
     assert elected.refused == plain.refused
     assert not elected.differs
 
 
-@pytest.mark.parametrize("name", TEMPLATES)
+@pytest.mark.parametrize("name", NAMES)
 def test_a_pod_that_stays_at_home_is_the_plain_one(runs, name):
     plain, _, home = runs[name]
     assert home.refused == plain.refused
@@ -53,12 +64,14 @@ def test_a_container_that_ran_out_of_memory_says_so(runs, name):
     assert [(each["reason"], each["exitCode"]) for each in ended] == [("OOMKilled", 137)] * 3
 
 
-def test_warnings_about_a_pod_are_shown_where_it_was_created(federation, runs):
+@IN_BOTH_TIERS
+def test_warnings_about_a_pod_are_shown_where_it_was_created(federation, runs, tier):
     missing = asyncio.run(until_empty(lambda: hidden_warnings(federation, placed(runs))))
     assert not missing
 
 
-def test_kubectl_get_prints_the_same_columns(federation, runs):
+@IN_BOTH_TIERS
+def test_kubectl_get_prints_the_same_columns(federation, runs, tier):
     """Pods that fail again and again alternate between two states, so each row has its time."""
     differing = placed(runs)
 
