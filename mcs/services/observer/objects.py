@@ -33,6 +33,8 @@ class ObjectReporter:
 
     def on_room(self, namespace: str) -> None:
         """The quotas of a namespace have room again: publish them with another value."""
+        if namespace not in self._opted_in:
+            return
         self._freed[namespace] = self._freed.get(namespace, 0) + 1
         if not self._resyncing:
             self._publish(
@@ -46,6 +48,8 @@ class ObjectReporter:
         if item.kind == NAMESPACES.name:
             change = self._opted_in.discard if after is None else self._opted_in.add
             change(item.namespace)
+            if after is None:
+                self._freed.pop(item.namespace, None)
         if self._resyncing:
             return
         if after is None and reported:

@@ -110,6 +110,20 @@ async def test_a_namespace_that_opts_in_or_out_takes_its_objects_with_it():
         assert made.reported() == set()
 
 
+async def test_the_quota_counter_of_a_namespace_is_dropped_when_the_namespace_opts_out():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    async with made.running():
+        made.observer.objects.on_room("ci")
+        assert "ci" in made.observer.objects._freed
+
+        await made.change(NAMESPACES, "ci", labels={"multicluster-scheduler": None})
+        await made.settled()
+        made.observer.objects.on_room("ci")
+
+        assert not made.observer.objects._freed
+
+
 async def test_a_resync_reports_every_object_again():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
