@@ -18,7 +18,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import mcs
 from mcs.errors import ClusterError, LeadershipLost, LogLost, McsError, Unavailable
@@ -47,6 +47,7 @@ from mcs.services.retry import retry
 from mcs.settings import AgentSettings
 
 T = TypeVar("T")
+_MAX_WAIT_BEATS: Final = 2  # heartbeat intervals between two terms
 _logger = logging.getLogger(__name__)
 
 
@@ -156,7 +157,9 @@ class Agent:
             self._wait_s = settings.retry_s
         with contextlib.suppress(_StoppedError):
             await self._unless_stopped(self._clock.sleep(self._wait_s))
-        self._wait_s = min(2 * self._wait_s, settings.retry_max_s)
+        # The cluster sends no heartbeats between two terms, so a longer wait could get it lost.
+        longest_s = min(settings.retry_max_s, _MAX_WAIT_BEATS * settings.heartbeat_s)
+        self._wait_s = min(2 * self._wait_s, max(settings.retry_s, longest_s))
 
     async def _lead(self) -> None:
         """Lead until an error ends it, or the agent is stopped."""

@@ -31,7 +31,9 @@ from mcs.services.counters import COUNTERS
 from mcs.services.timestamps import timestamp
 
 BACKOFF_S: Final = 0.05  # after a first failure: a broker's failover takes longer
-MAX_BACKOFF_S: Final = 5.0  # the longest delay after the end of an outage
+# When an outage of the log ends, the rest of the back-off counts as silence of this cluster, in
+# addition to ``max_gap_s``. It must be short, or the scheduler declares the cluster lost.
+MAX_BACKOFF_S: Final = 0.5
 BACKLOG_BYTES: Final = 64 * 1024 * 1024  # beyond it a resync is cheaper than the backlog
 
 Append = Callable[[Sequence[tuple[str, bytes]]], Awaitable[int]]
@@ -183,7 +185,7 @@ class Publisher:
         _logger.debug("appended %d events to %s as %d", len(batch.events), subject, sequence)
 
     async def _insist(self, subject: str, data: bytes) -> int:
-        wait_s = BACKOFF_S
+        wait_s, logged = BACKOFF_S, ""
         while True:
             try:
                 sequence = await self._append([(subject, data)])
@@ -194,7 +196,9 @@ class Publisher:
                 if self._overflowed:
                     raise Unavailable(_OVERFLOW) from error
                 COUNTERS["append_retries", subject] += 1
-                _logger.warning("append to %s: retrying in %.3g s: %s", subject, wait_s, error)
+                level = logging.DEBUG if str(error) == logged else logging.WARNING
+                _logger.log(level, "append to %s: retrying in %.3g s: %s", subject, wait_s, error)
+                logged = str(error)
             await self._clock.sleep(wait_s)
             wait_s = min(2 * wait_s, MAX_BACKOFF_S)
 

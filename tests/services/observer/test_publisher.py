@@ -136,7 +136,7 @@ async def test_the_back_off_grows_to_a_maximum():
         await bench.publisher.publish("capacity", ResyncStarted())
 
     assert bench.clock.slept[:3] == [0.05, 0.1, 0.2]
-    assert max(bench.clock.slept) == 5.0
+    assert max(bench.clock.slept) == 0.5
 
 
 async def test_a_new_channel_begins_with_a_resync_and_asks_the_observer_to_complete_it():
