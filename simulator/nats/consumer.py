@@ -20,6 +20,7 @@ if TYPE_CHECKING:  # imports this module
 
 _S: Final = 1_000_000_000
 TIMEOUT: Final = {"Status": "408", "Description": "Request Timeout"}
+NO_MESSAGES: Final = {"Status": "404", "Description": "No Messages"}
 DELETED: Final = {"Status": "409", "Description": "Consumer Deleted"}
 
 
@@ -59,6 +60,11 @@ class Consumer:
 
     def pull(self, request: dict[str, Any], inbox: str) -> None:
         """A client requests messages."""
+        if request.get("no_wait"):
+            if not self._count():
+                self._server.send(inbox, b"", headers=NO_MESSAGES)
+                return
+            request = request | {"expires": _S}
         pull = _Pull(request, inbox, self._loop.time())
         self._pulls.append(pull)
         self._again_in(pull.heartbeat_s)

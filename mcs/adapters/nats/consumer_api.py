@@ -14,7 +14,7 @@ from mcs.adapters.nats.connection import Connection, status_of
 from mcs.adapters.nats.jetstream_api import (
     ConsumerResponse,
     call_api,
-    last_message,
+    last_on_replica,
     read_error,
     stream_info,
 )
@@ -23,8 +23,8 @@ from mcs.ports import Stored, Stream
 
 NS: Final = 1_000_000_000
 _INACTIVE_S: Final = 60.0
-_REPLICA_LAG_S: Final = 2.0
-"""Any server with a copy of the stream may serve a consumer, a little later than the leader."""
+_MAX_CONSUMERS: Final = 50
+"""Consumers to create in search of the leader. With five replicas, 1 search in 70,000 fails."""
 
 
 class Delivery(NamedTuple):
@@ -55,21 +55,22 @@ def new_name() -> str:
 
 
 async def create_consumer(
-    connection: Connection, stream: Stream, name: str, *, start: int, subject: str
+    connection: Connection, stream: Stream, name: str, *, start: int | None, subject: str
 ) -> str:
-    """Create a consumer that begins at sequence ``start``; returns the server that has it. Raises
-    LogError.
+    """Create a consumer that begins at sequence ``start``, or at the last message if that is None.
+    Returns the server that has the consumer. Raises LogError.
     """
     config: dict[str, object] = {
         "name": name,
         "ack_policy": "none",
-        "deliver_policy": "by_start_sequence",
-        "opt_start_seq": start,
+        "deliver_policy": "last",
         "replay_policy": "instant",
         "mem_storage": True,
         "num_replicas": 1,
         "inactive_threshold": int(_INACTIVE_S * NS),
     }
+    if start is not None:
+        config |= {"deliver_policy": "by_start_sequence", "opt_start_seq": start}
     endpoint = f"CONSUMER.CREATE.{stream}.{name}"
     if subject:
         config["filter_subject"] = subject
@@ -89,27 +90,63 @@ async def delete_consumer(connection: Connection, stream: Stream, name: str) -> 
 async def get_on_subject(
     connection: Connection, stream: Stream, sequence: int, subject: str
 ) -> Stored | None:
-    """One message on ``subject``, for members that may not read the whole stream; None if there is
-    none of that sequence.
+    """Return the message with this sequence if it is on ``subject``, or None.
+
+    This is for members that may not read the whole stream. None is the answer of the leader.
 
     Raises:
-        LogError: as of the API; Unavailable, too, if only a copy lacks it that is not complete yet.
+        NoStream: The stream does not exist.
+        Unavailable: The stream has no established leader that answers.
     """
-    last = await last_message(connection, stream, subject)
-    if last is not None and last.sequence == sequence:  # mostly, and it needs no consumer
+    # The message is usually the last one on its subject, which needs no consumer.
+    last = await last_on_replica(connection, stream, subject)
+    if last is not None and last.sequence == sequence:
         return last
-    name = new_name()
-    server = await create_consumer(connection, stream, name, start=sequence, subject=subject)
-    message = await _pull_one(connection, stream, name)
-    await delete_consumer(connection, stream, name)
-    found = delivery_of(message)
-    if found is not None and found.sequence == sequence:
-        return Stored(sequence, message.subject, found.time_ns, message.data)
-    if found is None and (status := status_of(message)) not in {"404", "408"}:
-        raise Unavailable(f"{stream}: a consumer ended with status {status}")
-    if not (await stream_info(connection, stream)).has_all(server):
-        raise Unavailable(f"{server} still copies {stream}")
-    return None
+    return await _find_message(connection, stream, subject, sequence)
+
+
+async def last_on_subject(connection: Connection, stream: Stream, subject: str) -> Stored | None:
+    """Return the last message on ``subject``, or None.
+
+    A message may come from a replica that lacks newer ones. None is the answer of the leader.
+
+    Raises:
+        NoStream: The stream does not exist.
+        Unavailable: The stream has no established leader that answers.
+    """
+    last = await last_on_replica(connection, stream, subject)
+    if last is not None or not (await stream_info(connection, stream)).cluster.replicas:
+        return last
+    return await _find_message(connection, stream, subject, None)
+
+
+async def _find_message(
+    connection: Connection, stream: Stream, subject: str, sequence: int | None
+) -> Stored | None:
+    """Read the message with a sequence, or the last message on ``subject``, through consumers.
+
+    Any replica can prove that a message exists, but only the leader can prove that it does not.
+    NATS puts a consumer on a random replica, so this creates consumers until one of them delivers
+    the message or is on the leader.
+    """
+    for _ in range(_MAX_CONSUMERS):
+        # The leader is identified before the read. A server that becomes the leader afterwards may
+        # have received the message in between.
+        info = await stream_info(connection, stream)
+        if sequence is not None and not info.state.first_seq <= sequence <= info.state.last_seq:
+            return None
+        name = new_name()
+        server = await create_consumer(connection, stream, name, start=sequence, subject=subject)
+        message = await _pull_one(connection, stream, name)
+        await delete_consumer(connection, stream, name)
+        found = delivery_of(message)
+        if found is not None and sequence in {None, found.sequence}:
+            return Stored(found.sequence, message.subject, found.time_ns, message.data)
+        if found is None and (status := status_of(message)) != "404":
+            raise Unavailable(f"{stream}: a consumer ended with status {status}")
+        if info.is_leader(server):
+            return None
+    raise Unavailable(f"{stream}: NATS put none of {_MAX_CONSUMERS} consumers on the leader")
 
 
 @retry(
@@ -130,7 +167,8 @@ async def _pull_one(connection: Connection, stream: Stream, name: str) -> Msg:
 
     inbox = connection.client.new_inbox()
     endpoint = f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{name}"
-    request = {"batch": 1, "expires": int(_REPLICA_LAG_S * NS)}
+    # A request with an expiry could time out on a slow server that has the message.
+    request = {"batch": 1, "no_wait": True}
     subscription = await connection.subscribe(inbox, receive)
     try:
         await connection.publish(endpoint, msgspec.json.encode(request), reply=inbox)

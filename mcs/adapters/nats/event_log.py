@@ -26,7 +26,7 @@ from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
 from mcs.adapters.nats.connection import Connection, Headers
-from mcs.adapters.nats.consumer_api import get_on_subject
+from mcs.adapters.nats.consumer_api import get_on_subject, last_on_subject
 from mcs.adapters.nats.credentials import Credentials, connect_options, read_tls, redacted
 from mcs.adapters.nats.jetstream_api import (
     REJECTED,
@@ -39,7 +39,6 @@ from mcs.adapters.nats.jetstream_api import (
     decode_response,
     find_gap,
     get_message,
-    last_message,
     read_error,
     stream_info,
 )
@@ -170,11 +169,11 @@ class JetStream:
             return None
         if subject:
             return await get_on_subject(self.connection, stream, sequence, subject)
-        return await get_message(self.connection, stream, sequence)
+        return await get_message(self.connection, stream, {"seq": sequence})
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
         """See ``mcs.ports.EventLog.last``."""
-        return await last_message(self.connection, stream, subject)
+        return await last_on_subject(self.connection, stream, subject)
 
     async def trim(self, stream: Stream, first: int) -> None:
         """See ``mcs.ports.Storage.trim``."""
@@ -240,12 +239,20 @@ class JetStream:
         if error.err_code not in REJECTED or expected_last is None:
             return append_error(error, stream)
         actual = actual_last(error)
-        if actual is None:
-            try:
-                actual = (await self.info(stream)).last
-            except LogError:
-                actual = None  # only for the message; the rejection itself is certain
-        return AppendRejected(expected_last, actual)
+        if actual is not None and actual >= expected_last:
+            return AppendRejected(expected_last, actual)
+        try:
+            last = (await stream_info(self.connection, stream)).state.last_seq
+        except LogError:
+            last = None
+        # A stream that ends too early has lost messages, unless a deposed leader sent the
+        # rejection. In that case, the present leader may have stored the messages.
+        if actual is not None and (last is None or last >= expected_last):
+            return Uncertain(
+                f"{stream}: a server reports that the stream ends at {actual}, "
+                "but the leader does not confirm that"
+            )
+        return AppendRejected(expected_last, last)
 
 
 class _FirstConnect:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Final, TypeVar
 
@@ -97,7 +98,7 @@ class PubAck(ApiResponse, frozen=True):
 
 class StreamState(msgspec.Struct, frozen=True):
     """Number and bytes of a stream's messages, its first and last sequence, and the time of the
-    last one.
+    last one. ``subjects`` counts the messages by subject, if the request had a filter.
     """
 
     messages: int = 0
@@ -105,6 +106,7 @@ class StreamState(msgspec.Struct, frozen=True):
     first_seq: int = 0
     last_seq: int = 0
     last_ts: str = _NEVER
+    subjects: dict[str, int] | None = None
 
 
 class StreamConfig(msgspec.Struct, frozen=True):
@@ -130,9 +132,13 @@ class Replica(msgspec.Struct, frozen=True):
 
 
 class Group(msgspec.Struct, frozen=True):
-    """The servers that keep a stream or a consumer; one without a cluster has no names."""
+    """The servers that keep a stream or a consumer; one without a cluster has no names.
+
+    Only a leader that has applied the messages of all earlier leaders sets ``leader_since``.
+    """
 
     leader: str = ""
+    leader_since: str | None = None
     replicas: tuple[Replica, ...] = ()
 
     @property
@@ -159,9 +165,16 @@ class StreamInfoResponse(ApiResponse, frozen=True):
         """Seconds since the last message, by the server's clock."""
         return (time_ns(self.ts) - time_ns(self.state.last_ts)) / 1e9
 
+    def is_leader(self, server: str) -> bool:
+        """Return whether a consumer's server leads the stream. A single server may have no name."""
+        return not server or server == self.cluster.leader
+
     def has_all(self, server: str, *, but: int = 0) -> bool:
         """Whether the copy on ``server`` has all messages, but for so many of the newest. One that
         is new, or was away, may serve readers while it still copies the others (seen with 2.15).
+
+        This is a hint for choosing a server. It never proves that a message is missing, because
+        the leader also reports a damaged replica as current.
         """
         return not any(
             each.name == server and not each.current and not 0 < each.lag <= but
@@ -213,14 +226,30 @@ async def call_api(
         raise Unavailable(str(error)) from error
 
 
-async def stream_info(connection: Connection, stream: Stream) -> StreamInfoResponse:
-    """A stream's configuration and state, from its leader. Raises LogLost, Unavailable."""
-    response = await call_api(connection, f"STREAM.INFO.{stream}", StreamInfoResponse)
+async def stream_info(
+    connection: Connection, stream: str, *, subjects: str = ""
+) -> StreamInfoResponse:
+    """Return a stream's configuration and state, as its leader reports them.
+
+    Args:
+        connection: The connection to NATS.
+        stream: The name of the stream.
+        subjects: A filter for the subjects to list in the state. By default, none are listed.
+
+    Raises:
+        NoStream: The stream does not exist.
+        Unavailable: No server answered, or the server that answered may have an outdated copy.
+    """
+    request = {"subjects_filter": subjects} if subjects else None
+    response = await call_api(connection, f"STREAM.INFO.{stream}", StreamInfoResponse, request)
     if response.error is not None:
         raise read_error(response.error, stream)
     if not response.cluster.leads:
         await connection.leave_server("it has lost the others")
         raise Unavailable(f"{stream}: the server that answers has lost the others")
+    # Around an election, a follower or a leader that is still catching up may answer, too.
+    if response.cluster.replicas and not response.cluster.leader_since:
+        raise Unavailable(f"{stream}: the server that answers is not the established leader")
     return response
 
 
@@ -240,8 +269,10 @@ def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
     )
 
 
-async def last_message(connection: Connection, stream: Stream, subject: str) -> Stored | None:
-    """The last message on ``subject``, from any replica; None if there is none.
+async def last_on_replica(connection: Connection, stream: Stream, subject: str) -> Stored | None:
+    """Return the last message on ``subject`` that an arbitrary replica has, or None.
+
+    The replica may be behind the leader, so None does not prove that there is no such message.
 
     Raises:
         LogLost: the stream does not exist.
@@ -263,16 +294,32 @@ async def last_message(connection: Connection, stream: Stream, subject: str) -> 
     raise Unavailable(f"{stream}: the last message on {subject} cannot be read: {headers}")
 
 
-async def get_message(connection: Connection, stream: Stream, sequence: int) -> Stored | None:
-    """One message, from the stream's leader; None if it does not exist.
+async def get_message(
+    connection: Connection, stream: str, query: Mapping[str, object]
+) -> Stored | None:
+    """Return one message from the stream's leader, or None if the message does not exist.
+
+    Args:
+        connection: The connection to NATS.
+        stream: The name of the stream.
+        query: The body of the STREAM.MSG.GET request, such as ``{"seq": 7}``.
 
     Raises:
-        LogLost: the stream does not exist.
-        Unavailable: no response.
+        NoStream: The stream does not exist.
+        Unavailable: The stream has no established leader that answers.
     """
-    response = await call_api(
-        connection, f"STREAM.MSG.GET.{stream}", MessageResponse, {"seq": sequence}
-    )
+    if (found := await _request_message(connection, stream, query)) is not None:
+        return found
+    # A deposed leader keeps answering until it notices the election, and this response does not
+    # name its sender. So confirm that an established leader answers, and repeat the request.
+    await stream_info(connection, stream)
+    return await _request_message(connection, stream, query)
+
+
+async def _request_message(
+    connection: Connection, stream: str, query: Mapping[str, object]
+) -> Stored | None:
+    response = await call_api(connection, f"STREAM.MSG.GET.{stream}", MessageResponse, query)
     if response.error is not None:
         if response.error.err_code == MESSAGE_NOT_FOUND:
             return None
@@ -282,7 +329,7 @@ async def get_message(connection: Connection, stream: Stream, sequence: int) -> 
     return to_stored(response.message)
 
 
-def read_error(error: ApiError, stream: Stream) -> LogError:
+def read_error(error: ApiError, stream: str) -> LogError:
     """The mcs error for an API error of a read."""
     if error.err_code == STREAM_NOT_FOUND:
         return NoStream(f"there is no stream {stream}; `mcs streams apply` creates it")

@@ -21,17 +21,16 @@ import msgspec
 
 from mcs.adapters.nats.connection import Connection, Headers
 from mcs.adapters.nats.jetstream_api import (
-    MESSAGE_NOT_FOUND,
     STREAM_NOT_FOUND,
     ApiError,
     ApiResponse,
-    MessageResponse,
     PubAck,
     call_api,
     decode_response,
-    to_stored,
+    get_message,
+    stream_info,
 )
-from mcs.errors import BadSnapshot, LogError, Unavailable
+from mcs.errors import BadSnapshot, LogError, NoStream, Unavailable
 from mcs.ports import Stored
 
 BUCKET: Final = "mcs-snapshots"
@@ -39,6 +38,7 @@ STREAM: Final = f"OBJ_{BUCKET}"
 CHUNKS: Final = f"$O.{BUCKET}.C."
 METAS: Final = f"$O.{BUCKET}.M."
 
+_NO_STORE: Final = f"there is no object store {BUCKET}; `mcs streams apply` creates it"
 _CHUNK_BYTES: Final = 128 * 1024
 _LEVEL: Final = 1  # of zlib: a third more bytes than level 9, in a tenth of the time
 _ORPHAN_AGE_NS: Final = 600 * 1_000_000_000  # younger chunks may be of a save in progress
@@ -55,14 +55,6 @@ class _Meta(msgspec.Struct, kw_only=True):
     digest: str
     description: str = "state of the mcs scheduler; zlib"
     deleted: bool = False
-
-
-class _Subjects(msgspec.Struct, frozen=True):
-    subjects: dict[str, int] | None = None
-
-
-class _SubjectsResponse(ApiResponse, frozen=True):
-    state: _Subjects = _Subjects()
 
 
 class JetStreamSnapshots:
@@ -141,22 +133,20 @@ class JetStreamSnapshots:
         return _decode(message) if message is not None else None
 
     async def _subjects(self, prefix: str) -> list[str]:
-        request = {"subjects_filter": prefix + ">"}
-        endpoint = f"STREAM.INFO.{STREAM}"
-        response = await call_api(self._connection, endpoint, _SubjectsResponse, request)
-        _check(response.error)
+        try:
+            response = await stream_info(self._connection, STREAM, subjects=prefix + ">")
+        except NoStream as error:
+            raise Unavailable(_NO_STORE) from error
         return sorted(response.state.subjects or {})
 
     async def _last(self, subject: str) -> Stored | None:
         return await self._get({"last_by_subj": subject})
 
     async def _get(self, request: dict[str, object]) -> Stored | None:
-        endpoint = f"STREAM.MSG.GET.{STREAM}"
-        response = await call_api(self._connection, endpoint, MessageResponse, request)
-        if response.error is not None and response.error.err_code == MESSAGE_NOT_FOUND:
-            return None
-        _check(response.error)
-        return to_stored(response.message) if response.message is not None else None
+        try:
+            return await get_message(self._connection, STREAM, request)
+        except NoStream as error:
+            raise Unavailable(_NO_STORE) from error
 
     async def _publish(self, subject: str, data: bytes, headers: Headers | None = None) -> None:
         reply = await self._connection.request(subject, data, headers=headers)
@@ -200,5 +190,5 @@ def _check(error: ApiError | None) -> None:
     if error is None:
         return
     if error.err_code == STREAM_NOT_FOUND:
-        raise Unavailable(f"there is no object store {BUCKET}; `mcs streams apply` creates it")
+        raise Unavailable(_NO_STORE)
     raise Unavailable(f"{STREAM}: {error.description} ({error.err_code})")

@@ -44,6 +44,10 @@ _FIRST_BACKOFF_S: Final = 0.05
 _MAX_BACKOFF_S: Final = 2.0
 
 
+class _IncompleteReplicaError(Unavailable):
+    """NATS put a consumer on a replica that is still catching up."""
+
+
 class JetStreamReader:
     """See ``mcs.ports.Reader``. Only one task may call ``next`` at a time."""
 
@@ -154,6 +158,10 @@ class JetStreamReader:
                     self._fail(error)
                 loss = str(error)
                 await asyncio.sleep(_CONFIRM_LOSS_S)
+            except _IncompleteReplicaError as error:
+                # The next consumer gets a random server again, so a longer wait would not help.
+                logger.info("reading %s: %s; trying another server", self._stream, error)
+                await asyncio.sleep(_FIRST_BACKOFF_S)
             except LogError as error:
                 lasts = backoff_s == _MAX_BACKOFF_S and str(error) != told
                 told = str(error) if lasts else told
@@ -209,7 +217,7 @@ class JetStreamReader:
                 f"{self._stream} ends at {last}, before position {self._position}; {LOST}"
             )
         if not info.has_all(consumer.server, but=_MAX_LAG):
-            raise Unavailable(f"{consumer.server} still copies the stream")
+            raise _IncompleteReplicaError(f"{consumer.server} still copies the stream")
         self._check_first(info.state.first_seq, self._verified)
         await self._check_newest(info.state.first_seq)
         self._identity = identity
@@ -240,7 +248,7 @@ class JetStreamReader:
             await consumer.pull(len(self._buffer), self._buffer_bytes)
         logger.info("reading %s after %d: %s", self._stream, self._position, consumer.broken)
         if consumer.gap:
-            self._check_gap()
+            await self._check_gap(consumer)
 
     async def _compare(self, consumer: Consumer) -> None:
         """Stop a consumer that has not moved since the last look although the leader had more then:
@@ -254,10 +262,20 @@ class JetStreamReader:
             info = await stream_info(self._connection, self._stream)
             self._leader_last = info.state.last_seq
 
-    def _check_gap(self) -> None:
-        """Fail at the second gap after the same position: the first may have been a message lost
-        on its way, the second is in the stream.
+    async def _check_gap(self, consumer: Consumer) -> None:
+        """Fail when the leader has skipped the same position twice.
+
+        The first gap may be a message that was lost in transit. A gap on a follower only shows
+        that this follower's copy is damaged.
         """
+        if not (await stream_info(self._connection, self._stream)).is_leader(consumer.server):
+            logger.warning(
+                "the copy of %s on %s lacks messages after %d; reading from another server",
+                self._stream,
+                consumer.server,
+                self._position,
+            )
+            return
         if self._gap_at == self._position:
             text = f"{self._stream} misses messages after {self._position}; {LOST}"
             self._fail(LogLost(text))
@@ -290,7 +308,7 @@ class JetStreamReader:
                 self._connection, self._stream, newest.sequence, newest.subject
             )
         else:
-            found = await get_message(self._connection, self._stream, newest.sequence)
+            found = await get_message(self._connection, self._stream, {"seq": newest.sequence})
         if found != newest:
             raise LogLost(f"{self._stream} {newest.sequence} is missing or was changed; {LOST}")
 
