@@ -74,17 +74,26 @@ def answer_once(log, endpoint, response=None, headers=None):
 
 
 @contextlib.asynccontextmanager
-async def open_log():
-    async with embedded_server() as server:
-        log = await connect(server.url)
-        await apply_streams(log)
+async def connect_to(server):
+    log = await connect(server.url)
+    try:
         yield log
+    finally:
         await log.close()
 
 
+@contextlib.asynccontextmanager
+async def open_log():
+    async with embedded_server() as server, connect_to(server) as log:
+        await apply_streams(log)
+        yield log
+
+
 async def test_a_replica_that_catches_up_just_after_a_read_hides_no_message(tmp_path):
-    async with NatsCluster(tmp_path, configuration=SLOW_CATCH_UP) as cluster:
-        log = await connect(cluster.url)
+    async with (
+        NatsCluster(tmp_path, configuration=SLOW_CATCH_UP) as cluster,
+        connect_to(cluster) as log,
+    ):
         await retry(lambda: apply_streams(log))
         for number in range(8_000):
             await log.connection.publish("mcs.obs.c2.cluster", b"x")
@@ -110,12 +119,10 @@ async def test_a_replica_that_catches_up_just_after_a_read_hides_no_message(tmp_
 
         log.connection.wait_for_reply = delay_empty_reply
         await eventually(read_from_new_replica, ignoring=(Unavailable,))
-        await log.close()
 
 
-async def damage_follower(cluster, last_messages):
+async def damage_follower(cluster, log, last_messages):
     """Restart a follower of OBSERVATIONS without the last messages, and wait until it serves."""
-    log = await connect(cluster.url)
     name = (await wait_for_replicas(log))[0].name
     follower = next(server for server in cluster.servers if server.name == name)
 
@@ -132,16 +139,14 @@ async def damage_follower(cluster, last_messages):
     await follower.start()
     await eventually(gets_consumers, ignoring=(Unavailable,))
     await wait_for_replicas(log)
-    await log.close()
 
 
 async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path, caplog):
-    async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster:
-        log = await connect(cluster.url)
+    async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster, connect_to(cluster) as log:
         await retry(lambda: apply_streams(log, replicas=3))
         await wait_for_replicas(log)
         stored = [await store(log, b"%d" % number * 50) for number in range(10)]
-        await damage_follower(cluster, stored[-3:])
+        await damage_follower(cluster, log, stored[-3:])
         last = await store(log, b"after the gap")
 
         async def read_all():
@@ -166,7 +171,6 @@ async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path,
 
         assert await retry(read_last_from_empty_replica) == last
         assert await retry(lambda: log.last(OBS, "mcs.obs.c2.cluster")) is None
-        await log.close()
 
 
 async def test_a_reader_does_not_back_off_from_replicas_that_catch_up(monkeypatch):
