@@ -15,6 +15,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import AppendRejected, BadSettings, Unavailable, Uncertain
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
+from tests.attacks.federation import CLUSTERS, running_server
 from tests.chaos.conftest import ALWAYS
 from tests.chaos.damage import cut, stream_folder
 from tools.nats_cluster import NatsCluster
@@ -180,6 +181,19 @@ async def test_a_reader_does_not_back_off_from_replicas_that_catch_up(monkeypatc
     async with open_log() as log:
         stored = await store(log, b"1")
         assert await (await log.read(OBS)).next(timeout_s=30) == [stored]
+
+
+async def test_the_credentials_of_a_cluster_suffice_to_confirm_that_a_message_is_missing(tmp_path):
+    async with running_server(tmp_path) as federation:
+        log = await federation.connect(CLUSTERS[0])
+        prefix = f"mcs.obs.{CLUSTERS[0].name}"
+        subject = f"{prefix}.cluster"
+        first = await log.append([(subject, b"first")])
+        await log.append([(subject, b"second")])
+        other = await log.append([(f"{prefix}.capacity", b"other")])
+        assert (await log.get(OBS, first, subject)).data == b"first"
+        assert await log.get(OBS, other, subject) is None
+        assert await log.last(OBS, f"{prefix}.proxy") is None
 
 
 async def test_a_deposed_leader_hides_no_message():
