@@ -26,7 +26,7 @@ from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
 from mcs.adapters.nats.connection import Connection, Headers
-from mcs.adapters.nats.consumer_api import get_on_subject
+from mcs.adapters.nats.consumer_api import get_on_subject, last_on_subject
 from mcs.adapters.nats.credentials import Credentials, connect_options, read_tls, redacted
 from mcs.adapters.nats.jetstream_api import (
     REJECTED,
@@ -39,7 +39,6 @@ from mcs.adapters.nats.jetstream_api import (
     decode_response,
     find_gap,
     get_message,
-    last_message,
     read_error,
     stream_info,
 )
@@ -117,7 +116,7 @@ class JetStream:
         self.connection = connection
         self.snapshots = JetStreamSnapshots(connection)
         self._readers: list[JetStreamReader] = []
-        self._responders: list[Responder] = []
+        self._responders: set[Responder] = set()
 
     @property
     def disconnects(self) -> int:
@@ -170,11 +169,11 @@ class JetStream:
             return None
         if subject:
             return await get_on_subject(self.connection, stream, sequence, subject)
-        return await get_message(self.connection, stream, sequence)
+        return await get_message(self.connection, stream, {"seq": sequence})
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
         """See ``mcs.ports.EventLog.last``."""
-        return await last_message(self.connection, stream, subject)
+        return await last_on_subject(self.connection, stream, subject)
 
     async def trim(self, stream: Stream, first: int) -> None:
         """See ``mcs.ports.Storage.trim``."""
@@ -197,16 +196,27 @@ class JetStream:
     ) -> Callable[[], Awaitable[None]]:
         """See ``mcs.ports.Requests.answer``."""
         responder = Responder(self.connection, reply)
-        await responder.start(subject)
-        self._responders.append(responder)
-        return responder.stop
+
+        async def stop() -> None:
+            # The responder refers to its handler, and through it to all state of a leader term.
+            self._responders.discard(responder)
+            await responder.stop()
+
+        self._responders.add(responder)
+        try:
+            await responder.start(subject)
+        except BaseException:
+            # The caller cannot stop a responder that has subscribed but failed to start.
+            await stop()
+            raise
+        return stop
 
     async def close(self) -> None:
         """Close readers, responders and the connection."""
         for reader in self._readers:
             await reader.close()
-        for responder in self._responders:
-            await responder.stop()
+        while self._responders:
+            await self._responders.pop().stop()
         await self.connection.close()
 
     async def _append_batch(self, messages: Sequence[tuple[str, bytes]], fence: Headers) -> PubAck:
@@ -240,12 +250,20 @@ class JetStream:
         if error.err_code not in REJECTED or expected_last is None:
             return append_error(error, stream)
         actual = actual_last(error)
-        if actual is None:
-            try:
-                actual = (await self.info(stream)).last
-            except LogError:
-                actual = None  # only for the message; the rejection itself is certain
-        return AppendRejected(expected_last, actual)
+        if actual is not None and actual >= expected_last:
+            return AppendRejected(expected_last, actual)
+        try:
+            last = (await stream_info(self.connection, stream)).state.last_seq
+        except LogError:
+            last = None
+        # A stream that ends too early has lost messages, unless a deposed leader sent the
+        # rejection. In that case, the present leader may have stored the messages.
+        if actual is not None and (last is None or last >= expected_last):
+            return Uncertain(
+                f"{stream}: a server reports that the stream ends at {actual}, "
+                "but the leader does not confirm that"
+            )
+        return AppendRejected(expected_last, last)
 
 
 class _FirstConnect:
