@@ -20,6 +20,7 @@ from tests.control_planes.pods import path, pod
 
 pytestmark = [
     pytest.mark.kubernetes,
+    pytest.mark.soak,
     pytest.mark.live,
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
 ]

@@ -14,7 +14,7 @@ from tests.containers.recipes import allow_exec
 from tests.containers.runs import ELECTED, PODS
 from tools import parts
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd")]
 
 COUNT = "i=0; while [ $i -lt 60 ]; do i=$((i+1)); echo $i; sleep 0.5; done"
 COUNTED = "".join(f"{number}\n" for number in range(1, 61))

@@ -27,7 +27,7 @@ from tools import parts
 from tools.federation import Federation
 from tools.free_ports import reserve_port
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 REGISTRATION = "/apis/admissionregistration.k8s.io/v1"
 WEBHOOK = f"{REGISTRATION}/mutatingwebhookconfigurations/mcs-elected-pods"

@@ -12,7 +12,7 @@ from tests.control_planes.pods import condition, path, plain, pod
 from tools.commands import Options
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 NODE = "/api/v1/nodes/mcs-c2"
 DELEGATES = "multicluster.admiralty.io/source=c1"

@@ -17,6 +17,7 @@ from tools.free_ports import reserve_port
 
 pytestmark = [
     pytest.mark.kubernetes,
+    pytest.mark.soak,
     # When a server is killed during a TLS handshake, Python's ssl leaks the socket.
     pytest.mark.filterwarnings("ignore:.*SSLSocket:pytest.PytestUnraisableExceptionWarning"),
 ]

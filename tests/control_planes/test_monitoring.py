@@ -15,7 +15,7 @@ from tests.otlp_collector import VARIABLE, collecting
 from tools.federation import Federation
 from tools.prometheus import Prometheus
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("prometheus")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("prometheus")]
 
 NAMESPACE = "seen"
 EMPTY_WHEN_HEALTHY = {"Retries", "Skipped, missing and dropped"}

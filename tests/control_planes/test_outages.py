@@ -26,7 +26,10 @@ OPTIONS = Options(
 )
 CANARY = "canary"  # the node's name
 LOST_AFTER_S = 10
-OUTAGES = ("nats killed", "nats frozen", "scheduler killed", "source agent killed")
+OUTAGES = (
+    pytest.param("nats killed", marks=pytest.mark.soak),
+    *("nats frozen", "scheduler killed", "source agent killed"),
+)
 
 
 @pytest.fixture(scope="module")

@@ -21,6 +21,7 @@ from tools.federation import Federation
 
 pytestmark = [
     pytest.mark.kubernetes,
+    pytest.mark.soak,
     # When a server is killed during a TLS handshake, Python's ssl leaks the socket.
     pytest.mark.filterwarnings("ignore:.*SSLSocket:pytest.PytestUnraisableExceptionWarning"),
 ]

@@ -11,7 +11,7 @@ from tests.control_planes.replayed_log import proxy, replayed_log
 from tests.log_builder import excluded
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 NAMESPACE = "team"
 

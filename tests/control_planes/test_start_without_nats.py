@@ -10,7 +10,7 @@ from tests.control_planes.pods import path, pod
 from tools.api import Api
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 
 @pytest.fixture(scope="module")

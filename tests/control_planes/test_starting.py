@@ -12,7 +12,7 @@ from tests.control_planes.pod_messages import condition, event_messages
 from tests.control_planes.pods import path, pod
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 SLOW = {"kwok.mcs/start-after": "1h"}
 MISSING = 'secret "x" not found'

@@ -21,7 +21,7 @@ from tests.control_planes.pods import path, pod
 from tools.api import ApiError
 from tools.federation import Federation
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("git")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("git")]
 
 REPOSITORY = Path(__file__).parents[2]
 PREVIOUS = os.environ.get("MCS_PREVIOUS", "HEAD~1")

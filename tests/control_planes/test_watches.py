@@ -14,7 +14,7 @@ from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.replayed_log import nodes, proxy, replayed_log, used
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 NAMESPACE = "default"
 

@@ -70,6 +70,7 @@ def test_a_forecast_in_words(likely_s, within_s, text):
     assert forecast_text(Forecast(likely_s=likely_s, within_s=within_s)) == text
 
 
+@pytest.mark.simulator
 def test_nine_in_ten_hold_on_workloads_that_were_not_used_to_tune_it():
     found = cases("steady", HELD_OUT, pods=700, most=5)
     made, share = held(found, "within_s")

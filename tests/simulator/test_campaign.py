@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from simulator.campaign import BLOCK, Block, run_block, run_seeds, silenced
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
@@ -22,6 +24,7 @@ def test_a_block_has_the_sums_of_its_runs():
     assert block.fault_counts
 
 
+@pytest.mark.simulator
 def test_a_campaign_resumes_from_its_journal(tmp_path):
     journal = tmp_path / "sim" / "journal.jsonl"
     whole = list(run_seeds(1, 3, jobs=1, journal=journal))

@@ -13,7 +13,7 @@ from tools.api import Api, ApiError
 from tools.controlplane import ControlPlane, KubectlFailed, Options
 from tools.polling import eventually
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 PODS = "/api/v1/namespaces/default/pods"
 AGAIN_S = 90.0  # controllers look for a server that died at longer and longer intervals

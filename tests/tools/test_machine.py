@@ -12,7 +12,7 @@ from tools.controlplane import ControlPlane, NodeOptions
 from tools.machine import Machine
 from tools.polling import eventually
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd")]
 
 POD = """
 apiVersion: v1

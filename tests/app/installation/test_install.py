@@ -16,7 +16,12 @@ import yaml
 from tools.free_ports import reserve_port
 from tools.new_clusters import NewClusters
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd"), pytest.mark.in_order]
+pytestmark = [
+    pytest.mark.kubernetes,
+    pytest.mark.soak,
+    pytest.mark.needs("containerd"),
+    pytest.mark.in_order,
+]
 
 INSTALL = "mcs install kind-c1 kind-c2 --open-namespace default"
 ELECT = "--annotations multicluster.admiralty.io/elect="

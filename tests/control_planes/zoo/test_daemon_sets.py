@@ -14,7 +14,7 @@ from tests.control_planes.zoo.workloads import (
     workload,
 )
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 LINUX = {"kubernetes.io/os": "linux"}
 PLACES = {

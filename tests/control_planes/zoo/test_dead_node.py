@@ -13,7 +13,7 @@ from tests.control_planes.zoo.announced_targets import announce
 from tools.commands import Options
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 TARGETS = [f"t{number}" for number in range(5)]
 QUICK = Options(

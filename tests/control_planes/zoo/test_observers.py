@@ -7,7 +7,7 @@ import pytest
 
 from tests.control_planes.zoo.workloads import APP, EVERYTHING, rollout, workload
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 CORES = {"m": 0.001, "": 1}
 

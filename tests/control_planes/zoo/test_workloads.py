@@ -13,7 +13,7 @@ from tests.control_planes.zoo.workloads import (
     workload,
 )
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 ANTI_AFFINITY = {
     "podAntiAffinity": {
