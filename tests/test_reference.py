@@ -78,11 +78,11 @@ def test_every_command_line_in_the_documentation_names_commands_and_options_that
 
 
 def test_every_make_target_in_the_documentation_exists():
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    targets = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     asked = {
         target
         for page in PAGES
-        for target in re.findall(r"(?:`|\$ )make ([a-z-]+)", page.read_text())
+        for target in re.findall(r"(?:`|\$ )make ([a-z0-9-]+)", page.read_text())
     }
 
     assert asked

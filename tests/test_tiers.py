@@ -64,12 +64,26 @@ def test_a_test_whose_tool_cannot_be_installed_fails_and_the_others_run(tmp_path
     assert "python -m tools.requirements fish" in done.stdout
 
 
-def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path):
-    module = (
-        "import threading, tests.tiers\n"
-        "tests.tiers.TIME_LIMITS_S['fast'] = 0.2\n"
-        "def test_hangs(): threading.Event().wait()\n"
-    )
+HANGING = """
+import asyncio, threading, tests.tiers
+
+tests.tiers.TIME_LIMITS_S["fast"] = 0.2
+
+async def block():
+    threading.Event().wait()
+
+async def wait_with_background_task():
+    task = asyncio.create_task(block())
+    await asyncio.Event().wait()
+
+def test_hangs():
+    asyncio.run({}())
+"""
+
+
+@pytest.mark.parametrize("function", ["block", "wait_with_background_task"])
+def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path, function):
+    module = HANGING.format(function)
 
     done = run_pytest(tmp_path, module)
 

@@ -7,6 +7,8 @@
 The tier follows from a test's marks alone, so it does not depend on what is installed.
 """
 
+import signal
+
 import pytest
 
 from tools import requirements
@@ -48,6 +50,19 @@ def pytest_itemcollected(item):
         item.add_marker(tier)
     if not item.get_closest_marker("timeout"):
         item.add_marker(pytest.mark.timeout(TIME_LIMITS_S[tier]))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_timeout_set_timer(settings):
+    """Repeat the alarm of a test that is past its limit.
+
+    The alarm raises an exception in whatever code is running. If that is a background task of
+    asyncio, only that task ends, and the test would hang forever.
+    """
+    result = yield
+    if signal.getitimer(signal.ITIMER_REAL)[0]:
+        signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout / 4)
+    return result
 
 
 @pytest.hookimpl(tryfirst=True)
