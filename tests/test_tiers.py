@@ -67,7 +67,7 @@ def test_a_test_whose_tool_cannot_be_installed_fails_and_the_others_run(tmp_path
 HANGING = """
 import asyncio, threading, tests.tiers
 
-tests.tiers.TIME_LIMITS_S["fast"] = 0.2
+tests.tiers.TIME_LIMITS_S["fast"] = 4
 
 async def block():
     threading.Event().wait()
@@ -85,10 +85,10 @@ def test_hangs():
 def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path, function):
     module = HANGING.format(function)
 
-    done = run_pytest(tmp_path, module)
+    done = run_pytest(tmp_path, module, "--tb=line")
 
     assert done.returncode == 1
-    assert "Timeout (>0.2s)" in done.stdout
+    assert "Timeout (>4.0s)" in done.stdout
 
 
 def test_tests_are_skipped_only_for_a_kubernetes_version_or_an_operating_system():

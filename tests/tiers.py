@@ -61,7 +61,7 @@ def pytest_timeout_set_timer(settings):
     """
     result = yield
     if signal.getitimer(signal.ITIMER_REAL)[0]:
-        signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout / 4)
+        signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout)
     return result
 
 

@@ -25,7 +25,7 @@ async def create(api, kind, name="a", **fields):
 
 
 async def update(api, kind, metadata, **fields):
-    patch = copy_patch(copy_manifest(fields, KEYS, source="c1", name="a"), metadata.uid)
+    patch = copy_patch(copy_manifest(fields, KEYS, source="c1", name="a"), metadata)
     return await api.cluster.patch(
         KINDS[kind], metadata.name, patch, namespace=api.namespace, type=Patch.STRATEGIC
     )
@@ -41,10 +41,10 @@ async def test_an_update_replaces_all_content(api, kind):
         made = await create(api, kind, data={"gone": ONE, "kept": ONE})
         typed = {"type": "Opaque"} if kind == "Secret" else {}
 
-        await update(api, kind, made, data={"kept": TWO, "new": ONE})
+        updated = await update(api, kind, made, data={"kept": TWO, "new": ONE})
         assert await read(api, kind, made) == {"data": {"kept": TWO, "new": ONE}, **typed}
 
-        await update(api, kind, made, immutable=True)
+        await update(api, kind, updated.metadata, immutable=True)
         assert await read(api, kind, made) == {"immutable": True, **typed}
 
 
@@ -91,6 +91,14 @@ async def test_an_update_of_another_object_fails(api):
         await create(api, "Secret", data={"a": TWO})
         with pytest.raises(Conflict):
             await update(api, "Secret", made, data={"a": ONE})
+
+
+async def test_an_update_fails_if_the_copy_has_changed_since_it_was_read(api):
+    async with api:
+        made = await create(api, "Secret", data={"a": ONE})
+        await update(api, "Secret", made, data={"a": TWO})
+        with pytest.raises(Conflict):
+            await update(api, "Secret", made, data={"b": ONE})
 
 
 async def test_lists_have_the_metadata(api):
