@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from mcs.events.constraints import Constraints, Taint, Term, Toleration
+from mcs.decisions.taints import tolerated
+from mcs.events.constraints import Constraints, Term
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.projections.nodes import NodeState
 from mcs.quantities import PODS, Resources
@@ -59,21 +60,6 @@ def replicas(requests: Resources, node: NodeState, used: Mapping[str, int]) -> t
 def fits_empty(requests: Resources, constraints: Constraints, node: NodeState) -> bool:
     """Whether the node would take such a pod if nothing else ran there."""
     return replicas(requests, node, {})[0] > 0 and not filter_reason(constraints, node)
-
-
-def tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
-    """Whether a toleration matches the taint (k8s.io/api/core/v1, ToleratesTaint)."""
-    return any(_tolerates(toleration, taint) for toleration in tolerations)
-
-
-def _tolerates(toleration: Toleration, taint: Taint) -> bool:
-    if toleration.effect and toleration.effect != taint.effect:
-        return False
-    if toleration.key and toleration.key != taint.key:
-        return False
-    if toleration.operator == "Exists":
-        return True
-    return bool(toleration.key) and toleration.value == taint.value
 
 
 def _term(term: Term, node: NodeState) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from mcs.decisions.node_fit import tolerated
+from mcs.decisions.taints import tolerated
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PodSpec, TolerationSpec
 from mcs.kubernetes.pods.constraints import to_toleration

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.node_fit import tolerated
+from mcs.decisions.taints import tolerated
 from mcs.events.constraints import Taint
 from mcs.kubernetes.observations import proxy_observed
 from mcs.kubernetes.pods.templates import pod_templates

@@ -1,0 +1,23 @@
+"""Matches tolerations against taints.
+
+Agents use this module too, so it must not import the node projections, which load numpy.
+"""
+
+from __future__ import annotations
+
+from mcs.events.constraints import Taint, Toleration
+
+
+def tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
+    """Whether a toleration matches the taint (k8s.io/api/core/v1, ToleratesTaint)."""
+    return any(_tolerates(toleration, taint) for toleration in tolerations)
+
+
+def _tolerates(toleration: Toleration, taint: Taint) -> bool:
+    if toleration.effect and toleration.effect != taint.effect:
+        return False
+    if toleration.key and toleration.key != taint.key:
+        return False
+    if toleration.operator == "Exists":
+        return True
+    return bool(toleration.key) and toleration.value == taint.value
