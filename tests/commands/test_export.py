@@ -186,6 +186,7 @@ def test_an_export_of_an_export_is_the_same(run, folder, tmp_path):
     assert run("log", "--all", "--log", tmp_path / "copy") == run("log", "--all", "--log", folder)
 
 
+@pytest.mark.e2e
 def test_an_export_killed_and_restarted_several_times_is_complete(run, loop, tmp_path):
     """Kills a real process again and again, each time after one more file than before."""
     messages = [(f"mcs.dec.c{number % 9}.s", b"%5d" % number * 200) for number in range(15_000)]

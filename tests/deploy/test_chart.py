@@ -211,7 +211,7 @@ async def test_a_release_is_upgraded_and_leaves_nothing_behind():
             "mcs-agent": 1,
             "mcs-cert-controller": 1,
         }
-        assert len(trusted) == 3
+        assert len(trusted) == 4
         assert all(trusted), "the upgrade removed what the cert-controller had written"
         assert await everything(plane) == before
 

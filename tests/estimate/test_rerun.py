@@ -53,6 +53,7 @@ async def test_without_a_change_it_gives_what_happened(at):
 
 @pytest.mark.parametrize("at", ["", "dec:40"])
 @pytest.mark.parametrize("seed", [*range(5), 18])  # 18: a pod ends in the moment of its binding
+@pytest.mark.e2e
 async def test_it_gives_what_happened_although_real_parts_lag_and_choose_nodes(seed, at):
     recording = await recorded(Lagging(seed, pods=120), at)
     again = rerun(recording, Change())

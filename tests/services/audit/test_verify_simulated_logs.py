@@ -29,6 +29,7 @@ def log_of(result):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.e2e
 def test_logs_of_simulated_failures_pass_verification(seed):
     plan = generate_plan(seed)
     result = run(plan, keep_trace=True)
