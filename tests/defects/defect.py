@@ -32,6 +32,11 @@ class Defect(NamedTuple):
     caught_by: tuple[str, ...]
     edits: tuple[Edit, ...]
 
+    @property
+    def is_in_nats_adapter(self):
+        modules = (getattr(edit.function, "__module__", "") for edit in self.edits)
+        return all(module.startswith("mcs.adapters.nats.") for module in modules)
+
     @contextmanager
     def switched_on(self):
         changes = {}

@@ -44,8 +44,11 @@ def caught(defect, seed):
     if "determinism" in defect.caught_by:
         runs = {_in_process(defect.what, seed, hashes) for hashes in ("1", "4")}
         return "determinism" if len(runs) > 1 else ""
+    plan = generate_plan(seed)
+    if defect.is_in_nats_adapter and not plan.adapter:
+        return ""  # Most plans do not run the adapter, and skipping them shortens a search.
     with silenced(), defect.switched_on():
-        return run(generate_plan(seed)).invariant
+        return run(plan).invariant
 
 
 def first_catch(name, seeds=range(1, BUDGET + 1)):
