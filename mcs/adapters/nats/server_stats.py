@@ -48,16 +48,20 @@ async def server_stats(connection: Connection) -> tuple[ServerStats, ...]:
     inbox = connection.client.new_inbox()
     subscription = await connection.subscribe(inbox, answers.put)
     found: list[ServerStats] = []
-    expected = 1
+    expected, peers = 1, set[str]()
     try:
         await connection.publish(STATISTICS, b"", reply=inbox)
         async with asyncio.timeout(WAIT_S):
-            while len(found) < expected:
+            while len(found) < expected or peers - {each.name for each in found}:
                 answer = await answers.get()
                 if status_of(answer):
                     break
                 read = msgspec.json.decode(answer.data)
-                expected = read["statsz"].get("active_servers", 1)
+                # A server that has just started counts too few active servers, but its routes
+                # already name its peers.
+                expected = max(expected, read["statsz"].get("active_servers", 1))
+                routes = read["statsz"].get("routes", ())
+                peers.update(route["name"] for route in routes if route.get("name"))
                 found.append(_stats(read))
     except TimeoutError:
         pass  # some servers are down, which NATS survives

@@ -1,5 +1,6 @@
 """Operators learn how full the servers are, what time they have, and with which certificate."""
 
+import json
 import time
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from mcs.adapters.certificates import days_left
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.server_stats import account_space, served_certificate, server_stats
+from mcs.deployment.nats_accounts import STATISTICS
 from mcs.testing.nats_server import embedded_server
 from tests.attacks.federation import AUDITOR, OPERATOR, running_server
 
@@ -42,3 +44,37 @@ async def test_a_server_without_tls_has_no_certificate(tmp_path):
         log = await connect(server.url)
         assert served_certificate(log.connection) == b""
         await log.close()
+
+
+def answer_of(name, active_servers, routes):
+    return {
+        "server": {"name": name, "id": name, "time": "2026-01-01T00:00:00Z"},
+        "statsz": {"active_servers": active_servers, "routes": [{"name": each} for each in routes]},
+    }
+
+
+@pytest.mark.parametrize(
+    "answers",
+    [
+        [answer_of("a", 3, ""), answer_of("b", 2, ""), answer_of("c", 3, "")],
+        [answer_of("a", 1, "b"), answer_of("b", 2, "ac"), answer_of("c", 1, "b")],
+    ],
+    ids=["one server counts too few", "only the routes name all servers"],
+)
+async def test_all_servers_are_listed_although_new_ones_have_not_counted_their_peers(
+    tmp_path, answers
+):
+    async with embedded_server(tmp_path) as server:
+        log = await connect(server.url)
+
+        async def reply(request):
+            for each in answers:
+                await log.connection.publish(request.reply, json.dumps(each).encode())
+
+        try:
+            await log.connection.subscribe(STATISTICS, reply)
+            servers = await server_stats(log.connection)
+        finally:
+            await log.close()
+
+    assert [each.name for each in servers] == ["a", "b", "c"]
