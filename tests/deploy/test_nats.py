@@ -14,7 +14,7 @@ import yaml
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.app.nats_reload import reload_nats
+from mcs.app.nats_reload import _servers, reload_nats
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_objects import nats_objects
 from mcs.deployment.nats_server import DEFAULT
@@ -220,12 +220,16 @@ async def everything(reader, last):
 
 
 async def test_a_new_member_is_known_when_each_of_three_servers_knows_it(tmp_path, nats):
+    nats.update(dt.datetime.now(dt.UTC), add=[Member(Role.OPERATOR, "zoe")])
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)
         for server in servers:
             await server.start()
             stack.push_async_callback(server.stop)
         (nats.path / "url").write_text(servers[0].url)
+        await eventually(
+            lambda: _servers(nats, servers[0].url), accept=lambda found: len(found) == 3
+        )
         nats.update(dt.datetime.now(dt.UTC), add=[Member(Role.OPERATOR, "ann")])
         with pytest.raises(BadSettings, match="another list of members"):
             await reload_nats(nats)
