@@ -4,8 +4,9 @@ VENV := .venv
 BIN := $(VENV)/bin
 FROM ?= 0
 SEEDS ?= 1000
-# Real components mostly wait, so there are more test processes than cores.
-WORKERS = $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 2)')
+# Real components mostly wait, so there is one more test process than there are cores. With more
+# processes, the federations starve each other and the run takes longer.
+WORKERS = $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
 # The versions of Kubernetes that the soak tests add to the one in tools/go/kubernetes.
 VERSIONS ?= 1.32 1.37
 

@@ -7,7 +7,7 @@ import pytest
 from tests.control_planes.pods import DOMAIN, condition, path, pod, pods_of, template
 from tools.controlplane import KubectlFailed
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 ATTEMPT = f"{DOMAIN}/attempt"  # a label of every delegate
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.control_planes.pods import DOMAIN, path, pods_of, template
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 LABELS = {"app": "test"}
 APART = {

@@ -14,7 +14,7 @@ from tests.control_planes.rejections import REJECTIONS
 from tools.api import ApiError
 from tools.federation import Federation
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount"
 _numbers = itertools.count(1)

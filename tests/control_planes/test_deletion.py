@@ -8,7 +8,7 @@ from tests.control_planes.pairs import OURS, Pair, deleting
 from tests.control_planes.pod_messages import condition
 from tools.controlplane import KubectlFailed
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 # How long a delegate takes to stop where the test looks at it meanwhile. It may be up to a second
 # less, since a deletionTimestamp has whole seconds.

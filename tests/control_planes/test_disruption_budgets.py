@@ -10,7 +10,7 @@ from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
 from tools.api import ApiError
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 OWN, ELECTED = 3, 4
 LIMITS = [{"maxUnavailable": 1}, {"maxUnavailable": "50%"}, {"minAvailable": "50%"}]

@@ -4,7 +4,7 @@ import pytest
 
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 EVERYTHING = {"operator": "Exists"}  # the toleration of all taints
 

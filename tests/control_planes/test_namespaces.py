@@ -8,7 +8,7 @@ from tests.control_planes.pairs import OURS, Pair, deleting
 from tests.control_planes.pods import path, template
 from tools.federation import stopped
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 # When it deletes a namespace, Kubernetes checks again after half of its pods' longest grace period.
 QUICK = {"terminationGracePeriodSeconds": 2}

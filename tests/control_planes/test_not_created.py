@@ -6,7 +6,7 @@ import pytest
 
 from tests.control_planes.pods import pod
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 
 def gone(namespace):

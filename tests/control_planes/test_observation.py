@@ -12,7 +12,7 @@ from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.replayed_log import nodes, proxy, replayed_log, used
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 GI = 2**30
 POOLS = {

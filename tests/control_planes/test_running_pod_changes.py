@@ -9,7 +9,7 @@ from tests.control_planes.pairs import Pair
 from tests.control_planes.pods import CLUSTERNAME, ELECT
 from tools.controlplane import KubectlFailed
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 GATE = "example.com/ready"
 STATUS = "--subresource=status"

@@ -5,7 +5,7 @@ import pytest
 from mcs.names import NAMESPACE_LABEL
 from tests.control_planes.pods import ELECT, plain, pod
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 
 async def described(federation, name, namespace):

@@ -7,7 +7,7 @@ import pytest
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import condition, path, plain, pod
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 NODE = "/api/v1/nodes/mcs-c2"
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/mcs-c2"

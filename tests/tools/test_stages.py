@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-pytestmark = pytest.mark.kubernetes
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 PODS = "/api/v1/namespaces/default/pods"
 FINISH_AT = "kwok.mcs/finish-at"
