@@ -91,6 +91,14 @@ def test_a_test_that_hangs_fails_at_the_limit_of_its_tier(tmp_path, function):
     assert "Timeout (>4.0s)" in done.stdout
 
 
+def test_a_retry_has_a_time_limit_too(tmp_path):
+    options = ("-p", "pytest_rerunfailures", "--reruns=1", "--tb=line")
+
+    done = run_pytest(tmp_path, HANGING.format("block"), *options)
+
+    assert "1 failed, 1 rerun" in done.stdout
+
+
 def test_tests_are_skipped_only_for_a_kubernetes_version_or_an_operating_system():
     """A test that is skipped for a missing tool lets its tier pass without having run."""
     skips = [

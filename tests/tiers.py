@@ -23,6 +23,7 @@ _TOOLS_OF_MARK = {
     "browser": ("chromium",),
 }
 _INSTALL_ERRORS = pytest.StashKey[dict]()
+_TIMER_SETTINGS = pytest.StashKey[object]()
 
 
 def tools_of(item):
@@ -53,12 +54,13 @@ def pytest_itemcollected(item):
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_timeout_set_timer(settings):
+def pytest_timeout_set_timer(item, settings):
     """Repeat the alarm of a test that is past its limit.
 
     The alarm raises an exception in whatever code is running. If that is a background task of
     asyncio, only that task ends, and the test would hang forever.
     """
+    item.stash[_TIMER_SETTINGS] = settings
     result = yield
     if signal.getitimer(signal.ITIMER_REAL)[0]:
         signal.setitimer(signal.ITIMER_REAL, settings.timeout, settings.timeout)
@@ -84,7 +86,10 @@ def pytest_collection_finish(session):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
-    """Fail a test whose tool is missing. A skipped test would let the tier pass."""
+    """Restart the time limit for a retry, and fail a test whose tool is missing."""
+    # pytest-timeout starts one timer for all attempts, and cancels it at the first failure.
+    if getattr(item, "execution_count", 1) > 1 and _TIMER_SETTINGS in item.stash:
+        item.config.hook.pytest_timeout_set_timer(item=item, settings=item.stash[_TIMER_SETTINGS])
     errors = item.config.stash[_INSTALL_ERRORS]
     if missing := sorted(tools_of(item) & errors.keys()):
         pytest.fail("\n".join(errors[tool] for tool in missing), pytrace=False)
