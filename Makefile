@@ -50,7 +50,7 @@ demo: $(VENV)/ready
 	$(BIN)/mcs demo $(ARGS)
 
 demo-kubernetes: $(VENV)/ready
-	$(BIN)/python -m tools.demo_kubernetes $(ARGS)
+	$(BIN)/python -m tools.demo.demo_kubernetes $(ARGS)
 
 lint: $(VENV)/ready
 	$(BIN)/ruff format --check --quiet .
@@ -85,10 +85,10 @@ sim: $(VENV)/ready
 	$(BIN)/python -m simulator --from $(FROM) --seeds $(SEEDS) --journal .sim/$(FROM)-$(SEEDS).jsonl $(ARGS)
 
 parts: $(VENV)/ready
-	$(BIN)/python -m tools.requirements
+	$(BIN)/python -m tools.installation.requirements
 
 chart: $(VENV)/ready
-	$(BIN)/python -m tools.chart
+	$(BIN)/python -m tools.packaging.chart
 
 # Needs a builder for both platforms: docker buildx create --use
 # Times are those of the commit. An attestation of provenance would have the time of the build.
@@ -122,13 +122,13 @@ wheel: $(LOCKED)/ready
 # Users download the archives below URL.
 plugin: wheel
 	$(LOCKED)/bin/pip install --quiet --force-reinstall --no-deps --no-index --find-links dist mcs
-	$(LOCKED)/bin/python -m tools.krew_plugin $(URL)
+	$(LOCKED)/bin/python -m tools.packaging.krew_plugin $(URL)
 
 release: plugin image
 	test -z "$$(git status --porcelain)" # commit first: a release is that of a commit
 	$(LOCKED)/bin/cyclonedx-py requirements --pyproject pyproject.toml --output-reproducible \
 		--output-file dist/mcs.cdx.json deploy/image/requirements.txt
-	$(LOCKED)/bin/python -m tools.release
+	$(LOCKED)/bin/python -m tools.packaging.release
 
 $(VENV)/bench: $(VENV)/ready
 	$(BIN)/python -m pip install --quiet --group bench

@@ -29,9 +29,9 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.events import codec, subjects
 from mcs.events.observations import ResyncCompleted, ResyncStarted
 from mcs.ports import Stream
-from tools.controlplane import Options
+from tools.cluster.controlplane import Options
 from tools.federation import Federation
-from tools.processes import Process
+from tools.process.processes import Process
 
 BEAT_EVERY_S = 300  # a kubelet's nodeStatusReportFrequency
 CHANGES_PER_S = 100

@@ -18,8 +18,8 @@ import aiohttp
 import msgspec
 
 from mcs.names import Keys
-from tools.api import Object
-from tools.controlplane import ControlPlane
+from tools.cluster.api import Object
+from tools.cluster.controlplane import ControlPlane
 
 CONCURRENT = 32
 Kind = Literal["plain", "at home", "elsewhere"]

@@ -10,8 +10,8 @@ import msgspec
 
 from bench.clusters import Client
 from tools.federation import Federation
-from tools.nats import NatsServer
-from tools.processes import Process
+from tools.process.processes import Process
+from tools.servers.nats import NatsServer
 
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
 _WRITES = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}

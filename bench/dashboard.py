@@ -21,7 +21,7 @@ from matplotlib.figure import Figure as Drawing
 from matplotlib.ticker import MultipleLocator
 
 from tools.federation import Federation
-from tools.prometheus import Prometheus
+from tools.servers.prometheus import Prometheus
 
 _FOLDER: Final = Path(__file__).parents[1] / "deploy" / "helm" / "mcs" / "monitoring"
 _BURSTS: Final = 6

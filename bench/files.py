@@ -26,7 +26,7 @@ from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ProxyObserved
 from mcs.ports import Stream
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker
 
 _EVENTS = 64  # in each frame

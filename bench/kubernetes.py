@@ -23,9 +23,9 @@ from bench.report import Report, arguments, percentile
 from bench.stages import Trace, report_stages
 from mcs.demo.scenarios import fastest_s, scenarios
 from mcs.names import Keys
-from tools.argo_example import ArgoExample
+from tools.cluster.kubelet import NodeOptions, install
+from tools.demo.argo_example import ArgoExample
 from tools.federation import Federation
-from tools.kubelet import NodeOptions, install
 
 CASES = ("webhook", "single", "burst", "containers", "argo")
 FILES = {"alone": "single-cluster-parallel", "elected": "multi-cluster-parallel"}

@@ -25,8 +25,8 @@ from bench.report import Report, arguments
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Patch
-from tools.certificates import Authority
-from tools.free_ports import reserve_port
+from tools.cluster.certificates import Authority
+from tools.process.free_ports import reserve_port
 
 REQUESTS = 5_000
 CONCURRENT = 32

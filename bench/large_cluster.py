@@ -21,8 +21,8 @@ import aiohttp
 import msgspec
 
 from bench.clusters import Client
-from tools.api import Object
-from tools.controlplane import ControlPlane
+from tools.cluster.api import Object
+from tools.cluster.controlplane import ControlPlane
 
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 _LEVEL = "--log=info"

@@ -38,12 +38,12 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.decisions.cycle_frames import frame_cycle
 from mcs.events import subjects
 from mcs.events.decisions import SchedulerHeartbeat
+from mcs.log.reader import Ends, fold
+from mcs.log.snapshot_format import pack
+from mcs.log.snapshots import name_of
 from mcs.ports import Stored, Stream
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends, fold
-from mcs.services.scheduler.snapshot_format import pack
-from mcs.services.scheduler.snapshots import name_of
 from mcs.testing.nats_server import embedded_server
 
 _BATCH: Final = 500  # messages

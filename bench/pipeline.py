@@ -34,10 +34,10 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ProxyObserved
 from mcs.ports import Stream
-from tools.api import Api
-from tools.free_ports import reserve_port
-from tools.nats import NatsServer
-from tools.processes import Process
+from tools.cluster.api import Api
+from tools.process.free_ports import reserve_port
+from tools.process.processes import Process
+from tools.servers.nats import NatsServer
 
 _WARM_UP: Final = 512
 _MARKS: Final = {"mcs": b'"type":"pod.placed"', "echo": b'"type":"proxy.observed"'}

@@ -54,7 +54,7 @@ from mcs.events.observations import (
 )
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES, State
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker
 
 GENERATION: Final = 5  # increase it when the same number of events gives another log

@@ -20,13 +20,13 @@ import msgspec
 
 from bench.recorded import Recording, recorded
 from bench.report import Report, arguments, median, progress
-from mcs.estimate.recorder import Recorder
-from mcs.estimate.rerun import Change, rerun
 from mcs.events.frames import DecisionFrame, ObservationFrame
+from mcs.log.reader import Ends, fold
+from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.rerun import Change, rerun
 from mcs.ports import Stream
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends, fold
-from mcs.services.audit.verify import verify
+from mcs.query.audit.verify import verify
 
 _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)

@@ -37,8 +37,8 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.events import subjects
 from mcs.events.observations import PodGone
+from mcs.log.snapshots import Snapshotter
 from mcs.ports import Stored, Stream, StreamInfo
-from mcs.services.scheduler.snapshots import Snapshotter
 from mcs.settings import SchedulerSettings
 from mcs.testing.snapshots import MemorySnapshots
 

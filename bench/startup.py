@@ -27,11 +27,11 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
+from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.snapshot_format import pack, unpack
+from mcs.log.snapshots import newest
 from mcs.ports import EventLog, Stream, StreamInfo
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends, TracingState, fold
-from mcs.services.scheduler.snapshot_format import pack, unpack
-from mcs.services.scheduler.snapshots import newest
 from mcs.testing.nats_server import embedded_server
 from mcs.testing.snapshots import MemorySnapshots
 

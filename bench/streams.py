@@ -13,9 +13,9 @@ import time
 from typing import Final
 
 from bench.report import Report, arguments, percentile
-from tools import parts
+from tools.cluster.kubelet import NodeOptions, install
 from tools.federation import Federation
-from tools.kubelet import NodeOptions, install
+from tools.installation import parts
 
 NAMESPACE: Final = "default"
 ELECTED: Final = {

@@ -21,7 +21,7 @@ from mcs.events.decisions import PodPlaced, SchedulerClaimed
 from mcs.ports import Stream
 from mcs.settings import SchedulerSettings
 from tools.federation import Federation
-from tools.processes import Process
+from tools.process.processes import Process
 
 _NS = 1_000_000_000
 _ACTIVE = re.compile(r"active: term (\d+)")

@@ -1,20 +1,24 @@
 """Multi-cluster scheduler for Kubernetes. Its only state is an event log in NATS JetStream.
 
-Layers; each imports only those above it:
+Each package imports only the packages in the rows above it:
 
-    names quantities errors      types that all layers share                          pure
-    events                       events of the log, their encoding and subjects       pure
-    kubernetes                   Kubernetes objects: parsing and building             pure
-    projections                  state, folded from events                            pure
-    decisions                    decisions of the scheduler and the agents            pure
-    ports settings               protocols for what is outside | process settings
-    deployment                   YAML of `mcs manifests`, and what NATS needs
-    views                        output of the commands
-    adapters services            NATS, Kubernetes, files, HTTP | control loops
-    checks                       `mcs check`
-    testing                      API server, event log and kubelet in memory
-    demo estimate                `mcs demo` | what a federation would do for a workload
-    app commands cli             composition root | the command line
+    names quantities errors      types that all layers share                            pure
+    events                       events of the log, their encoding and subjects         pure
+    kubernetes                   parsing and building of Kubernetes objects             pure
+    projections                  the state, folded from events                          pure
+    decisions                    the decisions of the scheduler and the agents          pure
+    ports settings               protocols for external systems | process settings
+    deployment                   manifests and NATS configuration for running mcs
+    text                         formatting of amounts, tables and events
+    adapters runtime             NATS, Kubernetes, files, HTTP | informers, work queues
+    log                          ordered reading of the log, and snapshots
+    scheduler agent planning     the scheduler | the agent | forecasts and simulations
+    query                        answers from the log: status, why, usage, verify
+    testing                      an in-memory API server, event log and kubelet
+    demo                         `mcs demo`
+    app                          connects the roles to adapters
+    install ui                   `mcs install` and `mcs check` | the web UI
+    commands cli                 the command line
 """
 
 __version__ = "0.1.0"

@@ -31,7 +31,7 @@ from mcs.errors import (
     Unavailable,
     Uncertain,
 )
-from mcs.views.phrases import printable
+from mcs.text.phrases import printable
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 

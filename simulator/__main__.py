@@ -14,7 +14,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from mcs.commands.options import epilog
-from mcs.views.styles import paint
+from mcs.text.styles import paint
 from simulator.campaign import Block, run_seeds, silenced
 from simulator.plan_generator import generate_plan
 from simulator.runner import RunResult, run

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from mcs.services.agent.context import AgentContext, Controller
-from mcs.services.agent.controllers import CONTROLLERS
+from mcs.agent.context import AgentContext, Controller
+from mcs.agent.controllers import CONTROLLERS
 
 
 def earlier(schema: int) -> tuple[tuple[str, Controller], ...]:

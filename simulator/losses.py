@@ -15,8 +15,8 @@ from mcs.errors import BadFrame
 from mcs.events import codec
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.kinds import LEASES
+from mcs.log.checked_log import KnownLog
 from mcs.ports import Stored, Stream
-from mcs.services.log.checked_log import KnownLog
 from simulator.process_instance import ProcessInstance
 from simulator.world import World
 

@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any, Final
 
+from mcs.agent.observer.new_nodes import PATIENCE_S
 from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
-from mcs.services.observer.new_nodes import PATIENCE_S
 from simulator.checkers import Violation
 from simulator.checkers.object_history import closed_gates
 from simulator.losses import Loss

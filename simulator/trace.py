@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from mcs.testing.virtual_time import EPOCH_S
-from mcs.views.log_lines import LogFormatter, columns
-from mcs.views.phrases import Phrase, bad, cluster, good, phrase, plain, quiet, wait
+from mcs.text.log_lines import LogFormatter, columns
+from mcs.text.phrases import Phrase, bad, cluster, good, phrase, plain, quiet, wait
 from simulator.runner import RunResult
 from simulator.world import Note
 

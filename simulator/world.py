@@ -14,6 +14,8 @@ from functools import partial
 from random import Random
 from typing import NamedTuple
 
+from mcs.agent.agent import Agent
+from mcs.agent.controllers import CONTROLLERS
 from mcs.events import codec, subjects
 from mcs.events.decisions import Policy
 from mcs.events.frames import SCHEMA, ObservationFrame
@@ -21,9 +23,7 @@ from mcs.events.observations import OperatorCommanded, Verb
 from mcs.kubernetes.kinds import PODS, SECRETS
 from mcs.names import OPERATOR, Keys
 from mcs.ports import Stream
-from mcs.services.agent.agent import Agent
-from mcs.services.agent.controllers import CONTROLLERS
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.fork import InlineFork

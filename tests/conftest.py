@@ -31,7 +31,7 @@ sys.dont_write_bytecode = False
 LONGEST = (  # minutes each; those that mostly wait run beside those that need a core
     "tests/control_planes/test_outages.py",
     "tests/containers/test_same_pod.py",
-    "tests/app/installation/test_install.py",
+    "tests/install/test_install.py",
     "tests/control_planes/test_lost_target.py",
     "tests/seeds/test_seeds.py",
     "tests/containers/test_argo.py",

@@ -21,8 +21,11 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.testing.virtual_time import VirtualClock, VirtualLoop
 from tools.polling import WaitTimeout, eventually
 
-VIRTUAL_FOLDERS = [Path(__file__).parent / name for name in ("app", "services", "testing")]
-REAL_TIME_MARKS = {"real_time", "live", "kubernetes", "needs", "controllers", "docker", "browser"}
+VIRTUAL_FOLDERS = [
+    Path(__file__).parent / name
+    for name in ("agent", "app", "install", "log", "query", "runtime", "scheduler", "testing")
+]
+REAL_TIME_MARKS = {"real_time", "live", "kubernetes", "needs", "docker", "browser"}
 ITERATION_LIMIT = 300_000
 CLOSING_S = 30.0  # for closed connections to disappear, on a busy machine
 

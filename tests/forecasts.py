@@ -8,13 +8,13 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from mcs.estimate.alibaba_trace import read
-from mcs.estimate.forecast import forecast
-from mcs.estimate.growth import Growth
-from mcs.estimate.playback import _Player
-from mcs.estimate.synthetic import MODELS, Size, generate
-from mcs.estimate.workload import seeded_random
 from mcs.events.forecasts import Forecast
+from mcs.planning.estimate.alibaba_trace import read
+from mcs.planning.estimate.synthetic import MODELS, Size, generate
+from mcs.planning.forecast import forecast
+from mcs.planning.growth import Growth
+from mcs.planning.playback import _Player
+from mcs.planning.workload import seeded_random
 
 LOADS = {"steady": 1.3, "bursts": 1.4, "diurnal": 1.3, "heavy-tail": 1.5}
 """With which pods wait, but not more and more of them."""

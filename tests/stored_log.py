@@ -6,7 +6,7 @@ from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import LogLost
 from mcs.ports import Stored, Stream, StreamInfo
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 
 
 class StoredLog:

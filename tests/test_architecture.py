@@ -1,9 +1,11 @@
 """The arrows between layers, the purity of the core, and the limits of files, held by a test."""
 
 import ast
+import graphlib
 import re
 import sys
 import tomllib
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -19,30 +21,43 @@ LAYERS = [
     {"ports"},
     {"settings"},
     {"deployment"},
-    {"views"},
-    {"adapters", "services"},
-    {"checks"},
+    {"text"},
+    {"adapters", "runtime"},
+    {"log"},
+    {"scheduler", "agent", "planning"},
+    {"query"},
     {"testing"},
-    {"demo", "estimate"},
+    {"demo"},
     {"app"},
-    {"commands", "cli", "__main__"},
+    {"install", "ui"},
+    {"commands"},
+    {"cli"},
+    {"__main__"},
 ]
-APART = {("services", "adapters"), ("adapters", "services"), ("checks", "adapters")}
-PURE = {
-    *("errors", "names", "quantities", "events", "kubernetes", "projections", "decisions"),
-    "checks",
-}
+"""Each package may import only the packages in earlier rows."""
+USE_PORTS_ONLY = (
+    *("mcs.runtime", "mcs.log", "mcs.scheduler", "mcs.agent", "mcs.planning", "mcs.query"),
+    "mcs.install.checks",
+)
+PURE = (
+    *("mcs.errors", "mcs.names", "mcs.quantities", "mcs.events", "mcs.kubernetes"),
+    *("mcs.projections", "mcs.decisions", "mcs.install.checks"),
+)
 PURE_IMPORTS = {"msgspec", "numpy", "sortedcontainers", "yaml"}
 IMPURE_STDLIB = {
     *("asyncio", "datetime", "os", "pathlib", "random", "secrets", "socket", "ssl", "subprocess"),
     *("tempfile", "threading", "time", "uuid", "logging", "locale"),
 }
-OWNED = dict.fromkeys(
-    ("nats", "aiohttp", "kubernetes_asyncio", "python_socks", "opentelemetry", "pyarrow"),
-    "adapters",
-)
+OWNED = {
+    **dict.fromkeys(
+        ("nats", "kubernetes_asyncio", "python_socks", "opentelemetry", "pyarrow"), ("adapters",)
+    ),
+    "aiohttp": ("adapters", "ui"),
+    "click": ("commands", "cli"),
+}
+"""The only packages that may import each of these libraries."""
 IMPORTED_AS = {"nats-py": "nats", "pyyaml": "yaml"}
-COLLECTORS = ROOT / "mcs/checks/collectors"
+COLLECTORS = ROOT / "mcs/install/checks/collectors"
 """They read the facts for the checks."""
 LINES_MAX = 500
 FUNCTION_LINES_MAX = 60
@@ -62,7 +77,7 @@ LOOPS_THAT_MAY_SLEEP = {
     "tests/controllers/airflow_parts.py",
     # These loops do periodic work in the background until they are stopped.
     "tests/control_planes/pod_recorder.py",
-    "tools/load_balancer.py",
+    "tools/cluster/load_balancer.py",
     # This loop advances virtual time to a computed moment.
     "tests/scenarios/federation.py",
 }
@@ -113,16 +128,60 @@ def test_arrows_point_upward_only(trees):
             if parts[0] != "mcs" or len(parts) < 2 or rank(parts[1]) is None:
                 continue
             there = parts[1]
-            if rank(there) > rank(here) or (here, there) in APART:
+            if there != here and rank(there) >= rank(here):
                 wrong.append(f"{name_of(path)} imports {module}")
 
     assert wrong == []
 
 
+def test_control_loops_and_queries_use_ports_instead_of_adapters(trees):
+    wrong = [
+        f"{name_of(path)} imports {module}"
+        for path, tree in trees.items()
+        if module_of(path).startswith(USE_PORTS_ONLY)
+        for module in imports(tree)
+        if module.startswith("mcs.adapters")
+    ]
+
+    assert wrong == []
+
+
+def find_cycle(imported_by_module):
+    """Return an import cycle among the files and subfolders of one folder, or None.
+
+    A subfolder counts as a single node, so two folders must not import each other even if no two
+    of their files do.
+    """
+    graph = defaultdict(set)
+    for module, imported in imported_by_module.items():
+        for other in imported & imported_by_module.keys():
+            pairs = zip(module.split("."), other.split("."), strict=False)
+            depth = next((i + 1 for i, (left, right) in enumerate(pairs) if left != right), 0)
+            if depth:
+                graph[".".join(module.split(".")[:depth])].add(".".join(other.split(".")[:depth]))
+    try:
+        graphlib.TopologicalSorter(graph).prepare()
+    except graphlib.CycleError as error:
+        return error.args[1]
+    return None
+
+
+def test_there_are_no_import_cycles(trees):
+    imported = {module_of(path): set(imports(tree)) for path, tree in trees.items()}
+
+    assert find_cycle(imported) is None
+
+
+def test_a_cycle_between_two_folders_is_detected():
+    imported = {"p.a.one": {"p.b.one"}, "p.b.one": set(), "p.b.two": {"p.a.two"}, "p.a.two": set()}
+
+    assert set(find_cycle(imported)) == {"p.a", "p.b"}
+
+
 def test_the_core_is_pure(trees):
     wrong = []
     for path, tree in trees.items():
-        if layer_of(path) not in PURE or COLLECTORS in path.parents:
+        if not module_of(path).startswith(PURE) or COLLECTORS in path.parents:
             continue
         for module in imports(tree):
             root = module.split(".")[0]
@@ -143,7 +202,7 @@ def test_each_outside_library_stays_in_its_adapters(trees):
         f"{name_of(path)} imports {module}"
         for path, tree in trees.items()
         for module in imports(tree)
-        if OWNED.get(module.split(".")[0], layer_of(path)) != layer_of(path)
+        if layer_of(path) not in OWNED.get(module.split(".")[0], [layer_of(path)])
     ]
 
     assert wrong == []

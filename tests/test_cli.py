@@ -90,7 +90,7 @@ def test_an_agent_does_without_the_schedulers_libraries():
         if isinstance(each, ast.ImportFrom) and each.module not in others
     }
     assert {
-        "mcs.services.agent.agent",
+        "mcs.agent.agent",
         "mcs.adapters.kubernetes.cluster",
         "mcs.adapters.nats.event_log",
     } <= wanted

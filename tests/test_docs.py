@@ -14,7 +14,6 @@ import pytest
 
 import mcs
 from mcs import settings
-from mcs.checks.catalogue import CATALOGUE
 from mcs.decisions.cycle_budget import subject_of
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.registry import ARGUED, FORMS, PLAIN
@@ -39,6 +38,7 @@ from mcs.events.observations import (
     Phase,
     Unknown,
 )
+from mcs.install.checks.catalogue import CATALOGUE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Intent, Stage

@@ -1,7 +1,7 @@
 """docs/quality.md shows real output, and lists every model of a workload."""
 
-from mcs.estimate.alibaba_trace import NODE_COLUMNS, POD_COLUMNS
-from mcs.estimate.synthetic import LOAD, MODELS
+from mcs.planning.estimate.alibaba_trace import NODE_COLUMNS, POD_COLUMNS
+from mcs.planning.estimate.synthetic import LOAD, MODELS
 from tests.quality import EXAMPLE, PAGE, page
 
 

@@ -8,8 +8,8 @@ from mcs.events.decisions import Insufficient, PodDeferred, PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import DelegateObserved, Phase, ProxyObserved
 from mcs.ports import Stored
-from mcs.views.log_lines import LogFormatter, sentence
-from mcs.views.phrases import plain
+from mcs.text.log_lines import LogFormatter, sentence
+from mcs.text.phrases import plain
 
 README = Path(__file__).parents[1] / "README.md"
 PLACE = re.compile(r"^(\d\d):(\d\d):(\d\d)\.(\d{3})  (?:obs|dec) (\d+) ", re.MULTILINE)

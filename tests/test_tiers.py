@@ -20,12 +20,12 @@ def test_kubernetes(): ...
 @pytest.mark.needs("fish")
 def test_quick_tool(): ...
 @pytest.mark.kubernetes
-@pytest.mark.controllers("kueue")
+@pytest.mark.needs("kueue")
 def test_controller(): ...
 @pytest.mark.needs("fish", "spark")
 def test_slow_tool(): ...
-@pytest.mark.simulator
-def test_simulator(): ...
+@pytest.mark.soak
+def test_long(): ...
 """
 
 
@@ -46,7 +46,7 @@ def run_pytest(folder, module, *options, **environment):
     [
         ("not (e2e or soak)", ["plain", "live"]),
         ("e2e", ["kubernetes", "quick_tool"]),
-        ("soak", ["controller", "slow_tool", "simulator"]),
+        ("soak", ["controller", "slow_tool", "long"]),
     ],
 )
 def test_each_test_is_in_exactly_one_tier(tmp_path, selection, expected):
@@ -61,7 +61,7 @@ def test_a_test_whose_tool_cannot_be_installed_fails_and_the_others_run(tmp_path
     assert done.returncode == 1
     assert "1 passed" in done.stdout
     assert "cannot install fish" in done.stdout
-    assert "python -m tools.requirements fish" in done.stdout
+    assert "python -m tools.installation.requirements fish" in done.stdout
 
 
 HANGING = """

@@ -1,7 +1,8 @@
 """Sorts the tests into tiers, installs their tools, and gives each test a time limit.
 
 - A fast test needs only Python packages. It has neither the mark `e2e` nor the mark `soak`.
-- An end-to-end test needs tools from `tools.requirements.END_TO_END`, or a package index.
+- An end-to-end test needs tools from `tools.installation.requirements.END_TO_END`, or a package
+  index.
 - A soak test needs any other tool, or it is marked `soak` because it takes long.
 
 The tier follows from a test's marks alone, so it does not depend on what is installed.
@@ -11,7 +12,7 @@ import signal
 
 import pytest
 
-from tools import requirements
+from tools.installation import requirements
 
 # A limit includes the set-up of the test's fixtures. It only has to stop a test that hangs, so it
 # leaves ample time for a busy machine.
@@ -30,7 +31,7 @@ def tools_of(item):
     """Return the names of the tools that a test's marks declare."""
     tools = set()
     for mark in item.iter_markers():
-        if mark.name in ("needs", "controllers"):
+        if mark.name == "needs":
             tools.update(mark.args)
         tools.update(_TOOLS_OF_MARK.get(mark.name, ()))
     return tools
@@ -39,7 +40,7 @@ def tools_of(item):
 def tier_of(item):
     """Return `fast`, `e2e` or `soak`."""
     marks, tools = {mark.name for mark in item.iter_markers()}, tools_of(item)
-    if marks & {"soak", "simulator"} or not tools.issubset(requirements.END_TO_END):
+    if "soak" in marks or not tools.issubset(requirements.END_TO_END):
         return "soak"
     return "e2e" if tools or marks & {"e2e", "index"} else "fast"
 

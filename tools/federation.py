@@ -29,18 +29,18 @@ import yaml
 
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.names import OPEN_NAMESPACE
-from tools.api import Api
-from tools.controlplane import ControlPlane, Options
-from tools.free_ports import PortLease, reserve_port
-from tools.kubelet import NodeOptions
-from tools.machine import Machine
-from tools.members import Members
-from tools.nats import NatsServer
-from tools.nats_cluster import NatsCluster
+from tools.cluster.api import Api
+from tools.cluster.controlplane import ControlPlane, Options
+from tools.cluster.kubelet import NodeOptions
+from tools.cluster.machine import Machine
 from tools.polling import eventually
-from tools.processes import Process
-from tools.silent_link import SilentLink
-from tools.started import Started
+from tools.process.free_ports import PortLease, reserve_port
+from tools.process.processes import Process
+from tools.process.started import Started
+from tools.servers.members import Members
+from tools.servers.nats import NatsServer
+from tools.servers.nats_cluster import NatsCluster
+from tools.servers.silent_link import SilentLink
 
 _ELECTION_S = 90.0  # for three new servers to elect a leader
 _AGENT = "mcs-system/mcs-agent"

@@ -48,7 +48,7 @@ jobs:
           python-version: "3.11"
       - name: Check the tag, and log in to the registry
         run: |
-          image=$(python -m tools.release "$GITHUB_REF_NAME")
+          image=$(python -m tools.packaging.release "$GITHUB_REF_NAME")
           skopeo login --username "$GITHUB_ACTOR" --password-stdin "${image%%/*}" <<<"$GH_TOKEN"
           echo "image=$image" >>"$GITHUB_ENV"
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1

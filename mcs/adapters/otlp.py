@@ -21,7 +21,7 @@ from opentelemetry.trace import SpanContext, Status, StatusCode, TraceFlags
 
 import mcs
 from mcs.errors import Refused, Unavailable
-from mcs.views.pod_trace import PodSpan
+from mcs.text.spans import PodSpan
 
 _AGAIN: Final = {429, 502, 503, 504}
 """Only after these may spans be sent again (opentelemetry.io/docs/specs/otlp, "Failures")."""

@@ -18,6 +18,11 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.lifecycle import freeze_gc
 from mcs.adapters.process.metrics import meter_services, metered_cluster, metered_log
 from mcs.adapters.process.sealing import HpkeSealing
+from mcs.agent.agent import Agent
+from mcs.agent.cluster_properties import read_properties
+from mcs.agent.controllers import CONTROLLERS, open_namespaces
+from mcs.agent.leader_election import LeaderElector
+from mcs.agent.waiting import what_waits
 from mcs.app.availability import Availability
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import (
@@ -30,13 +35,8 @@ from mcs.app.webhook import Admission, WebhookSettings, start_webhook
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.ports import Cluster
-from mcs.services.agent.agent import Agent
-from mcs.services.agent.cluster_properties import read_properties
-from mcs.services.agent.controllers import CONTROLLERS, open_namespaces
-from mcs.services.agent.leader_election import LeaderElector
-from mcs.services.agent.waiting import what_waits
-from mcs.services.counters import COUNTERS
-from mcs.services.workqueue import QUEUES
+from mcs.runtime.counters import COUNTERS
+from mcs.runtime.workqueue import QUEUES
 from mcs.settings import SOURCE, AgentSettings
 
 _SEARCH_S: Final = 3.0  # NATS mostly answers sooner

@@ -8,10 +8,10 @@ from prometheus_client import CollectorRegistry
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.webhook.webhook import WebhookController
 from mcs.app.process import ProcessSettings, serve_metrics
 from mcs.app.webhook import WebhookSettings, webhook_registration
 from mcs.deployment.rights import AGENT
-from mcs.services.webhook.webhook import WebhookController
 from mcs.settings import AgentSettings
 
 

@@ -23,7 +23,7 @@ from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_server import DEFAULT
 from mcs.errors import NoStream, Unavailable
 from mcs.ports import Stream
-from mcs.services.retry import retry
+from mcs.runtime.retry import retry
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -15,10 +15,10 @@ from mcs.adapters.process.metrics import meter_log_bytes, meter_state, metered_l
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, new_id, serve_metrics
 from mcs.decisions.capacity import kernel
-from mcs.estimate.forecast import quick_forecasts
+from mcs.planning.forecast import quick_forecasts
 from mcs.projections.state import State
-from mcs.services.scheduler.rehearsal import rehearse
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.rehearsal import rehearse
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)

@@ -12,6 +12,12 @@ import msgspec
 from mcs.adapters.http.certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.peers.evictions import EvictionReviewer
+from mcs.agent.webhook.certificates import CertificateSecret
+from mcs.agent.webhook.log_budget import LogBudget
+from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.webhook import WebhookController
+from mcs.agent.webhook.workloads import WorkloadReviewer
 from mcs.errors import BadSettings
 from mcs.kubernetes.admission.hints import hint_review
 from mcs.kubernetes.admission.registration import (
@@ -27,12 +33,6 @@ from mcs.kubernetes.admission.result_review import result_review
 from mcs.kubernetes.admission.review import review
 from mcs.names import Keys
 from mcs.ports import Cluster
-from mcs.services.peers.evictions import EvictionReviewer
-from mcs.services.webhook.certificates import CertificateSecret
-from mcs.services.webhook.log_budget import LogBudget
-from mcs.services.webhook.registration import Registration
-from mcs.services.webhook.webhook import WebhookController
-from mcs.services.webhook.workloads import WorkloadReviewer
 from mcs.settings import TARGET, AgentSettings
 
 

@@ -35,11 +35,11 @@ def check(*, as_json: bool, **options: Any) -> None:
 
     Nothing is changed: pods are created by dry runs only.
     """
-    from mcs.app.check import check as run
-    from mcs.checks.check import Level
-    from mcs.checks.report import check_json, check_report
     from mcs.commands.output import Output, echo_json
-    from mcs.views.styles import paint
+    from mcs.install.checks.check import Level
+    from mcs.install.checks.report import check_json, check_report
+    from mcs.install.diagnosis import check as run
+    from mcs.text.styles import paint
 
     source = log_source(options)  # takes its own ones out
     results = asyncio.run(run(source, **options))

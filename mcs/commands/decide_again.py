@@ -13,14 +13,14 @@ from mcs.commands.progress import ProgressDisplay
 from mcs.commands.read_log import PROGRESS_DELAY_S, begin_of, fold_shown, moment_of, state_at
 from mcs.decisions.policies.registry import scoring
 from mcs.errors import BadSettings
-from mcs.estimate.comparison_view import Answer, Column, answer_view
-from mcs.estimate.outcome import Outcome, difference, figures, time_line
-from mcs.estimate.recorder import Recorder
-from mcs.estimate.recording import Recording, faster, recording_of
-from mcs.estimate.rerun import Change, rerun
-from mcs.estimate.workload import Workload
-from mcs.services.audit.moments import parse_moment
-from mcs.views.amounts import clock_time, iso_time
+from mcs.log.moments import parse_moment
+from mcs.planning.what_if.comparison_view import Answer, Column, answer_view
+from mcs.planning.what_if.outcome import Outcome, difference, figures, time_line
+from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recording import Recording, faster, recording_of
+from mcs.planning.what_if.rerun import Change, rerun
+from mcs.planning.workload import Workload
+from mcs.text.amounts import clock_time, iso_time
 
 AGAIN: Final = "decided again"
 _ADDED: Final = re.compile(r"(.+)=([0-9]{1,5})")

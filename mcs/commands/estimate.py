@@ -11,7 +11,7 @@ import click
 from mcs.commands.options import epilog, option, typed
 
 if TYPE_CHECKING:
-    from mcs.estimate.workload import Workload
+    from mcs.planning.workload import Workload
 
 _MOST_PODS: Final = 1_000_000
 
@@ -125,12 +125,12 @@ def estimate(
     """
     import msgspec
 
-    from mcs.estimate.comparison import compare
-    from mcs.estimate.growth import Growth
-    from mcs.estimate.playback import unlimited_policy
-    from mcs.estimate.tables import print_comparison
     from mcs.events.decisions import Policy
     from mcs.kubernetes.nodes.node_pools import parse_pool
+    from mcs.planning.estimate.comparison import compare
+    from mcs.planning.estimate.tables import print_comparison
+    from mcs.planning.growth import Growth
+    from mcs.planning.playback import unlimited_policy
 
     if not pools and any(map(typed, ("boot_s", "idle_s", "after_s"))):
         raise click.UsageError("--boot, --idle and --grow-after need a --pool, which adds nodes")
@@ -157,8 +157,8 @@ def workload_of(
     seed: int = 0,
 ) -> Workload:
     """The workload that arguments name: a model, or the files of a trace. Raises BadSettings."""
-    from mcs.estimate.alibaba_trace import read
-    from mcs.estimate.synthetic import MODELS, Size, generate
+    from mcs.planning.estimate.alibaba_trace import read
+    from mcs.planning.estimate.synthetic import MODELS, Size, generate
 
     models = [name for name in names if name in MODELS]
     if models and len(names) > 1:

@@ -16,10 +16,10 @@ from mcs.app.log_source import LogSource, open_log
 from mcs.commands.options import epilog, log_source, option, reading_options
 from mcs.commands.progress import ProgressDisplay
 from mcs.errors import BadSettings
+from mcs.log.reader import Ends, chronicle
 from mcs.ports import Stream
-from mcs.services.audit.export import ExportProgress
-from mcs.services.audit.export import export as copy
-from mcs.services.audit.reader import Ends, chronicle
+from mcs.query.audit.export import ExportProgress
+from mcs.query.audit.export import export as copy
 
 _SHOWN: Final = 1000  # messages between two reports of progress
 

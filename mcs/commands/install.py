@@ -61,9 +61,9 @@ def install(
     also gets the scheduler, and NATS unless --nats-dir has the credentials of another server. At
     the end, a small pod of each cluster runs in the next one.
     """
-    from mcs.app.installation import install as installation
-    from mcs.app.installation.plan import InstallOptions
     from mcs.commands.progress import StepDisplay
+    from mcs.install import install as installation
+    from mcs.install.plan import InstallOptions
 
     options = InstallOptions(
         clusters=clusters, image=image, replicas=replicas, open=namespaces, ui=ui
@@ -99,9 +99,9 @@ def uninstall(*, clusters: tuple[str, ...], nats_dir: str, delete_pods: bool) ->
     With the cluster that has NATS, the log and all credentials are deleted. Other clusters stay
     together when some leave.
     """
-    from mcs.app.installation import uninstall as removal
     from mcs.commands.progress import StepDisplay
     from mcs.errors import ClusterError, LogError, NotReady
+    from mcs.install import uninstall as removal
 
     folder = folder_of(nats_dir)
     with StepDisplay() as steps:

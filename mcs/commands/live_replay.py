@@ -16,17 +16,17 @@ from mcs.commands.output import Output
 from mcs.commands.progress import ProgressDisplay
 from mcs.commands.read_log import PROGRESS_DELAY_S, moment_of
 from mcs.errors import BadSettings
+from mcs.log.moments import Moment, parse_moment
+from mcs.log.reader import Ends
+from mcs.log.starting_state import starting_state
 from mcs.projections.state import State
-from mcs.services.audit.moments import Moment, parse_moment
-from mcs.services.audit.playback import PlaybackSpeed, PlaybackStep, Player
-from mcs.services.audit.reader import Ends
-from mcs.services.audit.starting_state import starting_state
-from mcs.views.amounts import clock_time, lasting
-from mcs.views.live_scene import Scene, pairs_of, places_of
-from mcs.views.live_view import LiveView
-from mcs.views.log_lines import sentence
-from mcs.views.phrases import Phrase, phrase, quiet, verb
-from mcs.views.styles import paint
+from mcs.query.playback import PlaybackSpeed, PlaybackStep, Player
+from mcs.query.status.live_scene import Scene, pairs_of, places_of
+from mcs.query.status.live_view import LiveView
+from mcs.text.amounts import clock_time, lasting
+from mcs.text.log_lines import sentence
+from mcs.text.phrases import Phrase, phrase, quiet, verb
+from mcs.text.styles import paint
 
 _TAIL = 60
 

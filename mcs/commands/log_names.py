@@ -45,9 +45,9 @@ def completer(names: Callable[[State], Iterable[str]]) -> _Completer:
 
 async def _state(source: LogSource) -> State:
     from mcs.app.log_source import open_log
+    from mcs.log.reader import Ends, fold
+    from mcs.log.starting_state import starting_state
     from mcs.projections.state import State
-    from mcs.services.audit.reader import Ends, fold
-    from mcs.services.audit.starting_state import starting_state
 
     async with asyncio.timeout(LIMIT_S), open_log(source, name="mcs completion") as log:
         ends = await Ends.of(log)

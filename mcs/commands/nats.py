@@ -140,7 +140,7 @@ def _update(folder: CredentialsFolder, *, runs: bool = True, **changes: Any) -> 
 
 def _reload(folder: CredentialsFolder, change: Change) -> None:
     """Have the running server read what changed, or print how to."""
-    from mcs.app.nats_reload import how_to_update, reload_nats
+    from mcs.install.nats_reload import how_to_update, reload_nats
 
     if not (change.configuration or change.server_certificate or change.issued):
         click.echo("Nothing to change.")
@@ -163,8 +163,8 @@ def _reload(folder: CredentialsFolder, change: Change) -> None:
 
 def _update_server(folder: CredentialsFolder) -> None:
     """Restart the server that `mcs install` created, if its configuration changed."""
-    from mcs.app.installation.nats import update_server
     from mcs.commands.progress import StepDisplay
+    from mcs.install.nats import update_server
 
     with StepDisplay() as steps:
         asyncio.run(update_server(folder, steps))

@@ -16,13 +16,13 @@ from mcs.errors import Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import OperatorCommanded, Verb
+from mcs.log.reader import Ends, fold, stored_at
+from mcs.log.starting_state import starting_state
 from mcs.names import OPERATOR
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends, fold, stored_at
-from mcs.services.audit.starting_state import starting_state
-from mcs.services.timestamps import timestamp
-from mcs.views.overview import SILENT_S
+from mcs.query.status.overview import SILENT_S
+from mcs.runtime.timestamps import timestamp
 
 _ATTEMPTS: Final = 3
 _SUGGESTED: Final = 10

@@ -9,7 +9,7 @@ import msgspec
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
-from mcs.views.phrases import CONTROL, printable
+from mcs.text.phrases import CONTROL, printable
 
 
 def echo_json(value: object) -> None:

@@ -20,7 +20,7 @@ from rich.progress import (
 )
 from rich.text import Text
 
-from mcs.views.phrases import printable
+from mcs.text.phrases import printable
 
 _LINE_S: Final = 5.0
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.output import Output, echo_json
 from mcs.commands.read_log import begin_of, fold_shown, moment_of, state_at
-from mcs.estimate.past_runs import Remembering
-from mcs.services.audit.moments import parse_moment
-from mcs.views.changes_since import changes, changes_view, seen
+from mcs.log.moments import parse_moment
+from mcs.projections.runs import Remembering
+from mcs.query.status.changes_since import changes, changes_view, seen
 
 
 async def changed(source: LogSource, since: str, *, as_json: bool) -> None:

@@ -7,13 +7,13 @@ from typing import Final
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.output import Output, echo_json
 from mcs.commands.read_log import fold_shown, moment_of
-from mcs.estimate.forecast_review import Reviewing, Score, score
+from mcs.log.reader import stored_at
+from mcs.log.starting_state import starting_state
+from mcs.planning.forecast_review import Reviewing, Score, score
 from mcs.ports import Stream
-from mcs.services.audit.reader import stored_at
-from mcs.services.audit.starting_state import starting_state
-from mcs.views.amounts import clock_time
-from mcs.views.phrases import phrase, quiet
-from mcs.views.styles import paint
+from mcs.text.amounts import clock_time
+from mcs.text.phrases import phrase, quiet
+from mcs.text.styles import paint
 
 _MOST: Final = 40
 """Forecasts that are made: each takes a second or two, and more in a large federation."""

@@ -18,21 +18,21 @@ from mcs.app.log_source import Log, LogSource, open_log
 from mcs.commands.output import Output, echo_json
 from mcs.commands.progress import ProgressDisplay
 from mcs.errors import BadName, BadSettings, BeforeLog
-from mcs.estimate.forecast import quick_forecasts
+from mcs.log.moments import Moment, find, parse_moment
+from mcs.log.reader import Ends, chronicle, fold, newest_ns, stored_at
+from mcs.log.starting_state import starting_state
 from mcs.names import PodKey
+from mcs.planning.forecast import quick_forecasts
 from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.quantities import Resources, add
-from mcs.services.audit.moments import Moment, find, parse_moment
-from mcs.services.audit.reader import Ends, chronicle, fold, newest_ns, stored_at
-from mcs.services.audit.starting_state import starting_state
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import MAX_WAITING, checkpoint_line, exported_view, status_view
 from mcs.settings import TARGET
-from mcs.views.amounts import clock_time, since_ns
-from mcs.views.log_lines import LogFormatter, LogLine, as_cloud_event, as_json, sentence
-from mcs.views.overview import overview
-from mcs.views.phrases import phrase, quiet
-from mcs.views.status_table import MAX_WAITING, checkpoint_line, exported_view, status_view
-from mcs.views.styles import paint
+from mcs.text.amounts import clock_time, since_ns
+from mcs.text.log_lines import LogFormatter, LogLine, as_cloud_event, as_json, sentence
+from mcs.text.phrases import phrase, quiet
+from mcs.text.styles import paint
 
 S = TypeVar("S", bound=State)
 

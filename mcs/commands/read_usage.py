@@ -9,13 +9,14 @@ import msgspec
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.output import Output, echo_json
 from mcs.commands.read_log import begin_of, fold_shown, moment_of, state_at
-from mcs.services.audit.moments import parse_moment
-from mcs.services.audit.usage import Metered, held_by, hours, plus
-from mcs.views.amounts import clock_time, iso_time
-from mcs.views.overview import overview
-from mcs.views.phrases import phrase, quiet
-from mcs.views.status_table import checkpoint_line, table_of
-from mcs.views.styles import paint
+from mcs.log.moments import parse_moment
+from mcs.projections.usage import Metered, held_by, hours, plus
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import checkpoint_line
+from mcs.text.amounts import clock_time, iso_time
+from mcs.text.phrases import phrase, quiet
+from mcs.text.styles import paint
+from mcs.text.tables import table_of
 
 _MS = 1_000_000
 _HOURS = {"core_hours": "core h", "memory_gib_hours": "GiB h", "gpu_hours": "GPU h"}

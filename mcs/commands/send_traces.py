@@ -15,13 +15,13 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.app.log_source import LogSource, open_log
 from mcs.commands.read_log import Selection, settled
 from mcs.errors import BadSettings, Refused, Unavailable
+from mcs.log.reader import Ends, chronicle
+from mcs.log.starting_state import starting_state
 from mcs.ports import Stored
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends, chronicle
-from mcs.services.audit.starting_state import starting_state
-from mcs.services.retry import retry
-from mcs.views.log_lines import LogFormatter
-from mcs.views.pod_trace import PodSpan, PodTraces
+from mcs.query.pods.pod_trace import PodSpan, PodTraces
+from mcs.runtime.retry import retry
+from mcs.text.log_lines import LogFormatter
 
 if TYPE_CHECKING:
     from mcs.adapters.otlp import SpanSender

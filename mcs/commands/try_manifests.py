@@ -12,14 +12,14 @@ from mcs.app.log_source import LogSource, open_log
 from mcs.commands.output import Output, echo_json
 from mcs.commands.read_log import fold_shown
 from mcs.errors import BadManifest, BadSettings
-from mcs.estimate.trial import Answer, create_accounts, source_of, try_pods
-from mcs.estimate.trial_view import answer_data, answer_view
 from mcs.kubernetes.pods.templates import pod_templates
 from mcs.kubernetes.yaml_loading import load_documents
+from mcs.log.reader import Ends
+from mcs.log.starting_state import starting_state
 from mcs.names import Keys
+from mcs.planning.ask.trial import Answer, create_accounts, source_of, try_pods
+from mcs.planning.ask.trial_view import answer_data, answer_view
 from mcs.projections.state import State
-from mcs.services.audit.reader import Ends
-from mcs.services.audit.starting_state import starting_state
 
 WAITS, NEVER = 10, 11
 MAX_BYTES = 3 * 1024 * 1024  # an API server takes no larger object

@@ -11,8 +11,8 @@ from prometheus_client import CollectorRegistry
 
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
-from mcs.commands import serve_page
 from mcs.commands.options import epilog, log_source, option, process_options, reading_options
+from mcs.ui import backend
 
 
 @click.command(
@@ -48,4 +48,4 @@ async def _main(source: LogSource, listen: str, process: ProcessSettings) -> Non
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")
             missing = ""
-        await serve_page.serve(source, listen)
+        await backend.serve(source, listen)

@@ -14,12 +14,12 @@ from mcs.commands.progress import ProgressDisplay
 from mcs.errors import BadFrame, LogLost
 from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
+from mcs.log.reader import Ends, chronicle
 from mcs.ports import EventLog, Stream
-from mcs.services.audit.findings import CheckpointCheck, Difference, Findings, Flaw
-from mcs.services.audit.reader import Ends, chronicle
-from mcs.services.audit.report import EXIT_CODES, report, verdict_of, verdict_view
-from mcs.services.audit.verify import earliest, verify
-from mcs.views.log_lines import LogFormatter, LogLine
+from mcs.query.audit.findings import CheckpointCheck, Difference, Findings, Flaw
+from mcs.query.audit.report import EXIT_CODES, report, verdict_of, verdict_view
+from mcs.query.audit.verify import earliest, verify
+from mcs.text.log_lines import LogFormatter, LogLine
 
 INCOMPLETE: Final = 4
 """The exit code for a log that misses messages, here an export that was interrupted."""

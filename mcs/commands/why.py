@@ -19,24 +19,24 @@ from mcs.commands.options import Unknown
 from mcs.commands.output import Output, echo_json
 from mcs.commands.progress import ProgressDisplay
 from mcs.commands.read_log import PROGRESS_DELAY_S, moment_of, pod_key
-from mcs.estimate.forecast import forecast
+from mcs.decisions.verdict_basis import Fact
+from mcs.log.moments import Moment, frame_at, parse_moment
+from mcs.log.reader import Ends, chronicle, chronicled, stored_at
+from mcs.log.starting_state import starting_state
 from mcs.names import PodKey
+from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, Stored, Stream
 from mcs.projections.state import State
-from mcs.services.audit.moments import Moment, frame_at, parse_moment
-from mcs.services.audit.past import Past
-from mcs.services.audit.reader import Ends, chronicle, chronicled, stored_at
-from mcs.services.audit.starting_state import starting_state
-from mcs.views.amounts import iso_time
-from mcs.views.explanation import Explanation, ExplanationBuilder, displaced, explain
-from mcs.views.fact_sources import FactSources, Place, Position, facts_of
-from mcs.views.history_table import history_data, history_view
-from mcs.views.log_lines import LogFormatter, LogLine
-from mcs.views.pod_history import history_of
-from mcs.views.then_and_now import ClusterChange, chances, changes, changes_view, dated
-from mcs.views.verdict_basis import Fact
-from mcs.views.why_json import Behind, why_data
-from mcs.views.why_table import why_view
+from mcs.query.cache.log_cache import Past
+from mcs.query.pods.history_table import history_data, history_view
+from mcs.query.pods.pod_history import history_of
+from mcs.query.why.comparison import ClusterChange, chances, changes, changes_view, dated
+from mcs.query.why.explanation import Explanation, ExplanationBuilder, displaced, explain
+from mcs.query.why.fact_sources import FactSources, Place, Position, facts_of
+from mcs.query.why.why_json import Behind, why_data
+from mcs.query.why.why_table import why_view
+from mcs.text.amounts import iso_time
+from mcs.text.log_lines import LogFormatter, LogLine
 
 _SUGGESTED = 10
 _PROGRESS_EVERY = 1000  # messages

@@ -17,6 +17,8 @@ from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.sealing import HpkeSealing
+from mcs.agent.agent import Agent
+from mcs.agent.controllers import CONTROLLERS
 from mcs.demo.clock import ScaledClock
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.demo.folder import ADMIN, AUDITOR, CLUSTERS, SCHEDULER
@@ -25,9 +27,7 @@ from mcs.demo.scenarios import Capacity, Scenario, capacity
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.errors import McsError, Unavailable
 from mcs.names import Keys
-from mcs.services.agent.agent import Agent
-from mcs.services.agent.controllers import CONTROLLERS
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
 from mcs.testing.workflows import Outcome, run_steps
 

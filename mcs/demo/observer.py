@@ -14,12 +14,12 @@ from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.kubernetes.pods.origin import decoded
 from mcs.kubernetes.pods.ownership import is_proxy
+from mcs.log.reader import Ends, chronicle
 from mcs.names import Keys
 from mcs.ports import Change, Clock, EventLog
-from mcs.services.audit.reader import Ends, chronicle
 from mcs.testing.api_server import Json
 from mcs.testing.workflows import RUN
-from mcs.views.log_lines import LogFormatter, LogLine
+from mcs.text.log_lines import LogFormatter, LogLine
 
 _TAIL: Final = 60
 

@@ -15,8 +15,8 @@ from mcs.demo.scenarios import Scenario, fastest_s, scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen
 from mcs.demo.summary import ScenarioResult, interrupted, summary, what_next
 from mcs.errors import Unavailable
-from mcs.views.phrases import command, phrase
-from mcs.views.styles import paint
+from mcs.text.phrases import command, phrase
+from mcs.text.styles import paint
 
 
 class DemoSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,11 +15,11 @@ from mcs.demo.scenarios import Capacity, Scenario
 from mcs.demo.summary import ScenarioResult, chart
 from mcs.kubernetes.pods.resource_requests import effective_requests
 from mcs.quantities import CPU, parse
-from mcs.views.live_scene import Gauge, Pair, Place, Scene
-from mcs.views.live_view import LiveView
-from mcs.views.log_lines import LogLine, sentence
-from mcs.views.phrases import good, phrase, quiet, verb
-from mcs.views.styles import paint
+from mcs.query.status.live_scene import Gauge, Pair, Place, Scene
+from mcs.query.status.live_view import LiveView
+from mcs.text.log_lines import LogLine, sentence
+from mcs.text.phrases import good, phrase, quiet, verb
+from mcs.text.styles import paint
 
 _TAIL: Final = 60
 

@@ -14,9 +14,9 @@ from rich.text import Text
 from mcs.demo.observer import StepRun
 from mcs.demo.scenarios import Capacity, Scenario
 from mcs.testing.workflows import Outcome
-from mcs.views.phrases import cluster, command, good, node, phrase, quiet
-from mcs.views.status_table import table_of
-from mcs.views.styles import paint
+from mcs.text.phrases import cluster, command, good, node, phrase, quiet
+from mcs.text.styles import paint
+from mcs.text.tables import table_of
 
 _CHART: Final = 44  # columns of the time line
 COLOURS: Final = {"cluster1": "cyan", "cluster2": "magenta"}

@@ -25,7 +25,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.projections.rests import DELAYS, pool_place
+from mcs.projections.backoff import DELAYS, pool_place
 from mcs.projections.tables import GROWTH, Tables
 
 

@@ -39,9 +39,9 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.names import split_placement
+from mcs.projections.backoff import DELAYS, pool_place
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
-from mcs.projections.rests import DELAYS, pool_place
 from mcs.projections.tables import GROWTH, HOMES, Tables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone

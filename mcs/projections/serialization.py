@@ -15,13 +15,13 @@ from mcs.errors import BadSnapshot
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import BacklogDump
+from mcs.projections.backoff import Rests
 from mcs.projections.compaction import Compaction
 from mcs.projections.history import PastRuns
 from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import Member
 from mcs.projections.objects import ObjectsDump
-from mcs.projections.rests import Rests
 from mcs.projections.state import Skipped, State
 
 _SAME: Final = (

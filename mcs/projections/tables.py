@@ -7,13 +7,13 @@ from typing import Final
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import Backlog
+from mcs.projections.backoff import Rests
 from mcs.projections.compaction import Compaction
 from mcs.projections.history import History
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
 from mcs.projections.objects import Objects
-from mcs.projections.rests import Rests
 
 HOMES: Final = 3
 """The schema that added pods which run in their own cluster themselves."""

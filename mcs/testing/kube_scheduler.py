@@ -15,7 +15,7 @@ from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NODES, PODS, Kind, Node, Object, Pod
 from mcs.ports import Clock, Cluster, Patch
 from mcs.quantities import parse
-from mcs.services.informers.informer import Informer
+from mcs.runtime.informers.informer import Informer
 from mcs.testing.node_fit import RESOURCES, problems, requests
 
 T = TypeVar("T", bound=Object)

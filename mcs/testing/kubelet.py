@@ -17,7 +17,7 @@ from typing import Any, Final
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.kubernetes.kinds import EVENTS, PODS, Pod
 from mcs.ports import Clock, Cluster, Patch
-from mcs.services.informers.reflector import Reflector
+from mcs.runtime.informers.reflector import Reflector
 from mcs.testing.api_server.object_rules import timestamp, unix
 from mcs.testing.pod_status import pod_status
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.ports import Clock, Cluster
-from mcs.services.informers.informer import Informer
+from mcs.runtime.informers.informer import Informer
 from mcs.testing.kubelet import RUN_FOR
 
 RUN: Final = "mcs.demo/run"

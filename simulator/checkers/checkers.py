@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
 from mcs.errors import BadSnapshot, LogLost
+from mcs.log.snapshot_format import unpack
 from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.projections.serialization import restore
 from mcs.projections.state import State
-from mcs.services.scheduler.snapshot_format import unpack
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
 from mcs.testing.event_log import MemoryBroker

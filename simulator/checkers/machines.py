@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from mcs.agent.observer.new_nodes import PATIENCE_S
 from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
 from mcs.kubernetes.kinds import Pod
 from mcs.ports import Change, Stored
-from mcs.services.observer.new_nodes import PATIENCE_S
 from mcs.testing.api_server import Json
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ObjectHistory, PodHistory

@@ -15,7 +15,7 @@ from mcs.adapters.nats.tls import tls_context
 from mcs.kubernetes.kinds import LEASES
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
 from tests.adapters.kubernetes.test_oidc import Issuer
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 NOW, LIFE = dt.datetime.now(dt.UTC), dt.timedelta(days=1)
 

@@ -12,6 +12,7 @@ import pytest
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.leader_election import LeaderElector
 from mcs.app import agent
 from mcs.app.log_source import LogSource
 from mcs.app.process import ProcessSettings
@@ -22,14 +23,13 @@ from mcs.events.frames import DecisionFrame
 from mcs.kubernetes.kinds import LEASES, NAMESPACES
 from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL, PROPERTIES
 from mcs.names import OPEN_NAMESPACE, Keys
-from mcs.services.agent.leader_election import LeaderElector
 from mcs.settings import AgentSettings, LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.nats_server import embedded_server
 from tests.decisions.placements import ID, placed
-from tools.free_ports import reserve_port
 from tools.polling import eventually
-from tools.silent_link import SilentLink
+from tools.process.free_ports import reserve_port
+from tools.servers.silent_link import SilentLink
 
 pytestmark = pytest.mark.real_time  # the agent opens sockets
 
@@ -156,7 +156,7 @@ async def test_a_ready_agent_names_a_silent_nats_and_fails_if_nothing_connects_a
 @pytest.mark.live
 async def test_an_agent_says_over_http_what_waits_also_while_nats_is_silent(tmp_path, monkeypatch):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
-    monkeypatch.setattr("mcs.services.agent.controllers.whoami", user_name)
+    monkeypatch.setattr("mcs.agent.controllers.whoami", user_name)
     decided = msgspec.structs.replace(placed(target="c1"), source="c9")
     frame = DecisionFrame(
         term=1,

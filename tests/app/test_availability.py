@@ -8,7 +8,7 @@ from mcs.app import availability
 from mcs.app.availability import Availability
 from mcs.events import subjects
 from mcs.testing.nats_server import embedded_server
-from tools.silent_link import SilentLink
+from tools.servers.silent_link import SilentLink
 
 pytestmark = pytest.mark.live
 

@@ -9,11 +9,11 @@ import urllib3
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.deployment.nats_accounts import Member, Role
-from tools.free_ports import reserve_port
-from tools.members import Members
-from tools.nats import NatsServer
 from tools.polling import eventually
-from tools.processes import Process
+from tools.process.free_ports import reserve_port
+from tools.process.processes import Process
+from tools.servers.members import Members
+from tools.servers.nats import NatsServer
 
 pytestmark = pytest.mark.live
 

@@ -7,7 +7,7 @@ import urllib3
 
 import mcs.app.scheduler
 from mcs.app.process import ProcessSettings
-from tools.free_ports import reserve_port
+from tools.process.free_ports import reserve_port
 
 
 @pytest.mark.real_time

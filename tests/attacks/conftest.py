@@ -10,7 +10,7 @@ import pytest
 
 from tests.control_planes import conftest as control_planes
 from tests.control_planes.pods import path, plain
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 
 federation, namespace = control_planes.federation, control_planes.namespace
 

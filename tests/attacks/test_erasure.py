@@ -10,7 +10,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.events.observations import DelegateGone, End, ProxyGone
 from mcs.ports import Stream
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from tests.attacks.federation import CLUSTERS, OPERATOR, SCHEDULER, running_server
 from tests.log_builder import World, delegate, node, proxy

@@ -11,17 +11,17 @@ from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, digest
+from mcs.log.cluster_status import ClusterStatus
+from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stream
-from mcs.services.audit.findings import Flaw
-from mcs.services.audit.verify import verify
-from mcs.services.log.cluster_status import ClusterStatus
-from mcs.services.log.placement_ledger import PlacementLedger
+from mcs.query.audit.findings import Flaw
+from mcs.query.audit.verify import verify
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, placed
 from tests.log_builder import node, proxy
-from tests.services.members import Log, running
-from tests.services.scheduler.test_scheduler import Agents, scheduler
-from tests.services.scheduler.test_scheduler import running as schedulers
+from tests.scheduler.test_scheduler import Agents, scheduler
+from tests.scheduler.test_scheduler import running as schedulers
+from tests.support.members import Log, running
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time

@@ -21,15 +21,15 @@ from mcs.events.observations import (
     KubernetesEvent,
     Phase,
 )
+from mcs.log.placement_ledger import PlacementLedger
 from mcs.projections.placement import DECIDED
-from mcs.services.log.placement_ledger import PlacementLedger
-from mcs.services.peers.resyncs import answer_resyncs
+from mcs.runtime.control.resyncs import answer_resyncs
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, observed, placed
 from tests.log_builder import World, delegate, node, proxy
-from tests.services.members import Log, running
-from tests.services.scheduler.test_scheduler import Agents, of, scheduler
-from tests.services.scheduler.test_scheduler import running as schedulers
+from tests.scheduler.test_scheduler import Agents, of, scheduler
+from tests.scheduler.test_scheduler import running as schedulers
+from tests.support.members import Log, running
 from tools.polling import eventually
 
 pytestmark = pytest.mark.virtual_time

@@ -12,7 +12,7 @@ from tests.attacks.conftest import refused, user_of
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pairs import Pair
 from tests.control_planes.pods import CLUSTERNAME, DOMAIN, condition, path, plain, pod
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 
 pytestmark = pytest.mark.kubernetes
 

@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 
 from tools.polling import retry
-from tools.processes import StartFailed
+from tools.process.processes import StartFailed
 
 ALLOWED = {1, 3}
 AGAIN_S = 0.5

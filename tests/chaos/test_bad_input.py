@@ -12,26 +12,26 @@ import pytest
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.membership import join
+from mcs.agent.observer.publisher import Publisher
+from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Unavailable
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompleted, ResyncStarted
+from mcs.log.cluster_status import ClusterStatus
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.log.reader import Ends, TracingState, chronicle, fold
 from mcs.ports import Stream
-from mcs.services.agent.membership import join
-from mcs.services.audit.reader import Ends, TracingState, chronicle, fold
-from mcs.services.log.cluster_status import ClusterStatus
-from mcs.services.log.placement_ledger import PlacementLedger
-from mcs.services.observer.publisher import Publisher
-from mcs.services.peers.resyncs import answer_resyncs
-from mcs.services.scheduler.scheduler import Scheduler
-from mcs.services.virtual_nodes.targets import TargetHeartbeats
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import status_view
+from mcs.runtime.control.resyncs import answer_resyncs
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from mcs.testing.nats_server import embedded_server
-from mcs.views.log_lines import LogFormatter, as_json
-from mcs.views.overview import overview
-from mcs.views.status_table import status_view
+from mcs.text.log_lines import LogFormatter, as_json
 from tests.log_builder import delegate, namespace, node, proxy
 from tools.polling import eventually
 

@@ -17,8 +17,8 @@ from mcs.errors import AppendRejected, BadSettings, LogError, LogLost
 from mcs.ports import Stream
 from tests.chaos.conftest import ALWAYS
 from tests.chaos.damage import cut
-from tools.nats_cluster import NatsCluster
 from tools.polling import eventually, retry
+from tools.servers.nats_cluster import NatsCluster
 
 pytestmark = [
     pytest.mark.live,

@@ -4,7 +4,7 @@ import asyncio
 import base64
 
 from tests.control_planes.pods import path, pod
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 from tools.polling import eventually
 
 AGAIN_S = 0.3

@@ -12,9 +12,9 @@ from mcs.decisions.cycle import schedule
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.kubernetes.pods.proxy import is_proxy
 from mcs.kubernetes.status.scheduled_condition import WAITING
+from mcs.log.reader import Ends
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stream
-from mcs.services.audit.reader import Ends
 from tests.chaos.ack_recorder import digest_of
 from tests.control_planes.invariants import unfinished
 from tests.control_planes.pods import condition, path, pod

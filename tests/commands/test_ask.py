@@ -16,8 +16,8 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import Policy
 from mcs.events.observations import Phase
 from mcs.names import Keys
-from mcs.services.audit.export import export
-from mcs.services.timestamps import meta_time
+from mcs.query.audit.export import export
+from mcs.runtime.timestamps import meta_time
 from tests.log_builder import World, delegate, node, proxy
 from tests.stored_log import StoredLog
 

@@ -12,7 +12,7 @@ import pytest
 
 from mcs.testing.nats_server import free_port
 from tests import test_cli
-from tools import parts
+from tools.installation import parts
 from tools.polling import eventually
 
 PROGRAMS = Path(sys.executable).parent

@@ -16,7 +16,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.testing.nats_server import embedded_server
 from tests.adapters.archive.exports import export_of
 from tests.log_builder import World, namespace, node, proxy
-from tests.services.logs import WorldLog
+from tests.support.logs import WorldLog
 
 PAGE = Path(__file__).parents[2] / "docs/monitoring.md"
 

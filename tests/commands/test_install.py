@@ -2,11 +2,11 @@
 
 from click.testing import CliRunner
 
-from mcs.app.installation import uninstall as removal
 from mcs.commands.install import uninstall
 from mcs.errors import NotReady
-from tools.free_ports import reserve_port
-from tools.members import Members
+from mcs.install import uninstall as removal
+from tools.process.free_ports import reserve_port
+from tools.servers.members import Members
 
 
 def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path, monkeypatch):

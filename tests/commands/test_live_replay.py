@@ -8,10 +8,10 @@ from rich.console import Console
 from mcs.adapters.archive.writer import open_archive
 from mcs.app.log_source import LogSource
 from mcs.commands import live_replay
-from mcs.services.audit.export import export
-from tests.services.audit.test_playback import history
-from tests.services.clocks import LeapingClock
-from tests.services.logs import WorldLog
+from mcs.query.audit.export import export
+from tests.query.test_playback import history
+from tests.support.clocks import LeapingClock
+from tests.support.logs import WorldLog
 
 
 async def exported(tmp_path):

@@ -9,12 +9,12 @@ from mcs import cli
 from mcs.commands.options import LARGEST
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
-from mcs.services.audit.moments import parse_moment
-from mcs.views.amounts import clock_time, since_ns
+from mcs.log.moments import parse_moment
+from mcs.text.amounts import clock_time, since_ns
 from tests import reference
 from tests.adapters.archive.exports import export_of
-from tests.services.logs import WorldLog
-from tests.views.pod_lives import whole_life
+from tests.support.logs import WorldLog
+from tests.support.pod_lives import whole_life
 
 NUMBERS = [
     (command, option)

@@ -6,10 +6,10 @@ import json
 import pytest
 
 from mcs.commands.output import Output, echo_json
-from mcs.views.overview import overview
-from mcs.views.phrases import bad, phrase, printable
-from mcs.views.status_table import status_view
-from mcs.views.styles import paint
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import status_view
+from mcs.text.phrases import bad, phrase, printable
+from mcs.text.styles import paint
 from tests.log_builder import World, proxy
 
 NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"

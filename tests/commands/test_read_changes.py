@@ -6,8 +6,8 @@ import pytest
 
 from mcs import cli
 from mcs.events.observations import NodeGone, Verb
-from tests.estimate.histories import Working
 from tests.log_builder import World, node
+from tests.planning.histories import Working
 from tests.stored_log import exported
 
 

@@ -16,11 +16,11 @@ from mcs.events.subjects import TICKS
 from mcs.testing.nats_server import embedded_server
 from tests.adapters.archive.exports import export_of
 from tests.otlp_collector import VARIABLE, collecting
-from tests.services.logs import WorldLog
-from tests.views.pod_lives import born, whole_life
-from tests.views.test_pod_trace import spans_of
-from tools.free_ports import reserve_port
+from tests.query.pods.test_pod_trace import spans_of
+from tests.support.logs import WorldLog
+from tests.support.pod_lives import born, whole_life
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 
 @pytest.fixture

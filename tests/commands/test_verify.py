@@ -11,7 +11,7 @@ from mcs import cli
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.ports import Stream
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 from tests.log_builder import World, deleted, node, proxy
 from tests.stored_log import StoredLog
 

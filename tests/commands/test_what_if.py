@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from mcs import cli
-from tests.estimate.histories import Working, busy
 from tests.log_builder import node, proxy
+from tests.planning.histories import Working, busy
 from tests.stored_log import exported
 
 
@@ -42,7 +42,7 @@ def test_the_log_decided_again_is_compared_with_what_happened(what_if, log):
 
 def test_a_log_of_real_control_planes_is_decided_again_as_it_was(what_if):
     # Two full clusters: pods of three sizes, plain pods, and a Deployment that is scaled.
-    log = Path(__file__).parents[1] / "estimate" / "real_log"
+    log = Path(__file__).parents[1] / "planning" / "real_log"
     recorded, again = json.loads(what_if("--log", str(log), "--json")[1])["outcomes"]
     assert again["compared"] == {"both": 118, "same": 118, "waits_differ_s": 0, "moved": []}
     assert again["figures"] == recorded["figures"]

@@ -11,22 +11,22 @@ from mcs.commands.options import Unknown
 from mcs.commands.why import Read, events_behind, explained
 from mcs.events.constraints import Dependency
 from mcs.events.observations import NodeGone, ObjectObserved
+from mcs.log.moments import find, parse_moment
+from mcs.log.reader import Ends, TracingState, chronicle, fold
 from mcs.names import PodKey
-from mcs.services.audit import past as module
-from mcs.services.audit.moments import find, parse_moment
-from mcs.services.audit.past import Past
-from mcs.services.audit.reader import Ends, TracingState, chronicle, fold
+from mcs.query.cache import log_cache as module
+from mcs.query.cache.log_cache import Past
+from mcs.query.why.explanation import ExplanationBuilder, explain
+from mcs.query.why.fact_sources import FactSources
+from mcs.query.why.why_json import why_data
 from mcs.testing.fork import InlineFork
-from mcs.views.explanation import ExplanationBuilder, explain
-from mcs.views.fact_sources import FactSources
-from mcs.views.log_lines import LogFormatter
-from mcs.views.phrases import plain
-from mcs.views.why_json import why_data
-from tests.estimate.histories import Working
+from mcs.text.log_lines import LogFormatter
+from mcs.text.phrases import plain
 from tests.log_builder import World, node, proxy
+from tests.planning.histories import Working
 from tests.random_histories import RandomWorld
-from tests.services.logs import WorldLog
 from tests.stored_log import exported
+from tests.support.logs import WorldLog
 
 
 async def read_whole(log, moment, key, at):

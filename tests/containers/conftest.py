@@ -8,8 +8,8 @@ from contextlib import contextmanager
 import pytest
 
 from tests.containers.pods import FOLDER, HOME, NAMESPACE, objects
+from tools.cluster.kubelet import NodeOptions
 from tools.federation import Federation
-from tools.kubelet import NodeOptions
 
 
 @pytest.fixture(scope="module")  # it costs others half a core

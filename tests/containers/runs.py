@@ -9,7 +9,7 @@ from mcs.kubernetes.pods.proxy import is_gated
 from mcs.names import PodKey, delegate_name
 from tests.containers import views
 from tests.containers.pods import HOME, NAMESPACE, TEMPLATES, pod
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 from tools.polling import WaitTimeout, eventually
 
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"

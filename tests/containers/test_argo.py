@@ -14,7 +14,7 @@ import yaml
 from mcs.kubernetes.admission.registration import TIMEOUT_S
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
-from tools.argo_federation import NAMESPACE, ArgoFederation
+from tools.demo.argo_federation import NAMESPACE, ArgoFederation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "argo", "moto")]
 

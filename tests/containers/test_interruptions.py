@@ -12,7 +12,7 @@ import pytest
 from tests.containers.pods import NAMESPACE
 from tests.containers.recipes import allow_exec
 from tests.containers.runs import ELECTED, PODS
-from tools import parts
+from tools.installation import parts
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd")]
 

@@ -19,10 +19,10 @@ from tests.containers.pods import NAMESPACE
 from tests.containers.recipes import allow_exec
 from tests.containers.runs import ELECTED, LIMIT_S, PODS
 from tests.containers.views import ENDED
-from tools import parts
-from tools.free_ports import reserve_port
-from tools.kube_proxy import kube_proxy
+from tools.cluster.kube_proxy import kube_proxy
+from tools.installation import parts
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "curl")]
 

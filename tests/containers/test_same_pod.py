@@ -11,8 +11,8 @@ import pytest
 from tests.containers.pods import FOLDER, NAMESPACE, TEMPLATES
 from tests.containers.python import with_python
 from tests.containers.runs import AGREE_S, ELECTED, LIMIT_S, PODS, POLL_S, all_runs
-from tools.cluster_dns import cluster_dns
-from tools.controlplane import KubectlFailed
+from tools.cluster.cluster_dns import cluster_dns
+from tools.cluster.controlplane import KubectlFailed
 from tools.polling import eventually
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd")]

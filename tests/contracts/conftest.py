@@ -9,8 +9,8 @@ from mcs.adapters.nats.event_log import connect
 from mcs.testing.nats_server import NatsServer
 from tests.contracts.clusters import KubernetesApi, MemoryApi
 from tests.contracts.logs import FolderWorld, MemoryWorld, NatsWorld, WireWorld
-from tools.controlplane import ControlPlane
-from tools.free_ports import reserve_port
+from tools.cluster.controlplane import ControlPlane
+from tools.process.free_ports import reserve_port
 
 IMAGE = "nats:2.15.1"
 START_S = 60.0

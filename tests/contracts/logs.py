@@ -15,7 +15,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
 from mcs.ports import Stored, Stream, StreamInfo
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker, MemoryLog
 from mcs.testing.snapshots import MemorySnapshots
 from simulator.nats.server import MemoryNats

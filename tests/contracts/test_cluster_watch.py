@@ -8,7 +8,7 @@ from mcs.adapters.kubernetes import cluster as module
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Expired, Unreachable
 from mcs.kubernetes.kinds import LEASES, PODS
-from mcs.services.informers.reflector import Reflector
+from mcs.runtime.informers.reflector import Reflector
 from tests.contracts.clusters import PATIENCE_S, bind, pod, stopped, take
 from tools.polling import eventually
 

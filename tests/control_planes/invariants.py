@@ -14,8 +14,8 @@ from mcs.events.decisions import (
     ProxyReleased,
     SchedulerClaimed,
 )
-from mcs.services.audit.reader import Ends
-from mcs.services.log.merged_streams import MergedStreams
+from mcs.log.merged_streams import MergedStreams
+from mcs.log.reader import Ends
 from tests.control_planes.replayed_log import ReplayedState
 
 

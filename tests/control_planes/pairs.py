@@ -1,7 +1,7 @@
 """A proxy and its delegate, for tests of deletion."""
 
 from tests.control_planes.pods import path, pod
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 
 OURS = "multicluster.admiralty.io/delegate"
 THEIRS = "example.org/kept"

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 import urllib3
 
 from tests.control_planes.pods import DOMAIN, ELECT
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 
 _PODS = "/api/v1/pods"
 _WATCH_S = 5  # the server ends a watch after this time, so that its thread can stop

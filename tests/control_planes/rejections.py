@@ -2,7 +2,7 @@
 
 from mcs.names import OPEN_NAMESPACE
 from tests.control_planes.pods import path, plain
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 from tools.polling import eventually
 
 OPTED_IN = OPEN_NAMESPACE

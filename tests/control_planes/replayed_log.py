@@ -9,8 +9,8 @@ import contextlib
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import PodPlaced
-from mcs.services.audit.reader import Ends
-from mcs.services.log.merged_streams import MergedStreams
+from mcs.log.merged_streams import MergedStreams
+from mcs.log.reader import Ends
 from simulator.checkers.replay import CheckedState
 from simulator.checkers.violations import Violations
 from tools.polling import eventually

@@ -10,6 +10,9 @@ from mcs.adapters.http.certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.webhook.certificates import CertificateSecret
+from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.webhook import WebhookController
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, changes_policy
 from mcs.kubernetes.admission.hints import hint_review
 from mcs.kubernetes.admission.policies import PROXIES_POLICY, policy_binding, proxies_policy
@@ -17,11 +20,8 @@ from mcs.kubernetes.admission.registration import HINTS_PATH, PATH, Url
 from mcs.kubernetes.admission.review import review
 from mcs.kubernetes.pods.tolerations import OURS
 from mcs.names import Keys
-from mcs.services.webhook.certificates import CertificateSecret
-from mcs.services.webhook.registration import Registration
-from mcs.services.webhook.webhook import WebhookController
-from tools.api import ApiError
-from tools.controlplane import ControlPlane
+from tools.cluster.api import ApiError
+from tools.cluster.controlplane import ControlPlane
 from tools.polling import eventually
 
 KEYS = Keys()

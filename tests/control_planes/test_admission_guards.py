@@ -12,6 +12,7 @@ import json
 import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
+from mcs.agent.executor.local_pods import settle
 from mcs.deployment.manifests import agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.kinds import PODS
@@ -20,12 +21,11 @@ from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
 from mcs.kubernetes.pods.gate import run_elsewhere, run_here
 from mcs.kubernetes.pods.tolerations import OURS
 from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, placement_id
-from mcs.services.executor.home_pods import settle
-from mcs.services.pod_writes import patch_pod
+from mcs.runtime.pod_writes import patch_pod
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.served_webhook import KEYS, Serving, namespace
-from tools.api import ApiError
-from tools.controlplane import ControlPlane, KubectlFailed
+from tools.cluster.api import ApiError
+from tools.cluster.controlplane import ControlPlane, KubectlFailed
 from tools.polling import eventually
 
 pytestmark = pytest.mark.kubernetes

@@ -9,8 +9,8 @@ import json
 import pytest
 
 from tests.control_planes.pods import path, plain, pod
-from tools.api import ApiError
-from tools.commands import Options
+from tools.cluster.api import ApiError
+from tools.cluster.commands import Options
 from tools.federation import Federation
 from tools.polling import eventually
 

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from tests.control_planes.pods import path, pod
-from tools.argo_example import FOLDER, ArgoExample
+from tools.demo.argo_example import FOLDER, ArgoExample
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("argo")]
 ROOM = {"cluster1": 3, "cluster2": 4}

@@ -7,8 +7,8 @@ import pytest
 
 from tests.control_planes.pod_messages import event_messages
 from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
-from tools.api import ApiError
-from tools.controlplane import KubectlFailed
+from tools.cluster.api import ApiError
+from tools.cluster.controlplane import KubectlFailed
 from tools.federation import Federation
 
 pytestmark = pytest.mark.kubernetes

@@ -17,8 +17,8 @@ from mcs.deployment.nats_server import DEFAULT
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log
 from tests.control_planes.pods import path, pod
-from tools import parts
 from tools.federation import Federation
+from tools.installation import parts
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("natscli")]
 

@@ -16,16 +16,16 @@ import pytest
 import yaml
 
 from mcs.adapters.certificates import SERVER, common_name, issue, new_authority
-from mcs.app.check import check
 from mcs.app.log_source import LogSource
-from mcs.checks.check import Level
 from mcs.deployment.manifests import agent_objects
 from mcs.deployment.workloads import DeploymentSettings
+from mcs.install.checks.check import Level
+from mcs.install.diagnosis import check
 from mcs.names import NAMESPACE_LABEL, OPEN_NAMESPACE
 from tests.control_planes.pods import pod
-from tools import parts
 from tools.federation import Federation
-from tools.free_ports import reserve_port
+from tools.installation import parts
+from tools.process.free_ports import reserve_port
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 

@@ -9,7 +9,7 @@ import pytest
 from mcs.adapters.kubernetes.cluster import connect
 from tests.cloud_controllers import aws, azure, gce, initialize, monitor, vsphere
 from tests.control_planes.pods import condition, path, plain, pod
-from tools.commands import Options
+from tools.cluster.commands import Options
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]

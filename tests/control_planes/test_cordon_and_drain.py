@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from tests.control_planes.pods import DOMAIN, condition, path, pod, pods_of, template
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 

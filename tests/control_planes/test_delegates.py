@@ -11,7 +11,7 @@ from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pod_messages import condition, event_messages
 from tests.control_planes.pods import DOMAIN, path, plain, pod
 from tests.control_planes.rejections import REJECTIONS
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]

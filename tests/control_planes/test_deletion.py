@@ -6,7 +6,7 @@ import pytest
 
 from tests.control_planes.pairs import OURS, Pair, deleting
 from tests.control_planes.pod_messages import condition
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 

@@ -8,7 +8,7 @@ from mcs.deployment.delegate_sets import delegate_set_definition
 from mcs.names import Keys
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 

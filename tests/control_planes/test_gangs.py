@@ -10,9 +10,9 @@ from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pod_messages import condition, event_messages
 from tests.control_planes.pods import DOMAIN, path, pod
 from tests.control_planes.replayed_log import replayed_log
-from tools.controlplane import KubectlFailed, Options
+from tools.cluster.controlplane import KubectlFailed, Options
 from tools.federation import Federation
-from tools.parts import kubernetes_minor
+from tools.installation.parts import kubernetes_minor
 
 pytestmark = pytest.mark.kubernetes
 with_scheduling_groups = pytest.mark.skipif(

@@ -6,12 +6,12 @@ import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.leader_election import LeaderElector
 from mcs.errors import LeadershipLost
 from mcs.kubernetes.kinds import LEASES
+from mcs.log.checked_log import KnownLog
 from mcs.names import Keys
 from mcs.ports import Stream
-from mcs.services.agent.leader_election import LeaderElector
-from mcs.services.log.checked_log import KnownLog
 from mcs.settings import LeaseSettings
 from tools.polling import eventually
 

@@ -11,9 +11,9 @@ from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods, unfinished
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod, template
-from tools.commands import Options
+from tools.cluster.commands import Options
 from tools.federation import Federation
-from tools.free_ports import reserve_port
+from tools.process.free_ports import reserve_port
 
 pytestmark = [
     pytest.mark.kubernetes,

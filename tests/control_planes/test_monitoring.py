@@ -13,7 +13,7 @@ from tests.control_planes.pods import pod
 from tests.deploy.monitoring import ALERTS, RATE_INTERVAL, metrics_of, panels, queries
 from tests.otlp_collector import VARIABLE, collecting
 from tools.federation import Federation
-from tools.prometheus import Prometheus
+from tools.servers.prometheus import Prometheus
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("prometheus")]
 

@@ -23,7 +23,7 @@ from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys, PodKey
 from mcs.ports import Patch
 from tests.kubernetes.proxies import admitted as as_proxy
-from tools.controlplane import ControlPlane
+from tools.cluster.controlplane import ControlPlane
 
 pytestmark = pytest.mark.kubernetes
 

@@ -14,7 +14,7 @@ from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods, unfinished
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, plain, pod, template
-from tools.commands import Options
+from tools.cluster.commands import Options
 from tools.federation import Federation
 
 pytestmark = pytest.mark.kubernetes

@@ -6,11 +6,11 @@ import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
-from mcs.checks.check import Level
-from mcs.checks.collectors.preflight import preflight
 from mcs.deployment.manifests import agent_objects
 from mcs.deployment.workloads import DeploymentSettings
-from tools.controlplane import ControlPlane
+from mcs.install.checks.check import Level
+from mcs.install.checks.collectors.preflight import preflight
+from tools.cluster.controlplane import ControlPlane
 
 pytestmark = pytest.mark.kubernetes
 

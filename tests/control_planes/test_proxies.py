@@ -18,8 +18,8 @@ from tests.control_planes.served_webhook import (
     pod,
     pods,
 )
-from tools.api import ApiError
-from tools.controlplane import KubectlFailed
+from tools.cluster.api import ApiError
+from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = pytest.mark.kubernetes
 

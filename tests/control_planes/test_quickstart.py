@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.new_clusters import NewClusters
+from tools.cluster.new_clusters import NewClusters
 from tools.polling import eventually
 
 PAGE = (Path(__file__).parents[2] / "docs" / "quickstart.md").read_text()

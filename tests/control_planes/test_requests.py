@@ -14,7 +14,7 @@ from mcs.kubernetes.pods.resource_requests import effective_requests
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import path, plain
 from tests.control_planes.replayed_log import nodes, replayed_log, used
-from tools.parts import kubernetes_minor
+from tools.installation.parts import kubernetes_minor
 
 pytestmark = pytest.mark.kubernetes
 

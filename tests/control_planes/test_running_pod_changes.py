@@ -7,7 +7,7 @@ import pytest
 
 from tests.control_planes.pairs import Pair
 from tests.control_planes.pods import CLUSTERNAME, ELECT
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.control_planes.pods import condition, path, pods_of, template
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = pytest.mark.kubernetes
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.control_planes.pods import path, pod
-from tools.api import Api
+from tools.cluster.api import Api
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]

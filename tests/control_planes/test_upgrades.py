@@ -18,7 +18,7 @@ from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
 from tests.control_planes.pods import path, pod
-from tools.api import ApiError
+from tools.cluster.api import ApiError
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("git")]

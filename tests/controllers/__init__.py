@@ -1,1 +1,1 @@
-"""mcs beside the controllers of others, built by ``python -m tools.parts NAME``."""
+"""mcs beside the controllers of others, built by ``python -m tools.installation.parts NAME``."""

@@ -8,10 +8,10 @@ import pytest
 from tests.containers.conftest import clusters
 from tests.control_planes.conftest import opt_in, remove
 from tests.controllers.queues import queue
-from tools.cluster_dns import cluster_dns
+from tools.cluster.cluster_dns import cluster_dns
+from tools.cluster.kube_proxy import kube_proxy
 from tools.federation import Federation
-from tools.kube_proxy import kube_proxy
-from tools.kueue import OPTIONS, Kueue
+from tools.third_party.kueue import OPTIONS, Kueue
 
 READY_S = 15  # a workload whose pods are not ready for so long is evicted
 AT_HOME = {

@@ -11,7 +11,7 @@ import pytest
 from tests.containers.recipes import allow_exec, blocks, recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
-from tools.python_tools import python
+from tools.installation.python_tools import python
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "airflow")]
 

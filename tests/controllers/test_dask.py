@@ -7,10 +7,10 @@ import pytest
 from tests.containers.python import with_python
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
-from tools.api import Api
-from tools.free_ports import reserve_port
-from tools.processes import Process
-from tools.python_tools import python
+from tools.cluster.api import Api
+from tools.installation.python_tools import python
+from tools.process.free_ports import reserve_port
+from tools.process.processes import Process
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "dask")]
 CHART = "dask_kubernetes/operator/deployment/helm/dask-kubernetes-operator"

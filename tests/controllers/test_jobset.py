@@ -8,12 +8,12 @@ from tests.containers.python import with_python
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import DOMAIN, ELECT, condition, path
-from tools.jobset import JobSet
+from tools.third_party.jobset import JobSet
 
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.needs("containerd", "coredns", "helm"),
-    pytest.mark.controllers("jobset"),
+    pytest.mark.needs("jobset"),
 ]
 JOB_SETS = "/apis/jobset.x-k8s.io/v1alpha2/namespaces/default/jobsets"
 

@@ -12,9 +12,9 @@ import urllib3
 from tests.containers.recipes import allow_exec, blocks
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
-from tools.free_ports import reserve_port
-from tools.processes import Process
-from tools.python_tools import python
+from tools.installation.python_tools import python
+from tools.process.free_ports import reserve_port
+from tools.process.processes import Process
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "jupyterhub")]
 

@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from mcs.services.observer.karpenter import ABSENT_S
+from mcs.agent.reporters.karpenter import ABSENT_S
 from tests.control_planes.pods import path, plain, pod, template
 from tools.federation import Federation
-from tools.karpenter import CLAIMS, Karpenter, node_pool
+from tools.third_party.karpenter import CLAIMS, Karpenter, node_pool
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.controllers("karpenter")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("karpenter")]
 GPU = "nvidia.com/gpu"
 WITH_GPU = {"resources": {"requests": {"cpu": "1"}, "limits": {GPU: "1"}}}
 

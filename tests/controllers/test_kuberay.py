@@ -7,14 +7,14 @@ import pytest
 from tests.containers.python import with_python
 from tests.containers.recipes import allow_exec, recipe
 from tests.control_planes.pods import path
-from tools.cluster_dns import cluster_dns
-from tools.kuberay import KubeRay
-from tools.python_tools import python
+from tools.cluster.cluster_dns import cluster_dns
+from tools.installation.python_tools import python
+from tools.third_party.kuberay import KubeRay
 
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.needs("containerd", "coredns", "ray"),
-    pytest.mark.controllers("kuberay"),
+    pytest.mark.needs("kuberay"),
 ]
 RAY_CLUSTER = "/apis/ray.io/v1/namespaces/default/rayclusters/ray"
 RAY_JOB = "/apis/ray.io/v1/namespaces/default/rayjobs/sum"

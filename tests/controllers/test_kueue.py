@@ -7,7 +7,7 @@ from tests.control_planes.pods import condition, path, pod, pods_of, proxy_uid, 
 from tests.controllers.conftest import READY_S
 from tests.controllers.queues import QUEUE, admitted, queue, statuses, workloads
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("helm"), pytest.mark.controllers("kueue")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("helm", "kueue")]
 
 
 def job(name, namespace, *, labels=QUEUE, count=2, **fields):

@@ -10,9 +10,9 @@ import yaml
 
 from tests.control_planes.pods import CLUSTERNAME, ELECT, path, proxy_uid
 from tests.controllers.queues import statuses
-from tools import parts
+from tools.installation import parts
 
-pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("helm"), pytest.mark.controllers("kueue")]
+pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("helm", "kueue")]
 
 PAGE = (Path(__file__).parents[2] / "docs" / "kueue.md").read_text()
 QUEUE = "kueue.x-k8s.io/queue-name"

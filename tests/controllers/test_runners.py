@@ -12,8 +12,8 @@ import pytest
 from tests.containers.recipes import allow_exec, blocks
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
-from tools.controllers import chart
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
+from tools.third_party.controllers import chart
 
 pytestmark = [
     pytest.mark.kubernetes,

@@ -12,7 +12,7 @@ from tests.containers.python import with_python
 from tests.containers.recipes import commands
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import pods_of
-from tools.python_tools import python
+from tools.installation.python_tools import python
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "java", "spark")]
 

@@ -9,12 +9,12 @@ from tests.containers.conftest import clusters
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import ELECT, condition, path
-from tools.tekton import Tekton, programs
+from tools.third_party.tekton import Tekton, programs
 
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.needs("containerd"),
-    pytest.mark.controllers("tekton"),
+    pytest.mark.needs("tekton"),
 ]
 RUNS = "/apis/tekton.dev/v1/namespaces/default/pipelineruns"
 

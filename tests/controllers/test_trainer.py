@@ -8,13 +8,13 @@ from tests.containers.python import with_python
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import condition
-from tools.jobset import JobSet
-from tools.trainer import Trainer, manifests
+from tools.third_party.jobset import JobSet
+from tools.third_party.trainer import Trainer, manifests
 
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.needs("containerd", "coredns", "helm"),
-    *map(pytest.mark.controllers, ("jobset", "trainer")),
+    pytest.mark.needs("jobset", "trainer"),
 ]
 TRAIN_JOBS = "/apis/trainer.kubeflow.org/v1alpha1/namespaces/default/trainjobs"
 

@@ -1,13 +1,13 @@
 """Defects in what is done to clusters: pods created, bound, shown, deleted, let go."""
 
+from mcs.agent.copies.copy_collector import CopyCollector
+from mcs.agent.executor.creations import DelegateCreator
+from mcs.agent.feedback.proxy_views import ProxyViews
+from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.decisions import delegate_reconciler, proxy_reconciler
 from mcs.kubernetes.observations import proxy_observed
 from mcs.kubernetes.pods import gate
 from mcs.kubernetes.status import proxy_status
-from mcs.services.copies.copy_collector import CopyCollector
-from mcs.services.executor.creations import DelegateCreator
-from mcs.services.feedback.proxy_views import ProxyViews
-from mcs.services.virtual_nodes.controller import VirtualNodeController
 from tests.defects.defect import Defect, Edit
 
 READ_SECRET = (
@@ -146,7 +146,7 @@ OF_CLUSTERS = (
                 DelegateCreator._namespace,
                 "known = self._namespaces",
                 "import logging\n"
-                "        logging.getLogger('mcs.services').warning('%s', " + READ_SECRET + ")\n"
+                "        logging.getLogger('mcs.agent').warning('%s', " + READ_SECRET + ")\n"
                 "        known = self._namespaces",
             ),
         ),

@@ -2,14 +2,14 @@
 
 from mcs.adapters.nats.consumer import Consumer
 from mcs.adapters.nats.reader import JetStreamReader
-from mcs.services.agent.agent import Agent
-from mcs.services.informers.reflector import Reflector
-from mcs.services.log.checked_log import CheckedLog
-from mcs.services.log.consumer import StreamConsumer
-from mcs.services.log.placement_ledger import PlacementLedger
-from mcs.services.observer.delegates import DelegateReporter
-from mcs.services.observer.publisher import Publisher
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.agent.agent import Agent
+from mcs.agent.observer.delegates import DelegateReporter
+from mcs.agent.observer.publisher import Publisher
+from mcs.log.checked_log import CheckedLog
+from mcs.log.consumer import StreamConsumer
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.runtime.informers.reflector import Reflector
+from mcs.scheduler.scheduler import Scheduler
 from tests.defects.defect import Defect, Edit
 
 OF_PROCESSES = (

@@ -12,7 +12,7 @@ from tests.seeds.test_seeds import SEEDS
 FOUND = found()
 
 
-@pytest.mark.simulator
+@pytest.mark.soak
 @pytest.mark.parametrize("name", DEFECTS)
 def test_the_simulator_catches(name):
     """The recorded seed is tried first; if the simulator has changed, another one may catch it."""

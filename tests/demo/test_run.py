@@ -17,9 +17,9 @@ from mcs.demo.run import DemoSettings, demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.services.audit.reader import Ends, TracingState, chronicle, fold
+from mcs.log.reader import Ends, TracingState, chronicle, fold
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
-from mcs.views.log_lines import LogFormatter
+from mcs.text.log_lines import LogFormatter
 from tools.polling import eventually
 
 pytestmark = pytest.mark.live

@@ -13,7 +13,7 @@ from mcs.demo.screen import LiveScreen, PlainScreen, heading
 from mcs.kubernetes.kinds import PODS
 from mcs.names import Keys
 from mcs.ports import Stored
-from mcs.views.log_lines import LogFormatter
+from mcs.text.log_lines import LogFormatter
 
 pytestmark = pytest.mark.virtual_time
 

@@ -14,10 +14,10 @@ from mcs.commands import run, ui
 from mcs.commands.manifests import manifests
 from mcs.names import DEFAULT_DOMAIN
 from tests.deploy.monitoring import ALERTS, DASHBOARD
-from tools import parts
-from tools.chart.__main__ import CHART, files
-from tools.chart.values import WITHOUT_VALUE, values_schema
-from tools.controlplane import ControlPlane
+from tools.cluster.controlplane import ControlPlane
+from tools.installation import parts
+from tools.packaging.chart.__main__ import CHART, files
+from tools.packaging.chart.values import WITHOUT_VALUE, values_schema
 from tools.polling import eventually
 
 ROLES = {"source": ["--source"], "target": ["--target"], "source,target": []}

@@ -14,15 +14,15 @@ import yaml
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.app.nats_reload import _servers, reload_nats
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_objects import nats_objects
 from mcs.deployment.nats_server import DEFAULT
 from mcs.errors import AppendRejected, BadSettings, LogError
+from mcs.install.nats_reload import _servers, reload_nats
 from mcs.ports import Stream
 from mcs.testing.nats_server import NatsServer, embedded_server
-from tools.free_ports import reserve_port
 from tools.polling import eventually, retry
+from tools.process.free_ports import reserve_port
 
 # Python 3.11 forgets a connection that is made while nats-py is told to stop connecting.
 FORGOTTEN = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")

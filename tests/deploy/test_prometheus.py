@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from tests.deploy.monitoring import ALERTS, rules
-from tools.prometheus import promtool
+from tools.servers.prometheus import promtool
 
 pytestmark = pytest.mark.needs("prometheus")
 

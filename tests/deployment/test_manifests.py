@@ -9,7 +9,7 @@ from mcs import IMAGE
 from mcs.commands.manifests import manifests
 from mcs.deployment.manifests import agent_manifests, scheduler_manifests, to_yaml, ui_objects
 from mcs.deployment.workloads import DeploymentSettings
-from mcs.services.audit.past import INDEXED, KEPT_BYTES, SAMPLED_BYTES
+from mcs.query.cache.log_cache import INDEXED, KEPT_BYTES, SAMPLED_BYTES
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="nats://nats:4222")
 

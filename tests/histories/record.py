@@ -51,9 +51,9 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
+from mcs.log.snapshot_format import pack
 from mcs.ports import Stored, Stream
 from mcs.projections.state import RULES, State
-from mcs.services.scheduler.snapshot_format import pack
 from tests.log_builder import World, delegate, deleted, node, pod, pods, proxy
 
 FOLDER = Path(__file__).parent

@@ -17,8 +17,8 @@ from mcs.adapters.archive.format import VERSION
 from mcs.cli import mcs_group
 from mcs.demo import folder
 from mcs.events import SCHEMA
+from mcs.log import snapshot_format
 from mcs.projections.state import RULES
-from mcs.services.scheduler import snapshot_format
 from tests.histories.later_versions import raise_number
 
 EXPORTS = sorted(path.parent for path in Path(__file__).parent.glob("exports/*/*/manifest.json"))

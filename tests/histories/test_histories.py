@@ -12,10 +12,10 @@ from mcs.errors import BadFrame
 from mcs.events import SCHEMA, Decision, Observation, codec
 from mcs.events.decisions import SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import digest
+from mcs.log.snapshot_format import unpack
 from mcs.ports import Stream
 from mcs.projections.state import RULES
-from mcs.services.audit.verify import verify
-from mcs.services.scheduler.snapshot_format import unpack
+from mcs.query.audit.verify import verify
 from tests.histories.record import (
     fold,
     histories,

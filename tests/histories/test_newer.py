@@ -9,16 +9,16 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events import SCHEMA, codec
 from mcs.events.decisions import SchedulerClaimed
 from mcs.events.frames import digest, running_digest
+from mcs.log.merged_streams import MergedStreams
+from mcs.log.placement_ledger import PlacementLedger
 from mcs.ports import Stored, Stream
 from mcs.projections.state import State
-from mcs.services.log.merged_streams import MergedStreams
-from mcs.services.log.placement_ledger import PlacementLedger
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from mcs.testing.event_log import MemoryBroker
-from mcs.views.log_lines import LogFormatter
+from mcs.text.log_lines import LogFormatter
 from tests.histories.record import fold, histories, read
-from tests.services.members import running as at_work
+from tests.support.members import running as at_work
 from tools.polling import eventually
 
 QUICK = SchedulerSettings(silence_s=0.02, mark_s=0.02, rest_s=0.02, retry_s=0.01)

@@ -14,6 +14,7 @@ from cryptography import x509
 from mcs.adapters.certificates import alternative_names, issued_by
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.leader_election import LeaderElector
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_server import DEFAULT
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, ManagedMetadata, Pod
@@ -23,7 +24,6 @@ from mcs.kubernetes.pods.delegate_sets import DelegateSet, delegate_sets
 from mcs.kubernetes.pods.origin import decoded
 from mcs.names import Keys
 from mcs.ports import Stream
-from mcs.services.agent.leader_election import LeaderElector
 from mcs.settings import LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 

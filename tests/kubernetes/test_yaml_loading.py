@@ -96,7 +96,7 @@ containers:
 def test_mcs_ask_refuses_aliases_inside_a_pod_with_little_memory(tmp_path):
     aliases = chain("[x]", f"[{TEN}]", 10).replace("\n", "\n  ")
     pod = f"apiVersion: v1\nkind: Pod\nspec:\n  containers: [{{name: a}}]\n  {aliases}"
-    log = Path(__file__).parents[1] / "estimate" / "real_log"
+    log = Path(__file__).parents[1] / "planning" / "real_log"
     command = [sys.executable, "-m", "mcs", "ask", "--log", str(log), "-f", "-"]
     limited = ["sh", "-c", 'ulimit -v 2000000; OPENBLAS_NUM_THREADS=1 exec "$@"', "sh", *command]
 

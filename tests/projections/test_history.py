@@ -6,7 +6,7 @@ import pytest
 from mcs.events.observations import Phase
 from mcs.projections.history import KINDS_MOST, RUNS_MOST, Kind, owner_of, unix_s
 from mcs.projections.serialization import dump, restore
-from mcs.services.timestamps import meta_time
+from mcs.runtime.timestamps import meta_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 

@@ -15,9 +15,9 @@ from mcs.events.frames import ObservationFrame, digest
 from mcs.events.observations import OperatorCommanded, Verb
 from mcs.ports import Stored
 from mcs.projections.state import MAX_SKIPPED, State
-from mcs.views.log_lines import LogFormatter, as_json
-from mcs.views.overview import overview
-from mcs.views.status_table import status_view
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import status_view
+from mcs.text.log_lines import LogFormatter, as_json
 from tests.events.hostile import ANYTHING, OBSERVATIONS, as_bytes
 from tests.log_builder import World, node, proxy
 

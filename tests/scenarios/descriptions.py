@@ -41,8 +41,8 @@ from mcs.events.observations import (
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.kubernetes.status.delegate_status import read
 from mcs.names import split_placement
-from mcs.views.amounts import amounts
-from mcs.views.phrases import plain
+from mcs.text.amounts import amounts
+from mcs.text.phrases import plain
 
 NOISE = (ClusterHeartbeat, Ticked, SchedulerHeartbeat)
 RESYNCS = (ResyncStarted, ResyncCompleted)

@@ -3,13 +3,13 @@
 import asyncio
 import itertools
 
+from mcs.agent.agent import Agent
+from mcs.agent.controllers import CONTROLLERS
 from mcs.errors import BadFrame
 from mcs.events import codec
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.names import OPEN_NAMESPACE, Keys
-from mcs.services.agent.agent import Agent
-from mcs.services.agent.controllers import CONTROLLERS
-from mcs.services.scheduler.scheduler import Scheduler
+from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import AgentSettings, SchedulerSettings
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.autoscaler import Autoscaler

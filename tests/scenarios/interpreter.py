@@ -8,6 +8,7 @@ import re
 import sys
 from pathlib import Path
 
+from mcs.agent.waiting import what_waits
 from mcs.errors import ClusterError, Forbidden, Unreachable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
@@ -15,8 +16,7 @@ from mcs.events.observations import OperatorCommanded, Verb
 from mcs.kubernetes.kinds import EVENTS, NAMESPACES, NODES, PODS
 from mcs.names import GATE, OPEN_NAMESPACE, OPERATOR, Keys
 from mcs.ports import Patch
-from mcs.services.agent.waiting import what_waits
-from mcs.services.audit.verify import verify
+from mcs.query.audit.verify import verify
 from mcs.testing.autoscaler import Machines
 from mcs.testing.event_log import Fate
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR

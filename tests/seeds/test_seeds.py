@@ -26,13 +26,13 @@ def test_a_few_seeds():
     assert told(run_block(1, 6).failures) == []
 
 
-@pytest.mark.simulator
+@pytest.mark.soak
 @pytest.mark.parametrize("seed", [seed for seed in FOUND if seed >= SEEDS])
 def test_a_later_seed_that_found_a_defect(seed):
     assert told(run_block(seed, seed + 1).failures) == []
 
 
-@pytest.mark.simulator
+@pytest.mark.soak
 @pytest.mark.parametrize("begin", range(0, SEEDS, BLOCK))
 def test_many_seeds(begin):
     block = run_block(begin, begin + BLOCK)

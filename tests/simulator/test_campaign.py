@@ -11,7 +11,7 @@ import pytest
 from simulator.campaign import BLOCK, Block, run_block, run_seeds, silenced
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
-from tests.services.clocks import HandClock
+from tests.support.clocks import HandClock
 from tools.polling import eventually
 
 
@@ -24,7 +24,7 @@ def test_a_block_has_the_sums_of_its_runs():
     assert block.fault_counts
 
 
-@pytest.mark.simulator
+@pytest.mark.soak
 def test_a_campaign_resumes_from_its_journal(tmp_path):
     journal = tmp_path / "sim" / "journal.jsonl"
     whole = list(run_seeds(1, 3, jobs=1, journal=journal))
@@ -64,7 +64,7 @@ def test_silenced_log_records_are_still_checked(caplog):
     """Otherwise no secret in a log record would be found (I10)."""
     violations = Violations(HandClock())
     scanner = SecretScanner({"hidden": ""}, violations)
-    logger = logging.getLogger("mcs.services.executor.executor")
+    logger = logging.getLogger("mcs.agent.executor.executor")
     with silenced():
         logger.warning("this is %s", "hidden")
     scanner.close()

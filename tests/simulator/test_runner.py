@@ -40,7 +40,7 @@ def test_a_plan_without_faults_succeeds():
     assert len(result.log) == result.events
 
 
-@pytest.mark.simulator
+@pytest.mark.soak
 def test_a_run_is_the_same_in_every_process():
     """Strings have other hashes in each of them, so sets have another order."""
     seeds = ["3", "9", "17", "44"]  # the second one through the adapter for NATS

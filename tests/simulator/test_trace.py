@@ -1,6 +1,6 @@
 """Traces and summaries of runs."""
 
-from mcs.views.phrases import plain
+from mcs.text.phrases import plain
 from simulator.plan import CordonNode, Kill
 from simulator.runner import run
 from simulator.trace import plan_lines, summary, trace_lines

@@ -13,8 +13,8 @@ from mcs.errors import BadSettings, Unavailable
 from mcs.ports import Stream
 from mcs.testing import nats_server
 from mcs.testing.nats_server import NatsServer, embedded_server, find_binary
-from tools.free_ports import reserve_port
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tools.controlplane import ControlPlane
+from tools.cluster.controlplane import ControlPlane
 
 
 @pytest.fixture(scope="package")

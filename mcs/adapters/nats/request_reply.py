@@ -22,7 +22,7 @@ logger = logging.getLogger(__name__)
 
 MAX_CONCURRENT: Final = 4096
 """Requests that a responder handles at the same time; it rejects more as busy. Each followed log
-has up to four that wait for news (``mcs.services.peers.sealed_streams``).
+has up to four that wait for news (``mcs.agent.sealed.streams``).
 """
 _ERROR: Final = "Nats-Service-Error"
 _BUSY: Final = "busy"

@@ -17,7 +17,7 @@ import msgspec
 from mcs.adapters.process.log_rate_limit import LogRateLimit
 
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
-_POD_FIELDS: Final = ("pod", "uid", "placement")  # see ``mcs.services.log_fields``
+_POD_FIELDS: Final = ("pod", "uid", "placement")  # see ``mcs.runtime.log_fields``
 _logger = logging.getLogger(__name__)
 
 

@@ -42,7 +42,7 @@ if TYPE_CHECKING:  # agents import this module and need no numpy: 16 MiB
 _BUCKETS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0)
 _WRITES: Final = ("create", "patch", "delete")
 _HEARTBEAT: Final = "scheduler.heartbeat"  # an idle scheduler appends it, seconds later
-_SERVICE_COUNTERS: Final = {  # name in ``mcs.services.counters`` → metric, its label, meaning
+_SERVICE_COUNTERS: Final = {  # name in ``mcs.runtime.counters`` → metric, its label, meaning
     "append_retries": ("mcs_append_retries", "subject", "Appends retried"),
     "workqueue_retries": ("mcs_workqueue_retries", "queue", "Keys of a work queue retried"),
     "events_dropped": ("mcs_kubernetes_events_dropped", "reason", "Kubernetes Events not written"),
@@ -216,7 +216,7 @@ def meter_services(
     queues: Mapping[str, Queue],
     registry: CollectorRegistry,
 ) -> None:
-    """Show the counters of ``mcs.services.counters``, and the work queues, by name."""
+    """Show the counters of ``mcs.runtime.counters``, and the work queues, by name."""
 
     def collect() -> Iterator[Metric]:
         depth = GaugeMetricFamily(

@@ -4,7 +4,7 @@ from mcs.adapters.archive.reader import open_folder
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.ports import Stream
-from mcs.services.audit.export import export
+from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS

@@ -12,7 +12,7 @@ from mcs.adapters.http import exchange, node_server
 from mcs.adapters.http.node_server import NodeServers
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import HttpResponse
-from tools.free_ports import reserve_port
+from tools.process.free_ports import reserve_port
 
 NOW = dt.datetime.now(dt.UTC)
 UPGRADE = "POST /exec/default/p/c?command=sh HTTP/1.1\r\nHost: n\r\nConnection: Upgrade\r\n"

@@ -13,7 +13,7 @@ from kubernetes_asyncio.config import incluster_config
 from mcs.adapters.kubernetes.configuration import context_names, open_client
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import Plugin
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 
 def written(folder, user=None, *, name="main", current="main", **cluster):

@@ -11,7 +11,7 @@ from mcs.adapters.kubernetes.exec_plugin import Plugin as Program
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import API, Plugin
 from tests.adapters.kubernetes.test_configuration import b64, written
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 
 def shell(script, **more):

@@ -13,7 +13,7 @@ from aiohttp import web
 from mcs.adapters.kubernetes.configuration import open_client
 from mcs.adapters.kubernetes.oidc import renew
 from mcs.errors import BadSettings
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 
 def jwt(end_in_s, name="ü?>~"):  # whose base64 differs between the two alphabets

@@ -13,7 +13,7 @@ from mcs.ports import HttpRequest
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
 from tests.adapters.kubernetes.test_oidc import Issuer
 from tests.proxy import Proxy
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "ALL_PROXY")
 

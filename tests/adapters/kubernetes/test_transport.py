@@ -12,15 +12,15 @@ from aiohttp import web
 from mcs.adapters.kubernetes import transport
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.leader_election import LeaderElector
 from mcs.errors import Unreachable
 from mcs.kubernetes.kinds import LEASES
 from mcs.names import Keys
-from mcs.services.agent.leader_election import LeaderElector
 from mcs.settings import LeaseSettings
 from tests.adapters.kubernetes.api_servers import FakeServer, lease, status
 from tests.adapters.kubernetes.plugins import Plugin
-from tools.certificates import Authority
-from tools.silent_link import SilentLink
+from tools.cluster.certificates import Authority
+from tools.servers.silent_link import SilentLink
 
 
 async def test_refused_credentials_are_read_again(tmp_path):

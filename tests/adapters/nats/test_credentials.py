@@ -10,7 +10,7 @@ from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
-from tools.certificates import Authority
+from tools.cluster.certificates import Authority
 
 # The key pair in the documentation of NATS.
 SEED = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"

@@ -14,8 +14,8 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
-from tools.free_ports import reserve_port
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 

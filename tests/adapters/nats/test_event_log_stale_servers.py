@@ -18,8 +18,8 @@ from mcs.testing.nats_server import embedded_server
 from tests.attacks.federation import CLUSTERS, running_server
 from tests.chaos.conftest import ALWAYS
 from tests.chaos.damage import cut, stream_folder
-from tools.nats_cluster import NatsCluster
 from tools.polling import eventually
+from tools.servers.nats_cluster import NatsCluster
 
 pytestmark = pytest.mark.live
 

@@ -11,8 +11,8 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import LogError, LogLost
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
-from tools.free_ports import reserve_port
 from tools.polling import eventually, retry
+from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 

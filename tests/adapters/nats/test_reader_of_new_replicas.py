@@ -10,10 +10,10 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
 from mcs.events.frames import digest
+from mcs.log.checked_log import CheckedLog, KnownLog
 from mcs.ports import Stream
-from mcs.services.log.checked_log import CheckedLog, KnownLog
-from tools.nats_cluster import NatsCluster
 from tools.polling import retry
+from tools.servers.nats_cluster import NatsCluster
 
 pytestmark = pytest.mark.live
 

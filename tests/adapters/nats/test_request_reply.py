@@ -11,8 +11,8 @@ from mcs.adapters.nats.event_log import connect
 from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.testing.nats_server import embedded_server
-from tools.free_ports import reserve_port
 from tools.polling import eventually
+from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 

@@ -15,7 +15,7 @@ from mcs.adapters.nats.streams import (
 from mcs.errors import BadSettings, LogError
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
-from tools.free_ports import reserve_port
+from tools.process.free_ports import reserve_port
 
 pytestmark = pytest.mark.live
 

@@ -16,7 +16,7 @@ from mcs.adapters.nats.tls import tls_context
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
-from tools.silent_link import SilentLink
+from tools.servers.silent_link import SilentLink
 
 C1, C2 = Member(Role.CLUSTER, "c1"), Member(Role.CLUSTER, "c2")
 

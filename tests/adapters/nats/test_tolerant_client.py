@@ -18,7 +18,7 @@ from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tools.polling import eventually
-from tools.silent_link import SilentLink
+from tools.servers.silent_link import SilentLink
 
 LINES = {
     "subject": b"PUB mcs.obs.c1.\xff\xfe 2\r\n{}\r\n",

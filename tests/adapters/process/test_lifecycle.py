@@ -103,7 +103,7 @@ def test_the_second_signal_ends_at_once():
 
 def test_a_plain_line_has_time_level_and_cluster(restored, capsys):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
-    logging.getLogger("mcs.services.observer.publisher").warning("append %s", "failed")
+    logging.getLogger("mcs.agent.observer.publisher").warning("append %s", "failed")
     logging.getLogger("mcs.x").debug("too much")
     logging.getLogger("other").info("not ours")
 

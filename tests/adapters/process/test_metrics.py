@@ -15,8 +15,8 @@ from mcs.adapters.process.metrics import (
 from mcs.errors import NotFound, Uncertain
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.ports import Stream
-from mcs.services.counters import Name
-from mcs.services.workqueue import WorkQueue
+from mcs.runtime.counters import Name
+from mcs.runtime.workqueue import WorkQueue
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import Fate, MemoryBroker
 from tests.log_builder import World, node, proxy

@@ -3,10 +3,10 @@
 import asyncio
 
 from mcs.adapters.process.clock import SystemClock
+from mcs.agent.membership import join
+from mcs.agent.observer.publisher import Publisher
 from mcs.events import subjects
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
-from mcs.services.agent.membership import join
-from mcs.services.observer.publisher import Publisher
 
 
 async def announce(federation, names):

@@ -13,7 +13,7 @@ import pytest
 from mcs.adapters.kubernetes.cluster import connect
 from tests.cloud_controllers import initialize
 from tests.control_planes.pods import condition
-from tools.controlplane import ControlPlane
+from tools.cluster.controlplane import ControlPlane
 from tools.federation import Federation
 
 ZONES = ("a", "b", "c")

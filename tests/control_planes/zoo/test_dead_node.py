@@ -10,7 +10,7 @@ import pytest
 
 from tests.control_planes.pods import condition, path, plain
 from tests.control_planes.zoo.announced_targets import announce
-from tools.commands import Options
+from tools.cluster.commands import Options
 from tools.federation import Federation
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]

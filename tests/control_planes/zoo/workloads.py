@@ -1,7 +1,7 @@
 """Manifests of workloads that know nothing of mcs, and what people see of them."""
 
 from tests.control_planes.pods import path, pods_of
-from tools.controlplane import KubectlFailed
+from tools.cluster.controlplane import KubectlFailed
 
 EVERYTHING = {"operator": "Exists"}  # the toleration of all taints
 PATIENCE = "--timeout=40s"

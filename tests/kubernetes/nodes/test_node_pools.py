@@ -16,8 +16,8 @@ from mcs.kubernetes.nodes.node_pools import (
     parse_pool,
 )
 from mcs.quantities import MAX_AMOUNT
-from mcs.views.explanation import standing
-from mcs.views.phrases import plain
+from mcs.query.why.explanation import standing
+from mcs.text.phrases import plain
 from tests.log_builder import World, delegate, node, proxy
 
 GPU = "nvidia.com/gpu"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.services.observer.new_nodes import NewNodes
+from mcs.agent.observer.new_nodes import NewNodes
 from simulator.campaign import silenced
 from simulator.plan import Burst, ClusterPlan, Plan
 from simulator.runner import run

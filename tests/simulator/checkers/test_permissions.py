@@ -98,20 +98,20 @@ async def test_i10_a_secret_in_the_log_in_a_record_in_an_object_in_an_error():
         {"metadata": {"name": "s"}, "stringData": {"password": SECRET}},
         namespace="default",
     )
-    logging.getLogger("mcs.services.x").warning("nothing to see")
+    logging.getLogger("mcs.agent.x").warning("nothing to see")
     world.checkers.said("agent-c1-1", "nothing to hear")
     assert world.found() == []
     world.store(subjects.TICKS, b'"%s"' % SECRET.encode())
-    logging.getLogger("mcs.services.x").warning("it is %s", SECRET)
+    logging.getLogger("mcs.agent.x").warning("it is %s", SECRET)
     event = {"metadata": {"name": "e"}, "message": f"it is {SECRET}"}
     await cluster.create(EVENTS, event, namespace="default")
     world.checkers.said("agent-c1-1", f"it is {SECRET}")
     world.checkers.close()
-    logging.getLogger("mcs.services.x").warning("it is %s", SECRET)
+    logging.getLogger("mcs.agent.x").warning("it is %s", SECRET)
 
     found = world.found()
     assert all(text.startswith("I10: ") for text in found)
-    places = ("on mcs.obs._clock", "mcs.services.x", "events default/e in c1", "agent-c1-1 said")
+    places = ("on mcs.obs._clock", "mcs.agent.x", "events default/e in c1", "agent-c1-1 said")
     assert len(found) == 4
     assert all(place in text for place, text in zip(places, found, strict=True))
     assert not any(SECRET in text for text in found)

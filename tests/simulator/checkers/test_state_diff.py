@@ -5,9 +5,9 @@ import pytest
 
 from mcs.events import subjects
 from mcs.events.observations import ResyncStarted
+from mcs.log.snapshot_format import pack
 from mcs.projections.backlog import Backlog
 from mcs.projections.state import State
-from mcs.services.scheduler.snapshot_format import pack
 from simulator.checkers.checkers import RARE
 from simulator.checkers.state_diff import copied, differences, digest_defects
 from tests.log_builder import delegate, node, pod, proxy

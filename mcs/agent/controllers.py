@@ -1,0 +1,90 @@
+"""The controllers that an agent runs while it leads, by role.
+
+Each subscribes at once, before the observer starts the informers, so it misses no change.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.agent.context import AgentContext, Controller
+from mcs.agent.copies.messages import TOPIC
+from mcs.agent.copies.namespace_access import NamespaceAccess
+from mcs.agent.copies.originals import Originals
+from mcs.agent.copies.shared_services import TOPIC as SERVICES
+from mcs.agent.copies.shared_services import ServiceController, ServiceOriginals
+from mcs.agent.executor.executor import Executor
+from mcs.agent.feedback.feedback import Feedback
+from mcs.agent.peers.evictions import ProxyEvictor
+from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
+from mcs.agent.peers.pod_streams import PodStreams
+from mcs.agent.peers.results import ResultReader
+from mcs.agent.peers.usage import UsageReporter
+from mcs.agent.reporters.delegate_events import DelegateEvents
+from mcs.agent.reporters.karpenter import KarpenterReader
+from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
+from mcs.agent.virtual_nodes.controller import VirtualNodeController
+from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
+from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorization
+from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
+from mcs.agent.virtual_nodes.queue_quotas import QueueQuotas
+from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.agent.webhook.identity import whoami
+from mcs.runtime.endless_tasks import EndlessTasks
+from mcs.settings import SOURCE, TARGET
+
+
+async def open_namespaces(context: AgentContext) -> None:
+    """Give this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
+    user = await whoami(context.cluster, context.clock)
+    await NamespaceAccess(context.cluster, context.clock, user).run()
+
+
+async def feed_back(context: AgentContext) -> None:
+    """Bind the proxy pods of this source cluster, show their delegates' status, evict and release
+    them, and send targets the pods, with the ConfigMaps, Secrets and Services that they use.
+    """
+    feedback = Feedback(context)
+    originals = Originals(context, feedback.ledger)
+    manifests = ProxyManifests(context, feedback.ledger)
+    services = ServiceOriginals(context, feedback.ledger, feedback.services, feedback.ready)
+    feedback.subscribe(manifests.on_event)
+    async with EndlessTasks() as tasks:
+        tasks.create_task(feedback.run())
+        tasks.create_task(ProxyEvictor(context).run())
+        tasks.create_task(context.sealed.answer(TOPIC, originals.answer))
+        tasks.create_task(context.sealed.answer(MANIFESTS, manifests.answer))
+        tasks.create_task(context.sealed.answer(SERVICES, services.answer))
+
+
+async def keep_virtual_nodes(context: AgentContext) -> None:
+    """Keep a virtual Node and a ClusterProfile for each target in this source cluster, and quotas
+    that follow what the targets have. ``kubectl logs`` and others work on its pods if API servers
+    can reach this agent.
+    """
+    targets, endpoint_of = TargetHeartbeats(context.log), None
+    async with EndlessTasks() as tasks:
+        if context.servers is not None:
+            authorization = KubeletAuthorization(context.cluster, context.clock)
+            api = KubeletApi(context, authorization, targets.last_seen)
+            kubelets = KubeletServers(context.cluster, context.servers, api)
+            tasks.create_task(kubelets.run())
+            endpoint_of = kubelets.endpoint
+        virtual = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
+        tasks.create_task(virtual.run())
+        tasks.create_task(QueueQuotas(context, targets).run())
+        tasks.create_task(ClusterProfiles(context, targets).run())
+
+
+CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
+    (TARGET, lambda context: Executor(context).run()),
+    (TARGET, lambda context: ServiceController(context).run()),
+    (TARGET, lambda context: DelegateEvents(context).run()),
+    (TARGET, lambda context: KarpenterReader(context).run()),
+    (TARGET, lambda context: ResultReader(context).run()),
+    (TARGET, lambda context: PodStreams(context).run()),
+    (TARGET, lambda context: UsageReporter(context).run()),
+    (SOURCE, feed_back),
+    (SOURCE, keep_virtual_nodes),
+)
+"""Every controller, with the role that needs it."""

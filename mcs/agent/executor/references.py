@@ -1,0 +1,89 @@
+"""Looks up whether a delegate may use the objects of its target that its manifest names.
+
+Schedulers decide by what the source's agent reports of a pod; the target reads the pod itself.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any, Final, cast
+
+from mcs.decisions import rejections
+from mcs.errors import NotFound
+from mcs.events.observations import DelegateRejected
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import CLAIMS, PRIORITY_CLASSES, SERVICE_ACCOUNTS, Kind
+from mcs.kubernetes.objects.dependencies import (
+    CLAIM,
+    CLASSES,
+    COPIED,
+    PRIORITY_CLASS,
+    SERVICE_ACCOUNT,
+    dependencies,
+    needs,
+)
+from mcs.kubernetes.objects.priority_classes import (
+    find_default_class,
+    format_priority_class,
+    is_class_open_to,
+)
+from mcs.ports import Cluster, Manifest
+from mcs.projections.placement import Placement
+from mcs.runtime.informers.objects import ObjectInformer
+
+_KINDS: Final[dict[str, Kind[Any]]] = {SERVICE_ACCOUNT: SERVICE_ACCOUNTS, CLAIM: CLAIMS}
+
+
+async def closed_reference(
+    cluster: Cluster, placement: Placement, manifest: Manifest
+) -> DelegateRejected | None:
+    """The rejection of a delegate by the first object that it may not use; None: there is none.
+
+    Raises:
+        ClusterError: an object cannot be read; a later try may succeed.
+    """
+    if placement.source == placement.target:
+        return None
+    spec = cast(Json, manifest["spec"])
+    account = spec.get("serviceAccountName") or spec.get("serviceAccount")  # its older name
+    for needed in needs(dependencies({**spec, "serviceAccountName": account})):
+        if needed.kind in CLASSES or needed.kind in COPIED:
+            continue
+        kind, item = _KINDS.get(needed.kind), None
+        if kind is None:
+            stays = (
+                f"{needed.kind} {needed.name} is in cluster {placement.source}: run the pod there"
+            )
+            return rejections.of_dependency(placement, stays)
+        with contextlib.suppress(NotFound):
+            item = await cluster.get(kind, needed.name, namespace=placement.namespace)
+        if rejection := rejections.of_closed(placement, needed.kind, needed.name, item):
+            return rejection
+    return None
+
+
+async def check_priority_class(
+    cluster: Cluster, objects: ObjectInformer, placement: Placement, spec: Json
+) -> DelegateRejected | None:
+    """Reject a remote delegate that would get a PriorityClass which is closed to its source.
+
+    A class that does not exist is left to the API server, which refuses the pod.
+
+    Raises:
+        ClusterError: The classes cannot be listed. A later attempt may succeed.
+    """
+    if placement.source == placement.target:
+        return None
+    name = spec.get("priorityClassName")
+    # Most pods name no class. Reading the default class from the cache saves a request for each.
+    classes = None if name else objects.get_values(PRIORITY_CLASSES)
+    if classes is None:
+        listed = await cluster.list(PRIORITY_CLASSES)
+        classes = {item.metadata.name: format_priority_class(item) for item in listed.items}
+    if name:
+        used = next((each for each in classes.items() if each[0] == name), None)
+    else:
+        used = find_default_class(classes.items())
+    if used is None or is_class_open_to(placement.source, used[1]):
+        return None
+    return rejections.reject_source(placement, PRIORITY_CLASS, used[0])

@@ -1,0 +1,41 @@
+"""Selects the implied tolerations that a pod needs in this cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from mcs.agent.context import AgentContext
+from mcs.decisions.taints import tolerated
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.kinds import PodSpec, TolerationSpec
+from mcs.kubernetes.pods.constraints import to_toleration
+from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
+
+
+def find_missing_tolerations(
+    context: AgentContext, spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
+) -> list[Json]:
+    """Return the implied tolerations that match a taint which the pod does not tolerate yet.
+
+    Only taints of this cluster's nodes and node pools count. An admission policy of the cluster
+    could refuse the pod for a toleration that it does not need.
+
+    Args:
+        context: The context of the agent.
+        spec: The spec of the pod.
+        admitted: The tolerations that admission added in the source.
+    """
+    implied = find_implied_tolerations(spec, admitted)
+    if not implied:
+        return []
+    taints = {taint for node in context.nodes.real.values() for taint in node.taints}
+    taints.update(context.observer.capacity.list_pool_taints())
+    stated = tuple(map(to_toleration, spec.tolerations or ()))
+    untolerated = [taint for taint in taints if not tolerated(taint, stated)]
+    return [
+        msgspec.to_builtins(toleration)
+        for toleration in implied
+        if any(tolerated(taint, (to_toleration(toleration),)) for taint in untolerated)
+    ]

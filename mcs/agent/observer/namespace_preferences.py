@@ -1,0 +1,44 @@
+"""The clusters that a Namespace prefers for its elected pods, by its annotation ``prefer``."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from mcs.errors import BadName
+from mcs.events.constraints import Preference
+from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.pods.cluster_labels import preferred_clusters
+from mcs.names import Keys
+from mcs.runtime.event_recorder import EventRecorder
+from mcs.runtime.informers.namespaces import NamespaceInformer
+
+_MAX_WARNED: Final = 10_000
+
+
+class NamespacePreferences:
+    """Reads the annotation, and says on each pod if it is malformed. The agent runs
+    ``namespaces`` and ``recorder``.
+    """
+
+    def __init__(self, namespaces: NamespaceInformer, recorder: EventRecorder, keys: Keys) -> None:
+        self.synced = namespaces.synced
+        self._namespaces = namespaces
+        self._recorder = recorder
+        self._key = keys.prefer
+        self._warned = set[str]()  # pods, by uid
+
+    def of(self, pod: Pod) -> tuple[Preference, ...]:
+        """What a pod prefers that says nothing of its own."""
+        name = pod.metadata.namespace
+        namespace = self._namespaces.get(name)
+        annotations = (namespace.metadata.annotations if namespace else None) or {}
+        try:
+            return preferred_clusters(annotations.get(self._key, ""))
+        except BadName as error:
+            if pod.metadata.uid not in self._warned:
+                if len(self._warned) >= _MAX_WARNED:
+                    self._warned.clear()
+                self._warned.add(pod.metadata.uid)
+                text = f"annotation {self._key} of namespace {name} is ignored: {error}"
+                self._recorder.warn(pod, "InvalidPreference", text)
+            return ()

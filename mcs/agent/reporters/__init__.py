@@ -1,0 +1,1 @@
+"""Controllers that publish observations in addition to those of the observer."""

@@ -1,0 +1,1 @@
+"""Encrypted requests and streams between agents, on top of NATS request-reply."""

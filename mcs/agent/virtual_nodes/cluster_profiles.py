@@ -1,0 +1,80 @@
+"""Shows the federation's targets as ClusterProfiles, for other tools."""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from mcs.agent.context import AgentContext
+from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
+from mcs.kubernetes.json_data import Json
+from mcs.kubernetes.objects.cluster_profiles import (
+    CLUSTER_SET,
+    MANAGER,
+    MCS,
+    PROFILES,
+    profile,
+    profile_status,
+)
+from mcs.runtime.timestamps import meta_time
+
+EVERY_S: Final = 60.0  # what is free changes all the time
+
+_logger = logging.getLogger(__name__)
+
+
+class ClusterProfiles:
+    """Writes them once a minute. The caller runs ``targets``."""
+
+    def __init__(self, context: AgentContext, targets: TargetHeartbeats) -> None:
+        self._cluster = context.cluster
+        self._cluster_status = context.cluster_status
+        self._clock = context.clock
+        self._namespace = context.settings.lease.namespace
+        self._namespaces = context.namespaces
+        self._targets = targets
+        self._since: dict[tuple[str, bool], str] = {}  # by name, and whether it is lost
+        self._written: dict[str, Json] = {}
+
+    async def run(self) -> None:
+        """Keep them up to date, until cancelled."""
+        await self._targets.caught_up.wait()
+        await self._cluster_status.caught_up.wait()
+        await self._namespaces.synced.wait()
+        while True:
+            namespace = self._namespaces.get(self._namespace)
+            if namespace is not None and CLUSTER_SET in (namespace.metadata.labels or {}):
+                try:
+                    await self._update()
+                except (Forbidden, NotFound) as error:
+                    _logger.debug("no ClusterProfiles: %s", error)
+                except ClusterError as error:
+                    _logger.warning("ClusterProfiles are not updated: %s", error)
+            await self._clock.sleep(EVERY_S)
+
+    async def _update(self) -> None:
+        namespace = self._namespace
+        listed = await self._cluster.list(PROFILES, labels=f"{MANAGER}={MCS}", namespace=namespace)
+        shown = {item.metadata.name for item in listed.items}
+        beats = self._targets.present(self._cluster_status.removed)
+        for name in sorted(shown - beats.keys()):
+            await self._cluster.delete(PROFILES, name, namespace=namespace)
+        for name, beat in beats.items():
+            lost = name in self._cluster_status.lost
+            self._since.pop((name, not lost), None)
+            since = self._since.setdefault((name, lost), meta_time(self._clock.now()))
+            status = profile_status(name, beat, lost=lost, since=since)
+            if name not in shown:
+                try:
+                    await self._cluster.create(PROFILES, profile(name), namespace=namespace)
+                except AlreadyExists:
+                    _logger.debug("ClusterProfile %s belongs to another manager", name)
+                    continue
+            elif self._written.get(name) == status:
+                continue
+            patch = {"status": status}
+            await self._cluster.patch(
+                PROFILES, name, patch, subresource="status", namespace=namespace
+            )
+            self._written[name] = status

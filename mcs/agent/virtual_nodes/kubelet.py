@@ -1,0 +1,85 @@
+"""Acts as the kubelet of virtual nodes for pods of others (``mcs.kubernetes.pods.foreign_pods``).
+
+Each pod costs a binding, a status and a deletion. Once it is shown as running, it costs nothing
+until it changes.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from mcs.agent.context import AgentContext
+from mcs.errors import Conflict, NotFound
+from mcs.kubernetes.kinds import PODS, Node, Pod
+from mcs.kubernetes.nodes.virtual_nodes import OURS, binding
+from mcs.kubernetes.pods import foreign_pods
+from mcs.kubernetes.pods.foreign_pods import Step
+from mcs.kubernetes.pods.ownership import Role, node_of
+from mcs.runtime.informers.pods import PodEvent
+from mcs.runtime.pod_writes import key_of, patch_pod, post_to_pod
+from mcs.runtime.timestamps import meta_time
+from mcs.runtime.workqueue import WorkQueue
+
+WORKERS: Final = 4
+
+_logger = logging.getLogger(__name__)
+
+
+class VirtualKubelet:
+    """Create it before the informers run, so that it misses no event."""
+
+    def __init__(self, context: AgentContext) -> None:
+        self._cluster = context.cluster
+        self._nodes = context.nodes
+        self._pods = context.pods
+        self._clock = context.clock
+        self._queue = WorkQueue(
+            self._reconcile, context.clock, name="foreign pods", workers=WORKERS
+        )
+        context.nodes.add_event_handler(self._on_node)
+        context.pods.add_event_handler(self._on_pod)
+
+    async def run(self) -> None:
+        """Reconcile pods, until cancelled."""
+        await self._queue.run()
+
+    def _on_node(self, before: Node | None, after: Node | None) -> None:
+        if before is None and after is not None:
+            for uid, pod in self._pods.foreign.items():
+                if node_of(pod) == after.metadata.name:
+                    self._queue.add(uid)
+
+    def _on_pod(self, event: PodEvent) -> None:
+        if event.role is Role.FOREIGN and event.after is not None:
+            self._queue.add(event.pod.metadata.uid)
+
+    async def _reconcile(self, uid: str) -> float | None:
+        pod = self._pods.foreign.get(uid)
+        if pod is None or node_of(pod) not in self._nodes.virtual:
+            return None
+        try:
+            if not pod.spec.containers:  # the informer had kept only what it uses
+                pod = await self._cluster.get(
+                    PODS, pod.metadata.name, namespace=pod.metadata.namespace
+                )
+            if step := foreign_pods.next_step(pod):
+                await self._act(step, pod)
+        except (NotFound, Conflict):
+            return None  # it is gone or bound: an event follows
+        return None
+
+    async def _act(self, step: Step, pod: Pod) -> None:
+        meta, node = pod.metadata, node_of(pod)
+        match step:
+            case Step.BIND:
+                await post_to_pod(self._cluster, pod, "binding", binding(pod, node, OURS))
+            case Step.SHOW:
+                patch = foreign_pods.shown(pod, at=meta_time(self._clock.now()))
+                if patch is not None:
+                    await patch_pod(self._cluster, pod, patch, "status")
+            case Step.REMOVE:
+                await self._cluster.delete(
+                    PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_s=0
+                )
+        _logger.debug("%s pod %s on virtual node %s", step.value, key_of(pod), node)

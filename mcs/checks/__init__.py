@@ -1,4 +1,0 @@
-"""What can be wrong with an installation, for `mcs check` and before an installation.
-
-Checks are pure functions of what the collectors (``mcs.checks.collectors``) have read.
-"""

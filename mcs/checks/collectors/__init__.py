@@ -1,1 +1,0 @@
-"""Read what the checks of ``mcs.checks`` need, from API servers and from the log."""

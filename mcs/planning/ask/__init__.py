@@ -1,0 +1,1 @@
+"""`mcs ask`: checks whether new pods would start now, and in which cluster."""

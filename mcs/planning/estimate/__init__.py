@@ -1,0 +1,1 @@
+"""`mcs estimate`: compares a federation with separate clusters for a given workload."""

@@ -1,0 +1,1 @@
+"""`mcs what-if`: simulates a recorded workload with another policy or other clusters."""

@@ -1,0 +1,1 @@
+"""The library that answers questions from the event log."""

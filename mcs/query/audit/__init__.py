@@ -1,0 +1,1 @@
+"""Verification and export of the log, for `mcs verify` and `mcs export`."""

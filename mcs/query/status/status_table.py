@@ -1,0 +1,163 @@
+"""The tables of ``mcs status``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from rich.console import Group, RenderableType
+from rich.table import Table
+from rich.text import Text
+
+from mcs.decisions.reason_text import forecast_text
+from mcs.ports import Stream
+from mcs.quantities import CPU, MEMORY
+from mcs.query.status.overview import ClusterRow, Overview, WaitingRow
+from mcs.text.amounts import amount, amounts, clock_time, lasting
+from mcs.text.phrases import Piece, bad, cluster, command, good, phrase, pod, quiet, wait
+from mcs.text.styles import paint
+from mcs.text.tables import table_of
+
+MAX_WAITING: Final = 20
+_MAX_STUCK: Final = 20
+_MAX_WRITERS: Final = 5
+_STATE_STYLES: Final = {"ok": "green", "cordoned": "yellow", "left": "yellow", "removed": "dim"}
+
+
+def status_view(view: Overview) -> RenderableType:
+    """The output of ``mcs status``, without the checkpoint."""
+    parts: list[RenderableType] = [_heading(view), _clusters(view.clusters)]
+    if view.running:
+        parts += [_title("Running"), _running(view)]
+    if view.waiting:
+        parts += [_title(f"Waiting ({len(view.waiting)})"), _waiting(view.waiting)]
+    if view.stuck:
+        parts += [_title(f"Stuck ({len(view.stuck)})"), _stuck(view)]
+    if view.skipped:
+        parts += [
+            _title("Skipped (unreadable, unknown or not permitted)"),
+            _skipped(view),
+        ]
+    parts.append(_footing(view))
+    return Group(*parts)
+
+
+def checkpoint_line(view: Overview) -> Text:
+    """The checkpoint for ``mcs verify --expect``; print it with ``soft_wrap``, to copy it whole."""
+    return paint(phrase(quiet(f"Checkpoint {view.checkpoint}")))
+
+
+def exported_view(folder: str, time_ns: int) -> RenderableType:
+    """The heading above the status of an exported log: its folder and time."""
+    moment = clock_time(time_ns, date=True) if time_ns else "its beginning"
+    text = f", state at {moment} UTC (its newest message)"
+    return paint(phrase("Exported log ", command(folder), text))
+
+
+def _heading(view: Overview) -> Text:
+    row = view.scheduler
+    if row.silent_s is None:
+        state: Piece = bad("has never been active: start one with `mcs scheduler`")
+    elif row.active:
+        state = good("active")
+    else:
+        state = bad(f"not active for {lasting(row.silent_s)}: start one with `mcs scheduler`")
+    more = f", term {row.term}, cycle {row.cycle}, policy {row.policy.score}" if row.term else ""
+    return paint(phrase("Scheduler ", state, quiet(more)))
+
+
+def _clusters(rows: Sequence[ClusterRow]) -> RenderableType:
+    if not rows:
+        return paint(
+            phrase(wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`")
+        )
+    right = ("nodes", "free cpu", "free memory", "last seen")
+    table = table_of("cluster", "state", "role", *right, right=right)
+    for row in rows:
+        words = [Text(word, _STATE_STYLES.get(word, "bold red")) for word in row.states]
+        ready = "" if row.ready == row.nodes else f"{row.ready}/"
+        table.add_row(
+            paint(phrase(cluster(row.name))),
+            Text(", ").join(words),
+            "both" if len(row.roles) == 2 else "".join(row.roles),
+            f"{ready}{row.nodes}",
+            _of(row, CPU),
+            _of(row, MEMORY),
+            f"{lasting(row.heard_s)} ago",
+        )
+    return table
+
+
+def _of(row: ClusterRow, resource: str) -> Text:
+    free, total = amount(resource, row.free[resource]), amount(resource, row.total[resource])
+    return Text.assemble((free, "magenta"), (f" / {total}", "bright_black"))
+
+
+def _running(view: Overview) -> Table:
+    table = table_of("source", "", "target", "pods", "", right=("pods",))
+    for row in view.running:
+        phases = ", ".join(f"{count} {phase}" for phase, count in sorted(row.phases.items()))
+        table.add_row(
+            paint(phrase(cluster(row.source))),
+            "→",
+            paint(phrase(cluster(row.target))),
+            str(row.count),
+            Text(phases, "bright_black"),
+        )
+    return table
+
+
+def _waiting(rows: Sequence[WaitingRow]) -> Table:
+    table = table_of("pod", "requests", "reason")
+    for row in rows[:MAX_WAITING]:
+        name = paint(phrase(cluster(row.source), " ", pod(row.namespace, row.name)))
+        table.add_row(name, paint(amounts(row.requests)), _reasons(row))
+    if len(rows) > MAX_WAITING:
+        table.add_row(Text(f"… and {len(rows) - MAX_WAITING} more (--json)", "bright_black"))
+    return table
+
+
+def _reasons(row: WaitingRow) -> Text:
+    if row.gates:
+        return paint(phrase(wait(f"gated by {', '.join(row.gates)}")))
+    lines = [paint(phrase(cluster(name), f": {row.reasons[name]}")) for name in sorted(row.reasons)]
+    if row.forecast is not None and (when := forecast_text(row.forecast)):
+        lines.append(paint(phrase(wait(when))))
+    return Text("\n").join(lines) if lines else paint(phrase(wait("not considered yet")))
+
+
+def _stuck(view: Overview) -> Group:
+    """What each pod waits for, and below it the commands, each on one line to copy it whole."""
+    lines = [Text()]
+    for row in view.stuck[:_MAX_STUCK]:
+        lines.append(Text.assemble(" ", (row.what, "bold"), f" waits for {row.waits_for}"))
+        for each in row.commands:
+            if each in row.costs:
+                lines.append(paint(phrase("   ", quiet(f"{row.costs[each]}:"))))
+            line = paint(phrase("   ", command(each)))
+            line.no_wrap, line.overflow = True, "ignore"
+            lines.append(line)
+    if len(view.stuck) > _MAX_STUCK:
+        lines.append(Text(f" … and {len(view.stuck) - _MAX_STUCK} more (--json)", "bright_black"))
+    return Group(*lines, Text())
+
+
+def _skipped(view: Overview) -> Table:
+    table = table_of("count", "reason", "written by", "latest", right=("count",))
+    for kind, entry in view.skipped.items():
+        stream = "dec" if Stream.of(entry.subject) is Stream.DECISIONS else "obs"
+        last = phrase(f"{stream} {entry.sequence}", quiet(f"  {entry.subject}"))
+        most = sorted(entry.writers, key=lambda name: (-entry.writers[name], name))
+        writers = ", ".join(most[:_MAX_WRITERS]) + (" …" if len(most) > _MAX_WRITERS else "")
+        table.add_row(str(entry.count), Text(kind, "yellow"), Text(writers), paint(last))
+    return table
+
+
+def _footing(view: Overview) -> Text:
+    old = f", {lasting(view.behind_s)} old" if view.behind_s > 5 else ""
+    place = f"decision {view.decision}, observation {view.observation}{old}"
+    return paint(phrase(quiet(f"State {view.digest[:16]}… at {place}")))
+
+
+def _title(text: str) -> Text:
+    return Text(text, "bold")

@@ -1,0 +1,1 @@
+"""Explanations of scheduling decisions, for `mcs why`."""

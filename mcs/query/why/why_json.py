@@ -1,0 +1,69 @@
+"""Formats ``mcs why --json``: the same data as ``why_table``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from mcs.decisions.verdict_basis import Fact
+from mcs.query.why.explanation import Explanation, Moment
+from mcs.query.why.fact_sources import Position
+from mcs.text.amounts import iso_time
+from mcs.text.cluster_verdicts import ClusterVerdict
+from mcs.text.log_lines import LogLine, line_data
+from mcs.text.phrases import plain
+
+Behind = Mapping[tuple[Fact, Position], LogLine]
+"""The lines behind facts, by fact and position."""
+
+
+def why_data(story: Explanation, behind: Behind) -> dict[str, object]:
+    """The output of ``mcs why --json`` for one pod."""
+    named = story.named
+    return {
+        "cluster": named.cluster,
+        "namespace": named.namespace,
+        "name": named.name,
+        "uid": story.uid,
+        "time": iso_time(story.time_ns),
+        "decision": story.now.position.decision,
+        "observation": story.now.position.observation,
+        "standing": plain(story.standing),
+        "forecast": None if story.forecast is None else msgspec.to_builtins(story.forecast),
+        "verdicts": _verdicts(story.now, behind),
+        "decided": None if story.moment is None else _decided(story.moment, behind),
+        "events": [line_data(line) for line in story.lines],
+    }
+
+
+def lines_behind(row: ClusterVerdict, moment: Moment, behind: Behind) -> list[LogLine]:
+    """The events on which a verdict is based, each once, in the order of its facts."""
+    keys = ((fact, moment.position) for fact in row.basis.facts)
+    lines = [behind[key] for key in keys if key in behind]
+    return list({(line.stream, line.sequence, plain(line.words)): line for line in lines}.values())
+
+
+def _decided(moment: Moment, behind: Behind) -> dict[str, object]:
+    assert moment.line is not None
+    return {
+        **line_data(moment.line),
+        "based_on": moment.position.observation,
+        "verdicts": _verdicts(moment, behind),
+    }
+
+
+def _verdicts(moment: Moment, behind: Behind) -> list[dict[str, object]]:
+    return [
+        {
+            "cluster": row.cluster,
+            "verdict": row.verdict,
+            "score": row.score,
+            "chosen": row.chosen,
+            "tie": row.tie,
+            "text": plain(row.words),
+            "bookings": row.basis.bookings,
+            "behind": [line_data(line) for line in lines_behind(row, moment, behind)],
+        }
+        for row in moment.verdicts
+    ]

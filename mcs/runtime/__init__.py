@@ -1,0 +1,1 @@
+"""Building blocks of control loops: informers, work queues, retries and Kubernetes Events."""

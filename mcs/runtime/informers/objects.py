@@ -1,0 +1,77 @@
+"""Informer of the objects that delegates may refer to: namespaces, ServiceAccounts, classes and
+shared claims. Of each only its ``ObjectObserved`` is stored; of most claims nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+from mcs.events.observations import ObjectObserved
+from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
+from mcs.kubernetes.objects.referenced_objects import REPORTED, object_observed
+from mcs.kubernetes.objects.results import RESULTS_ROLE
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
+from mcs.ports import Clock, Cluster
+from mcs.runtime.informers.informer import Informer
+
+ObjectHandler = Callable[[ObjectObserved | None, ObjectObserved | None], None]
+"""Called with an object before (None: created) and after (None: deleted) each change. It must
+neither block nor raise.
+"""
+
+_OPTED_IN: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
+
+
+class ObjectInformer:
+    """The objects of one cluster, in all namespaces, so that one that opts in later has its own at
+    once.
+    """
+
+    def __init__(self, cluster: Cluster, clock: Clock) -> None:
+        self._handlers: list[ObjectHandler] = []
+        self._informers = [
+            Informer(
+                cluster,
+                kind,
+                clock,
+                keep=functools.partial(object_observed, kind),
+                on_change=self._notify,
+                labels=_OPTED_IN if kind is NAMESPACES else "",
+                fields=f"metadata.name={RESULTS_ROLE}" if kind is ROLES else "",
+            )
+            for kind in REPORTED
+        ]
+
+    def __iter__(self) -> Iterator[ObjectObserved]:
+        for informer in self._informers:
+            for named in informer.objects.values():
+                yield from named.values()
+
+    def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
+        """Return the reported values of a cluster-scoped kind by name, or None before its list."""
+        informer = self._informers[REPORTED.index(kind)]
+        if not informer.synced.is_set():
+            return None
+        return {name: item.value for name, item in informer.objects.get("", {}).items()}
+
+    def add_event_handler(self, handler: ObjectHandler) -> None:
+        """Call ``handler`` for every later change."""
+        self._handlers.append(handler)
+
+    async def run(self) -> None:
+        """List and watch, until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            for informer in self._informers:
+                tasks.create_task(informer.run())
+
+    async def synced(self) -> None:
+        """Wait until every kind was listed."""
+        for informer in self._informers:
+            await informer.synced.wait()
+
+    def _notify(self, before: ObjectObserved | None, after: ObjectObserved | None) -> None:
+        for handler in self._handlers:
+            handler(before, after)

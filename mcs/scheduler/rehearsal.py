@@ -1,0 +1,102 @@
+"""Rehearses another policy: follows the log as a standby does, and decides before each cycle where
+that policy would place the pods which the cycle places. It appends nothing.
+
+Both policies decide in the same state, which only the real decisions change. What the other one
+would do to waits in the long run, `mcs what-if` says.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+
+import msgspec
+
+from mcs.decisions.cycle import schedule
+from mcs.errors import Unavailable
+from mcs.events.decisions import PodPlaced
+from mcs.events.frames import DecisionFrame
+from mcs.log.merged_streams import MergedStreams
+from mcs.log.reader import Ends
+from mcs.log.starting_state import starting_state
+from mcs.ports import Clock, EventLog, Snapshots
+from mcs.projections.state import State
+
+REPORT_S = 3600.0
+_LOOK_S = 1.0
+_MAX_MOVES = 6
+_logger = logging.getLogger(__name__)
+
+
+class Rehearsing(State):
+    """A state that knows where the policy ``score`` would have placed pods. ``choices``: how many,
+    by their cluster and the one that it would have chosen; empty: none yet.
+    """
+
+    def __init__(self, score: str) -> None:
+        super().__init__()
+        self.choices: Counter[tuple[str, str]] = Counter()
+        self._score = score
+        self._chosen: dict[str, str] = {}  # in this cycle, by pod
+
+    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
+        """See ``State.decide``."""
+        if frame.index == 0:
+            self._chosen = self._rehearse() if self.backlog.queue.count else {}
+        for event in frame.events:
+            if isinstance(event, PodPlaced):
+                self.choices[event.target, self._chosen.get(event.uid, "")] += 1
+        super().decide(sequence, subject, data, frame)
+
+    def _rehearse(self) -> dict[str, str]:
+        """Where the other policy would place pods now. It leaves no trace in this state."""
+        real = self.policy
+        self.policy = msgspec.structs.replace(real, score=self._score)
+        try:
+            events = schedule(self)
+        finally:
+            self.policy = real
+            self.inventory.cache = self.inventory.prospects.cache = None  # it has the bookings
+        return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
+
+    def report(self) -> str:
+        """The differences so far, in a sentence."""
+        same = sum(count for (one, other), count in self.choices.items() if one == other)
+        moves = [
+            f"{count:,} {one} → {other or 'none yet'}"
+            for (one, other), count in self.choices.most_common()
+            if one != other
+        ]
+        more = [f"{len(moves) - _MAX_MOVES} others"] if len(moves) > _MAX_MOVES else []
+        where = f"; elsewhere: {', '.join(moves[:_MAX_MOVES] + more)}" if moves else ""
+        total = self.choices.total()
+        return f"{self._score} would have placed {same:,} of {total:,} pods where they are{where}"
+
+
+async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, score: str) -> None:
+    """Follow the log until cancelled, and report each hour and at the end.
+
+    Raises:
+        LogLost: the log lost messages, or is another one.
+    """
+    ends = await Ends.of(log)
+    state = await starting_state(log, snapshots, ends, lambda: Rehearsing(score), whole=False)
+    reported_s = clock.monotonic()
+    _logger.info("rehearsing %s from decision %d on", score, state.decided.sequence)
+    try:
+        while True:
+            streams = MergedStreams(log, state)
+            try:
+                await streams.open()
+                while True:
+                    await streams.follow(timeout_s=_LOOK_S)
+                    if clock.monotonic() - reported_s >= REPORT_S:
+                        reported_s = clock.monotonic()
+                        _logger.info(state.report())
+            except Unavailable as error:
+                _logger.warning("the log cannot be reached: %s; trying again", error)
+                await clock.sleep(_LOOK_S)
+            finally:
+                await streams.close()
+    finally:
+        _logger.info(state.report())

@@ -1,1 +1,0 @@
-"""Loops: read, decide, write. They know ports and the pure core, never an adapter. SHELL."""

@@ -1,1 +1,0 @@
-"""Auditing the log: verify, export, replay, and reading the state at any moment."""

@@ -1,0 +1,1 @@
+"""The web UI: its HTTP server, its backend and its static files."""

@@ -1,0 +1,236 @@
+"""What the page of ``mcs ui`` asks beside what happened: would pods start, when, and what if.
+
+Each is answered in a process of its own, so the page goes on meanwhile. Nothing is written, to no
+log and no cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import signal
+import sys
+import time
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from typing import Final
+
+import msgspec
+
+from mcs.app.log_source import LogSource
+from mcs.commands.options import source_variables
+from mcs.commands.try_manifests import answered, documents_in
+from mcs.decisions.policies.registry import PLAIN
+from mcs.decisions.reason_text import NO_FORECAST, forecast_text
+from mcs.errors import BadSettings, McsError, Unavailable
+from mcs.events.forecasts import Forecast
+from mcs.names import Keys
+from mcs.planning.ask.trial_view import answer_data
+from mcs.planning.forecast import QUICK, quick_forecasts
+from mcs.ports import Fork
+from mcs.projections.state import State
+from mcs.runtime.control.forecasts import decoded
+from mcs.scheduler.forecaster import PODS_MOST
+
+EVERY_S: Final = 60.0  # between two forecasts for a pod
+ASK_S: Final = 120.0  # for one manifest, during which all others wait
+_TELL_S: Final = 1.0  # between two reports of progress; a page that went away is noticed by them
+_ENDING_S: Final = 3.0
+_CHANGES: Final = ("since", "until", "policy", "without", "add", "load")
+_NICE: Final = 10
+_MS: Final = 1_000_000
+_LONGEST: Final = 2**20  # a refusal may name a thousand clusters
+_PREFIX: Final = re.compile("^(mcs|Error): ")
+
+
+class Questions:
+    """Answers them; ``present``: the newest state, which is not changed."""
+
+    def __init__(
+        self, source: LogSource, present: Callable[[], Awaitable[State]], fork: Fork
+    ) -> None:
+        self._source = source
+        self._present = present
+        self._fork = fork
+        self._asking = asyncio.Lock()
+        self._deciding = asyncio.Lock()
+        self._forecasts = _RecentForecasts(fork)
+
+    async def policies(self, _asked: Mapping[str, str]) -> bytes:
+        """The placement policies without an argument."""
+        return msgspec.json.encode(list(PLAIN))
+
+    async def forecast(self, asked: Mapping[str, str]) -> bytes:
+        """When the first waiting pods start, and the one with this ``uid`` if it waits: in words by
+        uid, empty if that is ``unknown``.
+        """
+        uid, state = asked.get("uid", ""), await self._present()
+        queue, made_ms = state.backlog.queue, state.now_ns // _MS
+        uids = [each for _, _, each in queue.waiting[:PODS_MOST]]
+        if queue.line_of(uid) is not None and uid not in uids:
+            uids.append(uid)
+        made: Mapping[str, Forecast] = {}
+        unknown = NO_FORECAST
+        if len(state.ledger.placements) > QUICK:
+            unknown = f"`mcs why` says when it starts: more than {QUICK:,} pods run"
+        elif uids:
+            made, made_ms = await self._forecasts.of(state, uids, uid)
+        pods = {each: forecast_text(made.get(each, Forecast())) for each in uids}
+        return msgspec.json.encode({"pods": pods, "unknown": unknown, "time_ms": made_ms})
+
+    async def ask(self, asked: Mapping[str, str], body: bytes) -> AsyncGenerator[bytes, None]:
+        """What ``mcs ask --json`` prints for the manifest ``body``, whose pods are created in
+        ``cluster``, and in ``namespace`` if it states none.
+        """
+
+        async def answer() -> bytes:
+            try:
+                async with self._asking, asyncio.timeout(ASK_S):
+                    state = await self._present()
+                    return await self._fork.start(lambda: _try(state, asked, body))
+            except TimeoutError:
+                raise Unavailable(
+                    f"there is no answer after {ASK_S:g} s, which is the limit of the web UI. "
+                    "Ask about fewer pods, or use `mcs ask`"
+                ) from None
+
+        work = asyncio.create_task(answer())
+        async with aclosing(_reports(work, deque([""]))) as reports:
+            async for report in reports:
+                yield report
+        yield work.result()
+
+    async def what_if(self, asked: Mapping[str, str], _body: bytes) -> AsyncGenerator[bytes, None]:
+        """What ``mcs what-if --json`` prints with these options. It ends with the page's request.
+
+        Raises:
+            BadSettings: another one is under way, or the command refuses.
+        """
+        try:
+            async with asyncio.timeout(_ENDING_S):  # who stops one may ask again at once
+                await self._deciding.acquire()
+        except TimeoutError:
+            raise BadSettings(
+                "another what-if is under way: wait for its end, or stop it on its page"
+            ) from None
+        try:
+            options = [f"--{name}={asked[name]}" for name in _CHANGES if asked.get(name)]
+            process = await _begin(["what-if", "--json", *options], self._source)
+            async with aclosing(_followed(process)) as reports:
+                async for report in reports:
+                    yield report
+        finally:
+            self._deciding.release()
+
+
+class _RecentForecasts:
+    """Forecasts for the pods that pages show, all made together, once a minute."""
+
+    def __init__(self, fork: Fork) -> None:
+        self._fork = fork
+        self._made: dict[str, Forecast] = {}
+        self._made_s = 0.0  # monotonic, and
+        self._made_ms = 0  # in the log's time
+        self._making = asyncio.Lock()
+
+    async def of(
+        self, state: State, uids: Sequence[str], needed: str
+    ) -> tuple[Mapping[str, Forecast], int]:
+        """The newest ones for waiting pods, that for ``needed`` among them, and their time (Unix
+        ms).
+        """
+        async with self._making:  # who asks meanwhile gets the next ones
+            lacking = needed in uids and needed not in self._made
+            if lacking or time.monotonic() - self._made_s >= EVERY_S:
+                made = self._fork.start(lambda: msgspec.json.encode(quick_forecasts(state, uids)))
+                self._made = decoded(await made)
+                self._made_s, self._made_ms = time.monotonic(), state.now_ns // _MS
+            return self._made, self._made_ms
+
+
+def _try(state: State, asked: Mapping[str, str], body: bytes) -> bytes:
+    """In a process of its own: the answers for a manifest, or why there are none."""
+    keys, namespace = Keys(), asked.get("namespace") or "default"
+    try:
+        answers, created_in = answered(
+            state,
+            documents_in(body, "this text"),
+            keys,
+            namespace=namespace,
+            cluster=asked.get("cluster", ""),
+        )
+        return msgspec.json.encode({"answer": answer_data(answers, created_in, keys)})
+    except McsError as error:
+        return msgspec.json.encode({"error": str(error)})
+
+
+async def _begin(arguments: Sequence[str], source: LogSource) -> asyncio.subprocess.Process:
+    """Start a command that reads the same log, at low priority. Raises BadSettings."""
+    others = {name: text for name, text in os.environ.items() if not name.startswith("MCS_")}
+    try:
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-m", "mcs", *arguments),
+            env={**others, **source_variables(source)},
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+            limit=_LONGEST,
+        )
+    except ValueError as error:
+        raise BadSettings(f"an option has a character that is not allowed: {error}") from error
+    with suppress(ProcessLookupError):
+        os.setpriority(os.PRIO_PROCESS, process.pid, _NICE)
+    return process
+
+
+async def _followed(process: asyncio.subprocess.Process) -> AsyncGenerator[bytes, None]:
+    """The progress of a command, then its output.
+
+    Raises:
+        BadSettings: with its error.
+        Unavailable: something ended it.
+    """
+    said = deque([""], maxlen=1)
+    work = asyncio.create_task(_output(process, said))
+    try:
+        async with aclosing(_reports(work, said)) as reports:
+            async for report in reports:
+                yield report
+        if (status := await process.wait()) < 0:
+            raise Unavailable(
+                f"the process that decides again was ended by {signal.Signals(-status).name}, "
+                "maybe as it took too much memory: ask about a shorter time"
+            )
+        if status:
+            raise BadSettings(_PREFIX.sub("", said[0]))
+        answer = msgspec.json.decode(work.result())  # without its escapes
+        yield msgspec.json.encode({"answer": answer})
+    finally:
+        with suppress(ProcessLookupError):
+            process.terminate()
+        await process.wait()
+
+
+async def _output(process: asyncio.subprocess.Process, said: deque[str]) -> bytes:
+    """What a process prints; ``said`` gets its lines on standard error."""
+    assert process.stdout is not None
+    assert process.stderr is not None
+    output = asyncio.create_task(process.stdout.read())
+    try:
+        async for line in process.stderr:
+            said.append(line.decode(errors="replace").strip())
+        return await output
+    finally:
+        output.cancel()
+
+
+async def _reports(work: asyncio.Task[bytes], said: deque[str]) -> AsyncGenerator[bytes, None]:
+    """What a work said last, until it is done; it is cancelled if the reader closes."""
+    try:
+        while not work.done():
+            yield msgspec.json.encode({"progress": said[0]})
+            await asyncio.wait([work], timeout=_TELL_S)
+    finally:
+        work.cancel()

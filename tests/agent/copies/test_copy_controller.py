@@ -1,0 +1,548 @@
+"""ConfigMaps and Secrets of one cluster follow its pods into another, both in memory."""
+
+import asyncio
+import base64
+import contextlib
+
+import pytest
+
+from mcs.agent.copies import copy_controller
+from mcs.agent.copies.messages import TOPIC
+from mcs.agent.copies.originals import Originals
+from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
+from mcs.agent.sealed.requests import SealedRequests
+from mcs.errors import Busy, Forbidden, NotFound
+from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
+from mcs.events.observations import ClusterJoined, DelegateRejected
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.objects.copies import KINDS, content, copy_name
+from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
+from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.names import PodKey, delegate_name
+from mcs.testing.sealing import PlainSealing
+from tests.agent.executor.test_executor import Target
+from tests.support.members import KEYS, USER_POD, Log, Member
+from tools.polling import eventually
+
+CONFIG, SECRET = "ConfigMap", "Secret"
+HIDDEN = base64.b64encode(b"what nobody else may see").decode()
+
+
+def env(kind, name, **reference):
+    """A container whose environment is one object."""
+    field = "configMapRef" if kind == CONFIG else "secretRef"
+    source = {field: {"name": name, **reference}}
+    return {"containers": [{"name": "main", "image": "busybox", "envFrom": [source]}]}
+
+
+def sealed(log, name):
+    """The requests of a cluster that has joined."""
+    sealing, connection = PlainSealing(name), log.broker.connect()
+    log.join(name, ClusterJoined(id=f"join-{name}", uid=name, key=sealing.renew()))
+    ids = iter(range(1_000_000))
+    return SealedRequests(
+        name,
+        log=connection,
+        requests=connection,
+        sealing=sealing,
+        draw_id=lambda: f"{name}-{next(ids)}",
+    )
+
+
+class Source(Member):
+    """A cluster whose users create objects and pods."""
+
+    def __init__(self, log, name="c1"):
+        super().__init__(log, name)
+        self.sealed = sealed(log, name)
+        self.ledger = PlacementLedger.of_source(self.connection, name)
+        self.originals = Originals(self.context(), self.ledger.ledger)
+        self.manifests = ProxyManifests(self.context(), self.ledger.ledger)
+        self.questions = 0
+
+    async def run(self):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.sealed.answer(TOPIC, self._answer))
+            tasks.create_task(self.sealed.answer(MANIFESTS, self.manifests.answer))
+
+    async def _answer(self, asker, question):
+        self.questions += 1
+        return await self.originals.answer(asker, question)
+
+    async def put(self, kind, name="app", namespace="default", **fields):
+        manifest = {"metadata": {"name": name}, **fields}
+        await self.cluster.create(KINDS[kind], manifest, namespace=namespace)
+
+    async def change(self, kind, name="app", **fields):
+        await self.cluster.patch(KINDS[kind], name, fields, namespace="default")
+
+    async def remove(self, kind, name="app"):
+        await self.cluster.delete(KINDS[kind], name, namespace="default")
+
+    async def place(self, spec, *, name="a", target="c2", attempt=1, notes=None, labels=None):
+        """Create an elected pod, and decide that it runs in ``target``; returns the decision."""
+        notes = {KEYS.elect: "", **(notes or {})}
+        metadata = {"name": name, "namespace": "default", "annotations": notes, "labels": labels}
+        pod = await self.cluster.create(
+            PODS, {**USER_POD, "metadata": metadata, "spec": spec}, namespace="default"
+        )
+        uid, key = pod.metadata.uid, PodKey("default", name)
+        delegate = delegate_name(self.name, key)
+        placed = PodPlaced(
+            placement=f"{uid}.{attempt}",
+            uid=uid,
+            source=self.name,
+            target=target,
+            namespace="default",
+            name=name,
+            delegate=delegate,
+            digest=user_pod(pod, KEYS).digest,
+            node="n1",
+        )
+        self.log.decide(placed, target=target, source=self.name)
+        return placed
+
+
+class Pair:
+    """A source ``c1`` and a target ``c2``."""
+
+    def __init__(self):
+        self.log = Log()
+        self.source = Source(self.log)
+        self.target = Target(self.log, asker=sealed(self.log, "c2"))
+
+    @contextlib.asynccontextmanager
+    async def running(self, *others):
+        async with contextlib.AsyncExitStack() as stack:
+            for source in (self.source, *others):
+                await stack.enter_async_context(source.running(source.ledger, source))
+            await stack.enter_async_context(self.target.acting())
+            yield self
+
+    async def copy(self, kind, name="app", source="c1"):
+        """The content of the copy, or None."""
+        copied = copy_name(source, name)
+        try:
+            return content(await self.target.cluster.read(KINDS[kind], copied, namespace="default"))
+        except NotFound:
+            return None
+
+    async def copies(self):
+        """Names of all objects in the target."""
+        lists = [await self.target.cluster.list(kind) for kind in KINDS.values()]
+        return {item.metadata.name for listed in lists for item in listed.items}
+
+    async def withdraw(self, placed):
+        self.log.decide(
+            PlacementWithdrawn(
+                placement=placed.placement,
+                uid=placed.uid,
+                source=placed.source,
+                target="c2",
+                delegate=placed.delegate,
+                reason=Cause.PROXY_DELETED,
+                namespace="default",
+                name=placed.name,
+                grace_s=0,
+            ),
+            target="c2",
+            source=placed.source,
+        )
+
+    async def rejection(self):
+        """The first rejection that the target reports."""
+        return (await eventually(lambda: self.target.published(DelegateRejected)))[0]
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields"),
+    [
+        (CONFIG, {"data": {"a": "1"}, "binaryData": {"b": HIDDEN}}),
+        (CONFIG, {}),
+        (SECRET, {"data": {"password": HIDDEN}, "type": "Opaque", "immutable": True}),
+        (SECRET, {"data": {".dockerconfigjson": HIDDEN}, "type": "kubernetes.io/dockerconfigjson"}),
+        (SECRET, {"data": {"large": "QUJD" * 350_000}, "type": "Opaque"}),
+    ],
+    ids=["ConfigMap", "empty", "immutable", "registry", "1 MiB"],
+)
+async def test_a_delegate_starts_with_copies_of_what_it_names(kind, fields):
+    async with Pair().running() as pair:
+        await pair.source.put(kind, **fields)
+        placed = await pair.source.place(env(kind, "app"))
+
+        pod = await eventually(lambda: pair.target.pod(placed.delegate))
+
+        assert await pair.copy(kind) == fields
+        whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
+        (reference,) = whole["spec"]["containers"][0]["envFrom"][0].values()
+        assert reference == {"name": copy_name("c1", "app")}
+
+
+@pytest.mark.parametrize("notes", [{}, {KEYS.clustername: "c2"}])
+async def test_a_claim_is_made_from_the_template_that_a_pod_names_at_home(notes):
+    devices = {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}
+    template = {"spec": {"metadata": {"labels": {"a": "b"}}, "spec": {"devices": devices}}}
+    claim = {"name": "gpu", "resourceClaimTemplateName": "app"}
+    async with Pair().running() as pair:
+        await pair.source.put(CLAIM_TEMPLATE, **template)
+        spec = {**USER_POD["spec"], "resourceClaims": [claim]}
+        placed = await pair.source.place(spec, notes=notes)
+
+        pod = await eventually(lambda: pair.target.pod(placed.delegate))
+
+        assert await pair.copy(CLAIM_TEMPLATE) == template
+        whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
+        copied = {**claim, "resourceClaimTemplateName": copy_name("c1", "app")}
+        assert whole["spec"]["resourceClaims"] == [copied]
+
+
+async def test_copies_follow_their_originals():
+    async with Pair().running() as pair:
+        await pair.source.put(CONFIG, data={"a": "1", "b": "1"})
+        await pair.source.place(env(CONFIG, "app"))
+        await eventually(lambda: pair.copy(CONFIG))
+
+        await pair.source.change(CONFIG, data={"a": "2", "b": None})
+        await eventually(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
+
+        await pair.source.remove(CONFIG)
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
+
+        await pair.source.put(CONFIG, data={"a": "3"}, immutable=True)
+        await eventually(
+            lambda: _equals(pair.copy(CONFIG), {"data": {"a": "3"}, "immutable": True})
+        )
+
+        await pair.source.remove(CONFIG)
+        await pair.source.put(CONFIG, data={"a": "4"}, immutable=True)
+        await eventually(
+            lambda: _equals(pair.copy(CONFIG), {"data": {"a": "4"}, "immutable": True})
+        )
+
+
+async def test_a_new_pod_never_sees_older_content_than_at_home():
+    pair = Pair()
+    seen = []
+
+    async def see(request):
+        if request.verb == "create" and request.kind is PODS:
+            seen.append(await pair.copy(CONFIG))
+
+    async with pair.running():
+        await pair.source.put(CONFIG, data={"a": "0"})
+        pair.target.cluster.before = see
+        for number in range(20):
+            await pair.source.change(CONFIG, data={"a": str(number)})
+            placed = await pair.source.place(env(CONFIG, "app"), name=f"p{number}")
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
+
+    assert seen == [{"data": {"a": str(number)}} for number in range(20)]
+
+
+async def test_deleted_and_changed_copies_are_repaired():
+    async with Pair().running() as pair:
+        await pair.source.put(SECRET, data={"a": HIDDEN})
+        await pair.source.place(env(SECRET, "app"))
+        original = await eventually(lambda: pair.copy(SECRET))
+        name, kind = copy_name("c1", "app"), KINDS[SECRET]
+
+        await pair.target.cluster.patch(kind, name, {"data": {"a": "AAAA"}}, namespace="default")
+        await eventually(lambda: _equals(pair.copy(SECRET), original))
+
+        await pair.target.cluster.delete(kind, name, namespace="default")
+        await eventually(lambda: _equals(pair.copy(SECRET), original))
+
+
+async def test_copies_are_deleted_after_their_last_delegate():
+    async with Pair().running() as pair:
+        await pair.target.cluster.create(
+            KINDS[CONFIG], {"metadata": {"name": "app"}}, namespace="default"
+        )
+        for kind in (CONFIG, SECRET):
+            await pair.source.put(kind)
+        both = env(CONFIG, "app")
+        both["volumes"] = [{"name": "v", "secret": {"secretName": "app"}}]
+        first = await pair.source.place(both)
+        second = await pair.source.place(env(SECRET, "app"), name="b")
+        for placed in (first, second):
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
+
+        await pair.withdraw(first)
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
+        await asyncio.sleep(0.2)
+        assert await pair.copy(SECRET)
+
+        await pair.withdraw(second)
+        await eventually(lambda: _equals(pair.copies(), {"app"}))
+
+
+async def test_copies_stay_while_a_delegate_has_a_list_that_cannot_be_read(caplog):
+    async with Pair().running() as pair:
+        await pair.source.put(CONFIG, data={"a": "1"})
+        first = await pair.source.place(env(CONFIG, "app"))
+        pod = await eventually(lambda: pair.target.pod(first.delegate))
+        newer = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
+        metadata = newer["metadata"] | {"name": "newer"}
+        metadata["labels"] = metadata["labels"] | {KEYS.proxy_uid: "u-newer"}
+        metadata["annotations"] = metadata["annotations"] | {KEYS.copies: '{"of": "tomorrow"}'}
+        await pair.target.cluster.create(PODS, newer | {"metadata": metadata}, namespace="default")
+        await eventually(lambda: "pod default/newer cannot be read" in caplog.text)
+
+        await pair.withdraw(first)
+        await asyncio.sleep(0.2)
+        assert await pair.copy(CONFIG)
+
+        await pair.target.cluster.delete(PODS, "newer", namespace="default", grace_s=0)
+        await eventually(lambda: _equals(pair.copy(CONFIG), None))
+
+
+async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
+    pair = Pair()
+    async with pair.running():
+        await pair.source.put(CONFIG, data={"a": "1"})
+        await pair.source.put(CONFIG, "other")
+        placed = [
+            await pair.source.place(env(CONFIG, "app")),
+            await pair.source.place(env(CONFIG, "other"), name="b"),
+        ]
+        for each in placed:
+            await eventually(lambda each=each: pair.target.pod(each.delegate))
+    await pair.target.cluster.delete(PODS, placed[1].delegate, namespace="default", grace_s=0)
+
+    pair.target = Target(pair.log, pair.target.cluster, asker=sealed(pair.log, "c2"))
+    async with pair.target.acting(), pair.source.running(pair.source.ledger, pair.source):
+        await pair.withdraw(placed[1])
+        await pair.source.change(CONFIG, data={"a": "2"})
+        await eventually(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
+        await eventually(lambda: _equals(pair.copies(), {copy_name("c1", "app")}))
+
+
+@pytest.mark.parametrize("reference", [{}, {"optional": True}])
+async def test_a_pod_starts_without_an_object_only_if_it_is_optional(reference):
+    async with Pair().running() as pair:
+        placed = await pair.source.place(env(SECRET, "app", **reference))
+        if not reference:
+            event = await pair.rejection()
+            assert event.reason == "DependencyMissing"
+            assert event.message == 'Secret "app" does not exist in namespace default of c1'
+            assert await pair.target.pod(placed.delegate) is None
+            return
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        await pair.source.put(SECRET, data={"a": HIDDEN})
+        await eventually(lambda: pair.copy(SECRET))
+
+
+async def test_service_account_tokens_stay_at_home():
+    async with Pair().running() as pair:
+        kind = "kubernetes.io/service-account-token"
+        await pair.source.put(SECRET, data={"token": HIDDEN}, type=kind)
+        await pair.source.place(env(SECRET, "app"))
+
+        assert "service-account token" in (await pair.rejection()).message
+        assert await pair.copies() == set()
+
+
+async def test_objects_of_the_target_are_neither_read_nor_changed():
+    async with Pair().running() as pair:
+        own = {"metadata": {"name": copy_name("c1", "app")}, "data": {"a": "own"}}
+        await pair.target.cluster.create(KINDS[CONFIG], own, namespace="default")
+        await pair.source.put(CONFIG, data={"a": "1"})
+        placed = await pair.source.place(env(CONFIG, "app"))
+
+        assert "is not a copy of mcs" in (await pair.rejection()).message
+        assert await pair.copy(CONFIG) == {"data": {"a": "own"}}
+        assert await pair.target.pod(placed.delegate) is None
+
+
+async def own(pair, kind, name, metadata, data):
+    """An object that the target has for itself."""
+    manifest = {"metadata": {"name": name, **metadata}, "data": data}
+    await pair.target.cluster.create(KINDS[kind], manifest, namespace="default")
+
+
+async def data(pair, kind, name):
+    """The data of the copy."""
+    return ((await pair.copy(kind, name)) or {}).get("data")
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "metadata"),
+    [
+        (CONFIG, "mesh-ca", {"labels": {KEYS.own: ""}}),
+        (SECRET, "mesh-ca", {"labels": {KEYS.own: ""}}),
+        (CONFIG, "istio-ca-root-cert", {}),
+        (CONFIG, "istio-ca-crl", {}),
+        (CONFIG, "openshift-service-ca.crt", {}),
+        (CONFIG, "bundle", {"labels": {"trust.cert-manager.io/bundle": "bundle"}}),
+        (CONFIG, "proxy-ca", {"labels": {"config.openshift.io/inject-trusted-cabundle": "true"}}),
+        (CONFIG, "ca", {"annotations": {"service.beta.openshift.io/inject-cabundle": "true"}}),
+    ],
+)
+async def test_what_each_cluster_has_for_itself_is_that_of_the_target(kind, name, metadata):
+    async with Pair().running() as pair:
+        await pair.source.put(kind, name, data={"ca": "QQ=="})
+        await own(pair, kind, name, metadata, {"ca": "Qg=="})
+        placed = await pair.source.place(env(kind, name))
+
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        assert await data(pair, kind, name) == {"ca": "Qg=="}
+
+        change = {"data": {"ca": "Qw=="}}
+        await pair.target.cluster.patch(KINDS[kind], name, change, namespace="default")
+        await eventually(lambda: _equals(data(pair, kind, name), change["data"]))
+        await pair.target.cluster.delete(KINDS[kind], name, namespace="default")
+        await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
+
+
+async def test_a_secret_of_the_target_is_only_used_if_its_owner_says_so():
+    async with Pair().running() as pair:
+        await pair.source.put(SECRET, "bundle", data={"ca": "QQ=="})
+        marked = {"labels": {"trust.cert-manager.io/bundle": "bundle"}}
+        await own(pair, SECRET, "bundle", marked, {"ca": "Qg=="})
+
+        placed = await pair.source.place(env(SECRET, "bundle"))
+
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        assert await data(pair, SECRET, "bundle") == {"ca": "QQ=="}
+
+
+async def test_two_sources_with_the_same_names_have_copies_of_their_own():
+    pair = Pair()
+    other = Source(pair.log, "c3")
+    async with pair.running(other):
+        for source in (pair.source, other):
+            await source.put(CONFIG, data={"from": source.name})
+            placed = await source.place(env(CONFIG, "app"))
+            await eventually(lambda placed=placed: pair.target.pod(placed.delegate))
+
+        for name in ("c1", "c3"):
+            assert await pair.copy(CONFIG, source=name) == {"data": {"from": name}}
+
+
+async def test_many_pods_share_one_copy():
+    pair = Pair()
+    made = []
+    async with pair.running():
+        await pair.source.put(CONFIG)
+        pair.target.cluster.validators.append(
+            lambda request: made.append(request.name) if request.kind.name == CONFIG else None
+        )
+        placed = [
+            await pair.source.place(env(CONFIG, "app"), name=f"p{number}") for number in range(50)
+        ]
+        for each in placed:
+            await eventually(lambda each=each: pair.target.pod(each.delegate))
+
+    assert made == [copy_name("c1", "app")]
+
+
+async def test_a_silent_source_delays_only_its_own_pods_i8():
+    pair = Pair()
+    silent = Source(pair.log, "c3")
+    async with pair.running():
+        await silent.put(CONFIG)
+        waiting = await silent.place(env(CONFIG, "app"), name="w")
+        await pair.source.put(CONFIG)
+        placed = await pair.source.place(env(CONFIG, "app"))
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        assert await pair.target.pod(waiting.delegate) is None
+
+        async with silent.running(silent.ledger, silent):
+            await eventually(lambda: pair.target.pod(waiting.delegate))
+
+
+async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, caplog):
+    monkeypatch.setattr(copy_controller, "BATCH", 1)
+    pair = Pair()
+
+    def refuse(request):
+        if request.name == copy_name("c1", "bad"):
+            raise Busy("later")
+
+    async with pair.running():
+        pair.target.cluster.validators.append(refuse)
+        for name in ("bad", "good"):
+            await pair.source.put(CONFIG, name)
+        waiting = await pair.source.place(env(CONFIG, "bad"))
+        await eventually(lambda: "no copy of ConfigMap default/bad" in caplog.text)
+        placed = await pair.source.place(env(CONFIG, "good"), name="b")
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        assert await pair.target.pod(waiting.delegate) is None
+
+    assert caplog.text.count("no copy of ConfigMap default/bad") == 1
+
+
+@pytest.mark.parametrize("error", [Busy("later"), Forbidden("not yet", code=403)])
+async def test_a_copy_that_cannot_be_written_is_retried_only_after_a_pause(monkeypatch, error):
+    monkeypatch.setattr(copy_controller, "RETRY_S", 0.25)
+    monkeypatch.setattr(copy_controller, "GRANT_S", 60.0)
+    pair, attempts = Pair(), []
+
+    async def refuse(request):
+        if (request.verb, request.kind.name) == ("create", CONFIG):
+            attempts.append(request)
+            await asyncio.sleep(0.01)
+            raise error
+
+    async with pair.running():
+        pair.target.cluster.before = refuse
+        await pair.source.put(CONFIG)
+        await pair.source.place(env(CONFIG, "app"))
+        await asyncio.sleep(1)
+
+    assert 2 <= len(attempts) <= 5
+
+
+async def test_a_refused_copy_is_explained_without_its_content_i10(caplog):
+    pair = Pair()
+
+    def refuse(request):
+        if request.kind.name == SECRET:
+            raise Forbidden(f"denied: {request.body}", code=403, reason="Forbidden")
+
+    async with pair.running():
+        pair.target.cluster.validators.append(refuse)
+        await pair.source.put(SECRET, data={"a": HIDDEN})
+        await pair.source.place(env(SECRET, "app"))
+        event = await pair.rejection()
+
+    assert event.message == "the copy of Secret app is refused: Forbidden"
+    assert HIDDEN not in caplog.text
+
+
+@pytest.mark.parametrize(
+    "wanted",
+    [
+        {"name": "other"},
+        {"kind": CONFIG},
+        {"namespace": "kube-system"},
+        {"proxy": "nobody"},
+        {"name": "../../pods"},
+        {"kind": "Pod"},
+    ],
+)
+async def test_a_target_gets_only_what_the_pods_placed_there_name(wanted):
+    from mcs.agent.copies import messages
+
+    pair = Pair()
+    async with pair.running():
+        for name in ("app", "other"):
+            await pair.source.put(SECRET, name, data={"a": HIDDEN})
+        await pair.source.put(SECRET, namespace="kube-system", data={"a": HIDDEN})
+        placed = await pair.source.place(env(SECRET, "app"))
+        await eventually(lambda: pair.target.pod(placed.delegate))
+        ok = {"proxy": placed.uid, "namespace": "default", "kind": SECRET, "name": "app"}
+
+        async def ask(asker, **fields):
+            question = messages.encode([messages.Wanted(**fields)])
+            (answer,) = messages.answer.decode(await pair.source.originals.answer(asker, question))
+            return answer.state
+
+        assert await ask("c2", **ok) is messages.State.FOUND
+        assert await ask("c3", **ok) is messages.State.UNKNOWN
+        assert await ask("c2", **ok | wanted) is messages.State.UNKNOWN
+
+
+async def _equals(found, expected):
+    return await found == expected

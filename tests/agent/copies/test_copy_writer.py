@@ -1,0 +1,81 @@
+"""A copy of a ConfigMap or Secret that the target has taken over is left alone."""
+
+import pytest
+
+from mcs.agent.copies.copy_table import CopyKey
+from mcs.agent.copies.copy_writer import CopyWriter
+from mcs.errors import Conflict
+from mcs.kubernetes.kinds import LAST_APPLIED
+from mcs.kubernetes.objects.copies import KINDS
+from tests.support.members import KEYS, Log, Member
+
+APPLIED = {"manager": "argocd", "operation": "Apply", "fieldsV1": {"f:data": {"f:a": {}}}}
+TAKEOVERS = {
+    "server-side apply": {"managedFields": [APPLIED]},
+    "client-side apply": {"annotations": {LAST_APPLIED: "{}"}},
+    "helm": {"annotations": {"meta.helm.sh/release-name": "shop"}},
+    "operator": {"ownerReferences": [{"name": "db", "controller": True}]},
+}
+
+
+class Copy:
+    """One copy in an in-memory target."""
+
+    def __init__(self, kind):
+        self.cluster = Member(Log(), "c2").cluster
+        self.writer = CopyWriter(self.cluster, KEYS)
+        self.key = CopyKey("c1", "default", kind, "app")
+
+    async def write(self, value):
+        return await self.writer.write(self.key, {"data": {"a": value}})
+
+    async def change_metadata(self, metadata):
+        kind, patch = KINDS[self.key.kind], {"metadata": metadata}
+        await self.cluster.patch(kind, self.key.copy, patch, namespace="default")
+
+    async def read(self):
+        return await self.cluster.read(KINDS[self.key.kind], self.key.copy, namespace="default")
+
+
+@pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
+@pytest.mark.parametrize("takeover", TAKEOVERS.values(), ids=TAKEOVERS)
+async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(kind, takeover):
+    copy = Copy(kind)
+    created = await copy.write("AAAA")
+    await copy.change_metadata(takeover)
+    owned = await copy.read()
+
+    refusal = await copy.write("BBBB")
+    await copy.writer.delete(copy.key)
+    await copy.writer.delete(copy.key, created.uid)
+
+    assert await copy.read() == owned
+    assert "is not a copy of mcs" in refusal
+
+
+async def test_a_label_that_another_controller_applied_is_no_takeover():
+    copy = Copy("ConfigMap")
+    await copy.write("old")
+    applied = APPLIED | {"fieldsV1": {"f:metadata": {"f:labels": {"f:team": {}}}}}
+    await copy.change_metadata({"labels": {"team": "a"}, "managedFields": [applied]})
+
+    await copy.write("new")
+
+    assert (await copy.read())["data"] == {"a": "new"}
+
+
+@pytest.mark.parametrize("verb", ["patch", "delete"])
+async def test_a_takeover_just_before_a_write_is_respected(verb):
+    copy = Copy("ConfigMap")
+    await copy.write("old")
+
+    async def race(request):
+        if request.verb == verb:
+            copy.cluster.before = None
+            await copy.change_metadata(TAKEOVERS["helm"])
+
+    copy.cluster.before = race
+    with pytest.raises(Conflict):
+        await (copy.write("new") if verb == "patch" else copy.writer.delete(copy.key))
+
+    assert (await copy.read())["data"] == {"a": "old"}

@@ -1,0 +1,59 @@
+"""The agent's access to ConfigMaps and Secrets follows the label of namespaces."""
+
+from mcs.agent.copies import namespace_access
+from mcs.agent.copies.namespace_access import BINDINGS, NamespaceAccess
+from mcs.errors import Forbidden
+from mcs.kubernetes.kinds import NAMESPACES
+from tests.support.members import Log, Member, running, settled
+from tools.polling import eventually
+
+LABELLED = {"metadata": {"labels": {"multicluster-scheduler": "enabled"}}}
+PLAIN = {"metadata": {"labels": {"multicluster-scheduler": None}}}
+
+
+async def bound(member):
+    listed = await member.cluster.list(BINDINGS)
+    return {item.metadata.namespace for item in listed.items}
+
+
+def access(member):
+    return NamespaceAccess(member.cluster, member.clock, "agent")
+
+
+async def test_access_comes_and_goes_with_the_label():
+    member = Member(Log(), "c1")
+    await member.opt_in()
+    async with running(access(member)):
+        await eventually(lambda: _is(bound(member), {"default"}))
+        await member.cluster.patch(NAMESPACES, "kube-system", LABELLED)
+        await eventually(lambda: _is(bound(member), {"default", "kube-system"}))
+        await member.cluster.patch(NAMESPACES, "default", PLAIN)
+        await eventually(lambda: _is(bound(member), {"kube-system"}))
+
+    await member.cluster.patch(NAMESPACES, "kube-system", PLAIN)
+    async with running(access(member)):
+        await eventually(lambda: _is(bound(member), set()))
+
+
+async def test_a_missing_right_is_reported_and_delays_no_other_namespace(caplog, monkeypatch):
+    monkeypatch.setattr(namespace_access, "FORBIDDEN_S", 0.01)
+    member = Member(Log(), "c1")
+
+    def refuse(request):
+        if request.kind is BINDINGS and request.namespace == "default":
+            raise Forbidden("no", code=403, reason="Forbidden")
+
+    member.cluster.validators.append(refuse)
+    for name in ("default", "kube-system"):
+        await member.opt_in(name)
+    async with running(access(member)):
+        await eventually(lambda: _is(bound(member), {"kube-system"}))
+        await settled()
+        assert "apply `mcs manifests agent` again" in caplog.text
+
+        member.cluster.validators.remove(refuse)
+        await eventually(lambda: _is(bound(member), {"default", "kube-system"}))
+
+
+async def _is(found, expected):
+    return await found == expected

@@ -1,0 +1,230 @@
+"""An executor keeps the number of delegates that each workload should have here."""
+
+import msgspec
+import pytest
+
+from mcs.errors import NotFound
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.pods.delegate_sets import delegate_sets
+from mcs.names import PodKey, delegate_name
+from tests.agent.executor.test_executor import Target
+from tests.decisions import placements
+from tests.support.members import KEYS, Home, settled
+from tools.polling import eventually
+
+SETS = delegate_sets(KEYS)
+WEB = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "controller": True}
+NAME = "c1.statefulset.web"
+
+
+def delegate(number):
+    return delegate_name("c1", PodKey("default", f"web-{number}"))
+
+
+def placed(number, owner=WEB):
+    """The decision to run a pod that its source sends with this controller."""
+    metadata = {"name": f"web-{number}", **({"ownerReferences": [owner]} if owner else {})}
+    home = Home(metadata=metadata)
+    home.pods[f"uid-{number}"] = home.text
+    return _of(placements.placed(), number, digest=home.digest)
+
+
+def withdrawn(number):
+    return _of(placements.withdrawn(), number)
+
+
+def _of(event, number, **fields):
+    uid = f"uid-{number}"
+    return msgspec.structs.replace(
+        event,
+        placement=f"{uid}.1",
+        uid=uid,
+        name=f"web-{number}",
+        delegate=delegate(number),
+        **fields,
+    )
+
+
+async def replicas(target, name=NAME):
+    """Of the DelegateSet; None if there is none."""
+    found = (await target.cluster.list(SETS)).items
+    return next((item.spec.replicas for item in found if item.metadata.name == name), None)
+
+
+async def has(target, count, name=NAME):
+    async def equal():
+        return await replicas(target, name) == count
+
+    await eventually(equal)
+
+
+async def pods(target):
+    return [item.metadata.name for item in (await target.cluster.list(PODS)).items]
+
+
+def at_writes(target, verb):
+    """The replicas at each request that creates or deletes a pod."""
+    seen = []
+
+    async def before(request):
+        if request.kind is PODS and request.verb == verb:
+            seen.append(await replicas(target))
+
+    target.cluster.before = before
+    return seen
+
+
+async def test_the_number_is_written_before_a_delegate_is_created_and_before_it_is_deleted():
+    async with Target().acting() as target:
+        seen = at_writes(target, "create")
+        for number in range(3):
+            target.decide(placed(number))
+            await eventually(lambda number=number: target.pod(delegate(number)))
+        assert seen == [1, 2, 3]
+
+        seen = at_writes(target, "delete")
+        target.decide(withdrawn(1))
+        await eventually(lambda: seen)
+        assert seen == [2]
+
+
+async def test_the_delegate_set_is_the_controller_and_the_namespace_another_owner():
+    async with Target().acting() as target:
+        target.decide(placed(0))
+        pod = await eventually(lambda: target.pod(delegate(0)))
+
+        first, second = pod.metadata.owner_references
+        assert (first.kind, first.name, first.controller) == ("DelegateSet", NAME, True)
+        assert (second.kind, second.name, second.controller) == ("Namespace", "default", False)
+
+
+async def test_an_evicted_delegate_is_expected_until_its_replacement_may_have_come():
+    async with Target().acting() as target:
+        for number in range(2):
+            target.decide(placed(number))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+        await target.cluster.delete(PODS, delegate(0), namespace="default", grace_s=0)
+        await eventually(lambda: len(target.pods.delegates) == 1)
+        await settled()
+        assert await replicas(target) == 2
+
+        target.decide(placed(2))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+        assert await replicas(target) == 2
+
+
+async def test_without_a_replacement_the_number_falls_and_another_delegate_is_touched(monkeypatch):
+    """Kubernetes computes a budget only when a pod changes."""
+    monkeypatch.setattr("mcs.agent.executor.delegate_sets.REPLACED_S", 0.01)
+    async with Target().acting() as target:
+        for number in range(2):
+            target.decide(placed(number))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+        await target.cluster.delete(PODS, delegate(0), namespace="default", grace_s=0)
+        await has(target, 1)
+
+        async def touched():
+            pod = await target.pod(delegate(1))
+            return pod.metadata.annotations.get(KEYS.replicas) == "1"
+
+        await eventually(touched)
+
+
+async def test_a_delegate_is_touched_once_kubernetes_knows_a_new_definition(monkeypatch):
+    """Before that, budgets that select the first delegates cannot be computed."""
+    monkeypatch.setattr("mcs.agent.executor.delegate_sets.DISCOVERY_S", 0.2)
+    async with Target().acting() as target:
+        await eventually(target.executor.ready.is_set)
+        target.decide(placed(0, owner=None))
+        await eventually(lambda: target.pods.delegates)
+
+        async def touched():
+            return KEYS.replicas in (await target.pod(delegate(0))).metadata.annotations
+
+        await eventually(touched)
+
+
+async def test_a_restarted_agent_repairs_the_number():
+    target = Target()
+    async with target.acting():
+        for number in range(2):
+            target.decide(placed(number))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+    await target.cluster.patch(SETS, NAME, {"spec": {"replicas": 7}}, namespace="default")
+
+    again = Target(target.log, target.cluster)
+    async with again.acting():
+        await has(again, 2)
+
+
+async def test_a_delegate_set_goes_some_time_after_its_last_delegate():
+    target = Target()
+    async with target.acting():
+        target.decide(placed(0))
+        await eventually(lambda: target.pods.delegates)
+        target.decide(withdrawn(0))
+        await has(target, None)
+
+        target.decide(placed(1))
+        await has(target, 1)
+    await target.cluster.delete(PODS, delegate(1), namespace="default", grace_s=0)
+    target.decide(withdrawn(1))
+
+    again = Target(target.log, target.cluster)
+    async with again.acting():
+        await has(again, None)
+
+
+async def test_a_refused_delegate_is_not_expected():
+    target = Target()
+
+    def refuse(request):
+        if request.verb == "create" and request.kind is PODS:
+            raise NotFound("namespaces is being deleted", code=404)
+
+    target.cluster.validators.append(refuse)
+    async with target.acting():
+        target.decide(placed(0))
+        await has(target, 1)
+        target.decide(withdrawn(0))
+        await has(target, None)
+
+
+async def test_pods_without_a_controller_share_a_delegate_set_that_expects_none():
+    async with Target().acting() as target:
+        for number in range(2):
+            target.decide(placed(number, owner=None))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+
+        assert await replicas(target, "c1") == 0
+        assert len((await target.cluster.list(SETS)).items) == 1
+
+
+async def test_the_pods_of_a_job_have_only_their_namespace():
+    async with Target().acting() as target:
+        target.decide(placed(0, owner={**WEB, "apiVersion": "batch/v1", "kind": "Job"}))
+        pod = await eventually(lambda: target.pod(delegate(0)))
+
+        assert [owner.kind for owner in pod.metadata.owner_references] == ["Namespace"]
+        assert not (await target.cluster.list(SETS)).items
+
+
+@pytest.mark.parametrize("owner", [WEB, None])
+async def test_without_the_definition_delegates_run_and_a_warning_has_the_remedy(caplog, owner):
+    target = Target()
+
+    async def missing(request):
+        if request.kind is SETS:
+            raise NotFound("the server could not find the requested resource", code=404)
+
+    target.cluster.before = missing
+    async with target.acting():
+        for number in range(2):
+            target.decide(placed(number, owner))
+        await eventually(lambda: len(target.pods.delegates) == 2)
+        pod = await target.pod(delegate(0))
+
+    (reference,) = pod.metadata.owner_references
+    assert (reference.kind, reference.controller) == ("Namespace", True)
+    (warning,) = [text for text in caplog.messages if "DelegateSets" in text]
+    assert "mcs manifests agent" in warning

@@ -1,0 +1,629 @@
+"""An executor on in-memory twins: creates once, deletes only by decision, reports failures."""
+
+import asyncio
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.agent.executor import creations
+from mcs.agent.executor.executor import NO_ANSWER, Executor
+from mcs.agent.peers.manifests import MANIFESTS
+from mcs.errors import Busy, ClusterError, Forbidden, NoAnswer, Unreachable
+from mcs.events.decisions import ClusterRemoved
+from mcs.events.observations import (
+    DelegateDelayed,
+    DelegateGone,
+    DelegateRejected,
+    End,
+    Phase,
+)
+from mcs.events.subjects import delegate_channel
+from mcs.kubernetes.kinds import NAMESPACES, PODS
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.names import OPEN_NAMESPACE
+from mcs.ports import Stream
+from mcs.testing.event_log import Fate
+from tests.decisions import placements
+from tests.decisions.placements import DELEGATE, ID, UID, observed, released, withdrawn
+from tests.support.members import KEYS, Home, Log, Member, SlowLog, manifest, settled
+from tools.polling import eventually
+
+TO_C1 = delegate_channel("c1")
+
+
+def placed(attempt=1, home=None, **fields):
+    """The decision to run the pod that ``home`` sends."""
+    digest = (home or Home()).digest
+    return msgspec.structs.replace(placements.placed(attempt), digest=digest, **fields)
+
+
+class Target(Member):
+    def __init__(self, log=None, cluster=None, connection=None, asker=None):
+        super().__init__(log or Log(), "c2", cluster, connection)
+        self.home = Home()
+        asker = asker or self.home
+        self.placements = PlacementLedger.of_target(self.connection, "c2")
+        context = self.context(placements=self.placements, sealed=asker)
+        self.executor = Executor(context)
+        self.creates = self.deletes = 0
+        self.cluster.before = self._count
+
+    async def _count(self, request):
+        self.creates += request.verb == "create" and request.kind is PODS
+        self.deletes += request.verb == "delete" and request.kind is PODS
+
+    def decide(self, *events):
+        return self.log.decide(*events, target="c2", source="c1")
+
+    def published(self, *kinds):
+        return [event for event in self.log.published("c2", TO_C1) if isinstance(event, kinds)]
+
+    @contextlib.asynccontextmanager
+    async def acting(self, *, opted_in=True):
+        if opted_in:
+            await self.opt_in()
+        async with self.running(self.placements, self.executor):
+            yield self
+
+
+async def test_a_placement_becomes_a_delegate():
+    async with Target().acting() as target:
+        target.decide(placed())
+
+        pod = await eventually(lambda: target.pod(DELEGATE))
+
+        assert pod.metadata.labels[KEYS.proxy_uid] == UID
+        assert pod.metadata.labels[KEYS.attempt] == "1"
+
+
+async def test_messages_name_the_pod_that_was_created_and_deleted(caplog):
+    caplog.set_level("INFO", "mcs")
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        target.decide(withdrawn())
+        await eventually(lambda: target.deletes)
+        await settled()
+
+    messages = [message.partition(": ")[0] for message in caplog.messages]
+    assert f"created delegate default/{DELEGATE} of c1" in messages
+    assert f"deleted delegate default/{DELEGATE} of c1" in messages
+
+
+async def test_a_restarted_executor_creates_nothing_again():
+    target = Target()
+    target.decide(placed())
+    async with target.acting():
+        await eventually(lambda: target.pod(DELEGATE))
+        target.log.observe("c2", TO_C1, observed(node="n1"))
+    await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
+
+    again = Target(target.log, target.cluster)
+    async with again.acting():
+        await eventually(again.executor.ready.is_set)
+        await settled()
+
+        assert await again.pod(DELEGATE) is None
+        assert again.creates == 0
+
+
+@pytest.mark.parametrize(
+    ("stream", "subject"),
+    [
+        (Stream.OBSERVATIONS, "delegate"),
+        (Stream.DECISIONS, "mcs.dec.c2"),
+        (Stream.DECISIONS, "mcs.dec._._"),
+    ],
+)
+async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, subject):
+    log = Log()
+    slow = SlowLog(log.broker.connect(), stream, subject)
+    target = Target(log, connection=slow)
+    target.decide(placed())
+    async with target.acting():
+        await eventually(target.pods.synced.is_set)
+        await settled()
+        assert target.creates == 0
+
+        slow.gate.set()
+        await eventually(lambda: target.creates)
+
+
+async def test_the_observer_reports_the_end_of_a_delegate_that_a_watch_showed():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: ID in target.pods.delegates)
+        await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
+        await eventually(lambda: ID not in target.pods.delegates)
+        target.decide(withdrawn())
+        await settled()
+
+        assert target.creates == 1
+        assert not target.published(DelegateGone)
+
+
+async def test_the_executor_reports_the_end_of_a_delegate_that_no_watch_showed():
+    target = Target()
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+
+        async def vanish(request):
+            if request.verb == "create" and request.kind is PODS:
+                target.cluster.after = None
+                target.cluster.break_watches()
+                await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
+                target.cluster.compact()  # no watch can be resumed, and a list shows nothing
+
+        target.cluster.after = vanish
+        target.decide(placed())
+        (event,) = await eventually(lambda: target.published(DelegateGone))
+
+        assert event.end is End.UNKNOWN
+        assert target.creates == 1
+
+
+async def test_an_event_is_not_published_again_before_it_was_read_back():
+    target = Target()
+    target.decide(placed())
+    target.decide(withdrawn())
+    on_its_way = True
+    target.connection.fate = lambda _: Fate.UNSENT if on_its_way else Fate.DELIVERED
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        for _ in range(3):
+            target.decide(withdrawn(grace_s=1))
+            await settled()
+        on_its_way = False
+        await eventually(lambda: target.published(DelegateGone))
+        await settled()
+
+        assert len(target.published(DelegateGone)) == 1
+
+
+async def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        await target.bind(DELEGATE, "n1")
+        target.decide(withdrawn(grace_s=7))
+
+        async def going():
+            return (await target.pod(DELEGATE)).metadata.deletion_grace_period_seconds
+
+        assert await eventually(going) == 7
+
+
+async def test_a_deletion_is_not_repeated_while_the_watch_is_late():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        await target.bind(DELEGATE, "n1")
+        target.cluster.break_watches()
+        target.decide(withdrawn(grace_s=7))
+        await eventually(lambda: target.deletes)
+        target.decide(withdrawn(grace_s=7))
+        await settled()
+
+        assert target.deletes == 1
+
+
+async def test_a_delegate_that_started_survives_a_conditional_withdrawal():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        await target.bind(DELEGATE, "n1")
+        await target.set_status(DELEGATE, phase="Running")
+        target.decide(withdrawn(unstarted_only=True))
+        await settled()
+
+        assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
+
+
+async def test_a_delegate_that_has_not_started_is_deleted_by_a_conditional_withdrawal():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        target.decide(withdrawn(unstarted_only=True))
+
+        async def gone():
+            return await target.pod(DELEGATE) is None
+
+        await eventually(gone)
+
+
+async def test_a_placement_withdrawn_before_its_creation_is_reported_never_created():
+    target = Target()
+    target.decide(placed())
+    target.decide(withdrawn())
+    async with target.acting():
+        (event,) = await eventually(lambda: target.published(DelegateGone))
+
+        assert event.end is End.NEVER_CREATED
+        assert target.creates == 0
+
+
+async def test_an_earlier_leader_may_have_a_create_in_flight_for_a_withdrawn_placement_i1():
+    target = Target()
+    target.decide(placed())
+    target.decide(withdrawn())
+    late = manifest()
+    begun = target.clock.monotonic()
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        (event,) = await eventually(lambda: target.published(DelegateGone))
+        assert event.end is End.NEVER_CREATED
+        assert target.clock.monotonic() - begun >= creations.SETTLE_S / 2
+
+        # Should it appear even later, it is deleted by the decision that ended its placement.
+        await target.cluster.create(PODS, msgspec.json.decode(late), namespace="default")
+
+        async def gone():
+            return await target.pod(DELEGATE) is None
+
+        await eventually(gone)
+
+
+async def test_namespaces_without_the_label_reject_delegates():
+    async with Target().acting(opted_in=False) as target:
+        target.decide(placed())
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
+
+        assert (event.reason, event.placement) == ("NamespaceNotOptedIn", ID)
+
+        target.decide(placed(2, namespace="nowhere"))
+        events = await eventually(lambda: target.published(DelegateRejected)[1:])
+        assert events[0].reason == "NamespaceMissing"
+
+
+async def test_a_namespace_labelled_just_before_the_create_accepts_delegates():
+    async with Target().acting(opted_in=False) as target:
+        await eventually(target.executor.ready.is_set)
+        target.cluster.break_watches()  # the executor's view is stale now
+        await target.opt_in()
+        target.decide(placed())
+
+        await eventually(lambda: target.pod(DELEGATE))
+
+
+async def test_a_rejection_is_reported_once_with_the_api_servers_message():
+    def quota(request):
+        if request.verb == "create" and request.kind is PODS:
+            raise Forbidden("pods is forbidden: exceeded quota: small", code=403)
+
+    target = Target()
+    target.cluster.validators.append(quota)
+    async with target.acting():
+        target.decide(placed())
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
+        await settled()
+
+        assert (event.reason, event.message) == (
+            "QuotaExceeded",
+            "pods is forbidden: exceeded quota: small",
+        )
+        assert len(target.published(DelegateRejected)) == 1
+        assert target.creates == 1
+
+
+async def test_what_is_no_pod_is_rejected():
+    async with Target().acting() as target:
+        target.home.pod = {"spec": {"containers": 1}}
+        target.decide(placed(home=target.home))
+
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
+        assert event.reason == "Invalid"
+
+
+async def test_a_foreign_pod_with_the_delegates_name_is_a_rejection():
+    target = Target()
+    await target.create_pod(name=DELEGATE)
+    async with target.acting():
+        target.decide(placed())
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
+
+        assert event.reason == "NameTaken"
+        assert await target.pod(DELEGATE)
+
+
+async def test_a_create_waits_until_an_older_placement_frees_the_name():
+    async with Target().acting() as target:
+        target.decide(placed())
+        first = await eventually(lambda: target.pod(DELEGATE))
+        target.decide(placed(2))
+        await settled()
+        assert not target.published(DelegateRejected)
+
+        target.decide(withdrawn())
+
+        async def replaced():
+            pod = await target.pod(DELEGATE)
+            return pod and pod.metadata.uid != first.metadata.uid and pod
+
+        pod = await eventually(replaced)
+        assert pod.metadata.labels[KEYS.attempt] == "2"
+
+
+async def test_a_create_whose_answer_was_lost_is_sent_again_and_found():
+    target = Target()
+
+    async def lose(request):
+        if request.verb == "create" and request.kind is PODS and target.creates == 1:
+            raise Unreachable("connection reset")
+
+    target.cluster.after = lose
+    async with target.acting():
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        await settled()
+
+        assert not target.published(DelegateRejected, DelegateGone)
+        assert len((await target.cluster.list(PODS)).items) == 1
+
+
+async def test_a_delegate_deleted_before_its_create_was_answered_is_not_created_again_i1():
+    target = Target()
+
+    async def lose(request):
+        if request.verb == "create" and request.kind is PODS:
+            await eventually(lambda: ID in target.pods.delegates)
+            await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
+            await eventually(lambda: ID not in target.pods.delegates)
+            raise Unreachable("connection reset")
+
+    target.cluster.after = lose
+    async with target.acting():
+        target.decide(placed())
+        await eventually(lambda: target.creates)
+        await settled()
+
+        assert target.creates == 1
+
+
+async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_delegate():
+    target = Target()
+
+    async def lose(request):
+        if request.kind is PODS:
+            raise Unreachable("connection reset")
+
+    target.decide(placed())
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        target.cluster.after = lose
+        await eventually(lambda: target.creates >= 1)
+    target.cluster.after = None
+    assert await target.pod(DELEGATE)  # it succeeded, and its sender died before the answer
+
+    again = Target(target.log, target.cluster)
+    async with again.acting():
+        await eventually(again.executor.ready.is_set)
+        await settled()
+
+        assert again.creates == 0
+        assert len((await again.cluster.list(PODS)).items) == 1
+
+
+async def test_a_withdrawn_placement_is_not_reported_while_its_create_is_open():
+    target = Target()
+    down = True
+
+    async def refuse(request):
+        target.creates += request.verb == "create" and request.kind is PODS
+        if down and request.verb == "create" and request.kind is PODS:
+            raise Unreachable("no answer")
+
+    target.cluster.before = refuse
+    async with target.acting():
+        target.decide(placed())
+        await eventually(lambda: target.creates)
+        sent = target.clock.monotonic()
+        target.decide(withdrawn())
+        (event,) = await eventually(lambda: target.published(DelegateGone))
+
+        assert event.end is End.NEVER_CREATED
+        assert target.clock.monotonic() - sent >= creations.SETTLE_S / 2
+
+
+def failing(target, error):
+    """The API server answers every create of a pod so."""
+
+    async def fail(request):
+        target.creates += request.verb == "create" and request.kind is PODS
+        if request.verb == "create" and request.kind is PODS:
+            raise error
+
+    target.cluster.before = fail
+
+
+@pytest.mark.parametrize(
+    ("error", "said"),
+    [
+        (Unreachable("etcdserver: request timed out", code=500), "etcdserver: request timed out"),
+        (Busy("too many requests"), "too many requests"),
+        (Unreachable("reset by peer"), "its API server does not answer: reset by peer"),
+    ],
+)
+async def test_what_keeps_a_delegate_from_being_created_is_reported(error, said):
+    target = Target()
+    failing(target, error)
+    async with target.acting():
+        target.decide(placed())
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
+
+        assert (event.placement, event.name, event.message) == (ID, DELEGATE, said)
+
+
+async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
+    target = Target()
+    target.home.silent = True
+    async with target.acting():
+        waiting = target.placements.waiting
+        target.decide(placed())
+        await eventually(lambda: waiting == {ID: "cluster c1 is asked for the pod"})
+
+        hangs = asyncio.Event()
+
+        async def hang(request):
+            if request.verb == "create" and request.kind is PODS:
+                await hangs.wait()
+                raise Unreachable('a webhook said "secret"', code=500)
+
+        target.cluster.before = hang
+        target.home.silent = False
+        await eventually(lambda: waiting == {ID: NO_ANSWER})
+        hangs.set()
+        failed = "a request to its API server failed (Unreachable): see the output of this agent"
+        await eventually(lambda: waiting == {ID: failed})
+
+        target.cluster.before = None
+        await eventually(lambda: target.pod(DELEGATE))
+        await eventually(lambda: not waiting)
+
+
+class Reticent(Home):
+    """Sends its pods, and nothing that they name."""
+
+    async def ask(self, cluster, topic, question):
+        if topic != MANIFESTS:
+            raise NoAnswer("no answer")
+        return await super().ask(cluster, topic, question)
+
+
+async def test_copies_that_cannot_be_made_are_reported():
+    spec = {**Home().pod["spec"], "volumes": [{"name": "v", "configMap": {"name": "app"}}]}
+    home = Reticent(spec=spec)
+    async with Target(asker=home).acting() as target:
+        target.decide(placed(home=home))
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
+
+        assert event.message == "no copies of its ConfigMaps and Secrets: no answer"
+        assert target.placements.waiting == {ID: "its ConfigMaps and Secrets are being copied"}
+
+
+async def test_a_name_that_stays_taken_by_an_earlier_attempt_is_reported():
+    target = Target()
+    await target.opt_in()
+    old = msgspec.json.decode(manifest(attempt=1))
+    old["metadata"]["finalizers"] = ["example.com/slow"]
+    await target.cluster.create(PODS, old, namespace="default")
+    async with target.acting():
+        target.decide(placed(attempt=2))
+        (event,) = await eventually(lambda: target.published(DelegateDelayed))
+
+        assert event.placement.endswith(".2")
+        assert "of an earlier attempt is still being deleted" in event.message
+
+
+async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(monkeypatch):
+    monkeypatch.setattr(creations, "SETTLE_S", 1000.0)
+    target = Target()
+    failing(target, ClusterError("the answer is no pod", code=200))
+    async with target.acting():
+        target.decide(placed())
+        await eventually(lambda: target.creates)
+        target.decide(withdrawn())
+        await settled()
+
+        assert not target.published(DelegateGone)
+
+
+async def test_a_pod_that_a_webhook_kept_out_can_leave_at_once(monkeypatch):
+    monkeypatch.setattr(creations, "SETTLE_S", 1000.0)
+    target = Target()
+    failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))
+    async with target.acting():
+        target.decide(placed())
+        await eventually(lambda: target.creates)
+        target.decide(withdrawn())
+        (event,) = await eventually(lambda: target.published(DelegateGone))
+
+        assert event.end is End.NEVER_CREATED
+
+
+async def test_a_create_is_retried_when_the_api_server_is_unreachable():
+    target = Target()
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        target.cluster.stop()
+        target.decide(placed())
+        await settled()
+        target.cluster.start()
+
+        await eventually(lambda: target.pod(DELEGATE))
+
+
+async def test_a_delegate_of_a_placement_that_is_not_in_the_log_is_kept():
+    target = Target()
+    await target.opt_in()
+    delegate = msgspec.json.decode(manifest())
+    await target.cluster.create(PODS, delegate, namespace="default")
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        await settled()
+
+        assert (await target.pod(DELEGATE)).metadata.deletion_timestamp is None
+
+
+async def test_a_released_placements_late_delegate_is_deleted_at_once():
+    target = Target()
+    target.decide(placed())
+    target.decide(released())
+    await target.opt_in()
+    await target.cluster.create(PODS, msgspec.json.decode(manifest()), namespace="default")
+    async with target.acting():
+
+        async def gone():
+            return await target.pod(DELEGATE) is None
+
+        await eventually(gone)
+
+
+async def test_placements_from_before_a_clusters_removal_are_not_created():
+    target = Target()
+    target.decide(placed())
+    target.log.decide(ClusterRemoved(cluster="c2"))
+    async with target.acting():
+        await eventually(target.executor.ready.is_set)
+        await settled()
+        assert target.creates == 0
+
+        target.decide(placed(2))
+        await eventually(lambda: target.pod(DELEGATE))
+
+
+async def test_an_ended_and_released_placement_is_dropped_after_a_delay():
+    async with Target().acting() as target:
+        target.decide(placed())
+        await eventually(lambda: target.pod(DELEGATE))
+        target.decide(released())
+        target.log.observe(
+            "c2",
+            TO_C1,
+            observed(phase=Phase.SUCCEEDED),
+            DelegateGone(placement=ID, namespace="default", name=DELEGATE, end=End.SUCCEEDED),
+        )
+
+        await eventually(lambda: not target.placements.ledger.placements)
+
+
+async def test_a_terminating_namespace_gets_no_delegates():
+    target = Target()
+    await target.cluster.create(
+        NAMESPACES,
+        {"metadata": {"name": "going", "labels": OPEN_NAMESPACE}},
+    )
+    await target.cluster.create(
+        PODS,
+        {
+            "metadata": {"name": "held", "namespace": "going", "finalizers": ["test/hold"]},
+            "spec": {"containers": [{"name": "main", "image": "busybox"}]},
+        },
+        namespace="going",
+    )
+    await target.cluster.delete(NAMESPACES, "going")
+    async with target.acting():
+        target.decide(placed(namespace="going"))
+        (event,) = await eventually(lambda: target.published(DelegateRejected))
+
+        assert event.reason == "NamespaceTerminating"

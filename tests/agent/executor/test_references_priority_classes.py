@@ -1,0 +1,54 @@
+"""The executor enforces consent to PriorityClasses, whatever the scheduler has decided."""
+
+import pytest
+
+from mcs.events.observations import DelegateRejected
+from mcs.kubernetes.kinds import PRIORITY_CLASSES
+from tests.agent.copies.test_copy_controller import Pair
+from tests.support.members import USER_POD
+from tools.polling import eventually
+
+LABEL = "from.multicluster-scheduler/"
+
+
+async def place_with_class(pair, value, labels, *, is_default=False):
+    """Place a pod in the target, as after a source has omitted the class from its observation."""
+    manifest = {"metadata": {"name": "x", "labels": labels}, "value": value}
+    await pair.target.cluster.create(PRIORITY_CLASSES, manifest | {"globalDefault": is_default})
+    await pair.source.cluster.create(PRIORITY_CLASSES, {"metadata": {"name": "x"}, "value": 0})
+    named = {} if is_default else {"priorityClassName": "x"}
+    return await pair.source.place(USER_POD["spec"] | named)
+
+
+@pytest.mark.parametrize(
+    ("value", "labels", "is_default"),
+    [
+        (2_000_001_000, {}, False),
+        (2_000_000_000, {f"{LABEL}c3": "enabled"}, False),
+        (1000, {f"{LABEL}c1": "disabled"}, False),
+        (1000, {f"{LABEL}ALL": "disabled"}, True),
+    ],
+)
+async def test_a_delegate_with_a_closed_class_is_rejected(value, labels, is_default):
+    async with Pair().running() as pair:
+        placed = await place_with_class(pair, value, labels, is_default=is_default)
+
+        (rejection,) = await eventually(
+            lambda: pair.target.published(DelegateRejected), timeout_s=5
+        )
+
+        assert rejection.reason == "SourceNotAccepted"
+        assert f"kubectl label priorityclass x {LABEL}c1=enabled" in rejection.message
+        assert await pair.target.pod(placed.delegate) is None
+
+
+@pytest.mark.parametrize(
+    ("value", "labels"), [(2_000_001_000, {f"{LABEL}c1": "enabled"}), (1_000_000_000, {})]
+)
+async def test_a_delegate_with_an_open_class_is_created(value, labels):
+    async with Pair().running() as pair:
+        placed = await place_with_class(pair, value, labels)
+
+        await eventually(lambda: pair.target.pod(placed.delegate))
+
+        assert not pair.target.published(DelegateRejected)

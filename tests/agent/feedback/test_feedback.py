@@ -1,0 +1,563 @@
+"""Feedback on in-memory twins: binds and updates proxies with few writes, releases by decision."""
+
+import contextlib
+
+import msgspec
+
+from mcs.agent.feedback import feedback
+from mcs.agent.feedback.feedback import Feedback
+from mcs.errors import Unreachable
+from mcs.events.decisions import (
+    Cause,
+    ClusterLost,
+    ClusterRecovered,
+    Insufficient,
+    PlacementWithdrawn,
+    PodDeferred,
+    PodPlaced,
+    ProxyEvicted,
+    ProxyReleased,
+)
+from mcs.events.forecasts import Forecast
+from mcs.events.observations import (
+    DelegateGone,
+    DelegateObserved,
+    DelegateRejected,
+    DelegateReported,
+    End,
+    KubernetesEvent,
+    Phase,
+)
+from mcs.events.subjects import delegate_channel
+from mcs.kubernetes.kinds import EVENTS, PODS
+from mcs.names import virtual_node
+from mcs.runtime.control.forecasts import send_forecasts
+from mcs.settings import AgentSettings
+from tests.support.members import KEYS, Log, Member, settled
+from tools.polling import eventually
+
+NODE = virtual_node("c2")
+STARTED = "2026-01-01T00:00:00Z"
+
+
+class Source(Member):
+    def __init__(self, log=None, cluster=None, *, joined=(), **context):
+        super().__init__(log or Log(), "c1", cluster)
+        settings = AgentSettings(cluster="c1", joined_networks=joined)
+        self.feedback = Feedback(self.context(settings=settings, **context))
+        self.writes = []
+        self.cluster.after = self._count
+
+    async def _count(self, request):
+        if request.verb in {"create", "patch", "delete"} and request.kind is PODS:
+            self.writes.append((request.verb, request.subresource))
+
+    @contextlib.asynccontextmanager
+    async def acting(self):
+        async with self.running(self.feedback):
+            await eventually(self.feedback.ready.is_set)
+            yield self
+
+    async def proxy(self, name="a", **spec):
+        """A new proxy, and a writer of events about it."""
+        pod = await self.create_pod(spec, name=name, annotations={KEYS.elect: ""})
+        await eventually(lambda: pod.metadata.uid in self.pods.proxies)
+        self.writes.clear()
+        return Proxied(self, pod)
+
+    async def events(self):
+        listed = await self.cluster.list(EVENTS)
+        return {event.reason: event.message for event in listed.items}
+
+
+class Proxied:
+    """Writes decisions and observations about one proxy to the log."""
+
+    def __init__(self, source, pod):
+        self.source, self.log, self.uid, self.name = source, source.log, pod.metadata.uid, "a"
+        self.attempt = 0
+        self.names = {"namespace": "default", "name": pod.metadata.name}
+
+    @property
+    def id(self):
+        return f"{self.uid}.{self.attempt}"
+
+    def place(self, target="c2"):
+        self.attempt += 1
+        self._decide(
+            PodPlaced, target=target, placement=self.id, delegate="d", digest="d1", node="n1"
+        )
+
+    def defer(self, **reasons):
+        self._decide(PodDeferred, target="", reasons=reasons)
+
+    def withdraw(self, target="c2", **fields):
+        fields = {"placement": self.id, "delegate": "d", "reason": "deleted"} | fields
+        self._decide(PlacementWithdrawn, target=target, **fields)
+
+    def release(self):
+        self._decide(ProxyReleased, target="c2", placement=self.id, reason=Cause.PROXY_DELETED)
+
+    def evict(self):
+        event = ProxyEvicted(
+            uid=self.uid,
+            source="c1",
+            placement=self.id,
+            reason=Cause.DELEGATE_DELETED,
+            **self.names,
+        )
+        self.log.decide(event, target="c2", source="c1")
+
+    def _decide(self, kind, *, target, **fields):
+        if kind is not PodDeferred:
+            fields["target"] = target
+        event = kind(uid=self.uid, source="c1", **self.names, **fields)
+        self.log.decide(event, target=target, source="c1")
+
+    def observe(self, phase=Phase.RUNNING, node="n1", target="c2", **status):
+        ready = "True" if phase is Phase.RUNNING else "False"
+        status = {
+            "phase": phase,
+            "startTime": STARTED,
+            "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": STARTED}],
+        } | status
+        self._tell(
+            DelegateObserved,
+            target,
+            uid="u-d",
+            phase=phase,
+            node=node,
+            started=phase is not Phase.PENDING,
+            status=msgspec.Raw(msgspec.json.encode(status)),
+        )
+
+    def reject(self, message="exceeded quota"):
+        self._tell(DelegateRejected, "c2", reason="QuotaExceeded", message=message)
+
+    def gone(self, end):
+        self._tell(DelegateGone, "c2", end=end)
+
+    def _tell(self, kind, target, **fields):
+        event = kind(placement=self.id, namespace="default", name="d", **fields)
+        self.log.observe(target, delegate_channel("c1"), event)
+
+    async def pod(self):
+        return await self.source.pod(self.names["name"])
+
+    def shows(self, phase):
+        async def shown():
+            pod = await self.pod()
+            return pod is not None and pod.status.phase == phase and pod
+
+        return eventually(shown)
+
+    def is_gone(self):
+        async def gone():
+            return await self.pod() is None
+
+        return eventually(gone)
+
+    def is_bound(self):
+        async def bound():
+            pod = await self.pod()
+            return pod.spec.node_name
+
+        return eventually(bound)
+
+
+def condition(pod, type):
+    return next((item for item in pod.status.conditions or () if item.type == type), None)
+
+
+async def test_a_pod_needs_one_binding_and_two_status_writes():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe(Phase.PENDING, node="")
+        proxy.observe(Phase.PENDING)
+        proxy.observe(Phase.RUNNING)
+        pod = await proxy.shows("Running")
+        assert pod.spec.node_name == NODE
+        assert pod.status.start_time == STARTED
+        proxy.observe(Phase.SUCCEEDED)
+        await proxy.shows("Succeeded")
+        await settled()
+
+        assert source.writes == [("create", "binding"), ("patch", "status"), ("patch", "status")]
+
+
+async def test_debug_messages_name_the_proxy_that_was_bound_patched_and_deleted(caplog):
+    caplog.set_level("DEBUG", "mcs")
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe(Phase.RUNNING)
+        await proxy.shows("Running")
+        proxy.evict()
+        await eventually(lambda: "deleted proxy default/a" in caplog.messages)
+
+    assert f"bound proxy default/a to node {NODE}" in caplog.messages
+    assert "patched proxy default/a (Show): Running" in caplog.messages
+
+
+async def test_a_proxy_stays_unbound_until_its_delegate_has_started():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe(Phase.PENDING)
+
+        async def explained():
+            return condition(await proxy.pod(), "PodScheduled")
+
+        assert (await eventually(explained)).reason == "WaitingForDelegate"
+        assert (await proxy.pod()).spec.node_name is None
+        assert source.writes == [("patch", "status")]
+
+
+async def test_a_slow_start_is_shown_after_a_delay():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe(Phase.PENDING)
+
+        async def starting():
+            return (await proxy.pod()).status.start_time == STARTED
+
+        await eventually(starting)
+
+
+async def test_a_deferred_proxy_shows_the_reason_and_is_never_unschedulable():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.defer(c2=Insufficient(resource="cpu"))
+
+        async def explained():
+            return condition(await proxy.pod(), "PodScheduled")
+
+        shown = await eventually(explained)
+        assert (shown.status, shown.reason) == ("False", "WaitingForCluster")
+        assert "c2: not enough cpu" in shown.message
+        events = await eventually(source.events)
+        assert "c2: not enough cpu" in events["Deferred"]
+
+
+async def test_a_deferred_proxy_shows_when_it_is_expected_to_start():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.defer(c2=Insufficient(resource="cpu"))
+        made = {proxy.uid: Forecast(likely_s=3000, within_s=7200), "gone": Forecast(likely_s=1)}
+
+        async def shown():
+            await send_forecasts(source.connection, "c1", made)
+            found = condition(await proxy.pod(), "PodScheduled")
+            return found and "expected to start about 20" in found.message and found.message
+
+        text = await eventually(shown)
+        assert "Z in nine of ten cases; no cluster takes the pod: c2: not" in text
+
+
+async def test_a_rejection_is_shown_with_the_api_servers_message():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.reject("exceeded quota: small")
+
+        async def explained():
+            shown = condition(await proxy.pod(), "PodScheduled")
+            return shown and "exceeded quota: small" in shown.message
+
+        await eventually(explained)
+
+        async def recorded_event():
+            return (await source.events()).get("DelegateRejected")
+
+        assert "exceeded quota: small" in await eventually(recorded_event)
+
+
+async def test_events_of_the_delegate_are_recorded_with_their_cluster():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        await settled()
+        failed = KubernetesEvent(
+            reason="FailedMount", message="no x", warning=True, count=3, component="kubelet"
+        )
+        for cluster in "c3", "c2":  # c3 has no say about it
+            told = DelegateReported(placement=proxy.id, events=(failed,))
+            source.log.observe(cluster, delegate_channel("c1"), told)
+
+        async def recorded():
+            events = (await source.cluster.list(EVENTS)).items
+            return [event for event in events if event.reason == "FailedMount"]
+
+        (event,) = await eventually(recorded)
+        assert (event.type, event.message, event.count) == ("Warning", "no x", 3)
+        assert event.source.component == "kubelet in c2"
+        assert event.involved_object.uid == proxy.uid
+
+
+async def test_a_failed_event_delays_no_status():
+    async def refuse(request):
+        if request.kind is EVENTS:
+            raise Unreachable("no events today")
+
+    source = Source()
+    source.cluster.before = refuse
+    async with source.acting():
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+
+        await proxy.shows("Running")
+
+
+async def test_a_proxy_follows_its_second_attempt_in_another_cluster():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.withdraw(unstarted_only=True)
+        proxy.gone(End.NEVER_CREATED)
+        proxy.place("c3")
+        proxy.observe(target="c3")
+
+        await proxy.shows("Running")
+        assert await proxy.is_bound() == virtual_node("c3")
+
+
+async def test_a_deleted_proxy_stays_until_its_delegate_has_ended():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+        await source.cluster.delete(PODS, "a", namespace="default", grace_s=7)
+        proxy.withdraw(grace_s=7)
+        await settled()
+        pod = await proxy.pod()
+        assert pod.metadata.deletion_grace_period_seconds == 7
+        assert KEYS.finalizer in pod.metadata.finalizers
+
+        proxy.gone(End.DELETED)
+        proxy.release()
+        await proxy.is_gone()
+
+
+async def test_a_waiting_proxy_is_released_by_one_write():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        await source.cluster.delete(PODS, "a", namespace="default")
+        source.writes.clear()
+        proxy.release()
+        await proxy.is_gone()
+
+        assert source.writes == [("patch", "status")]
+
+
+async def test_a_running_proxy_is_released_by_two_writes_and_without_an_event():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+        await source.cluster.delete(PODS, "a", namespace="default")
+        source.writes.clear()
+        proxy.withdraw(reason=Cause.PROXY_DELETED)
+        proxy.observe(Phase.FAILED)
+        proxy.gone(End.FAILED)
+        proxy.release()
+        await proxy.is_gone()
+        await settled()
+
+        assert source.writes == [("patch", "status"), ("delete", "")]
+        assert "Withdrawn" not in await source.events()
+
+
+async def test_a_release_before_the_log_was_read_is_carried_out_by_the_next_agent():
+    source = Source()
+    async with source.acting():
+        proxy = await source.proxy()
+        proxy.place()
+        await source.cluster.delete(PODS, "a", namespace="default")
+    proxy.release()
+
+    again = Source(source.log, source.cluster)
+    async with again.acting():
+        await Proxied.is_gone(proxy)
+
+
+async def test_an_evicted_proxy_is_deleted_and_its_finalizer_waits():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+        proxy.evict()
+
+        async def going():
+            return (await proxy.pod()).metadata.deletion_timestamp
+
+        await eventually(going)
+        await settled()
+        assert source.writes.count(("delete", "")) == 1
+        proxy.gone(End.DELETED)
+        proxy.release()
+        await proxy.is_gone()
+
+
+async def test_a_proxy_released_while_it_runs_fails_and_is_deleted():
+    seen = []
+    async with Source().acting() as source:
+        source.pods.add_event_handler(lambda event: seen.append(event.after))
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+        proxy.release()
+        await proxy.is_gone()
+
+    phases = [pod.status.phase for pod in seen if pod is not None]
+    assert phases[-1] == "Failed"
+
+
+async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        proxy.gone(End.UNKNOWN)
+
+        pod = await proxy.shows("Failed")
+        assert pod.status.reason == "DelegateVanished"
+
+        async def recorded_event():
+            return (await source.events()).get("DelegateVanished")
+
+        await eventually(recorded_event)
+
+
+async def test_a_waiting_proxy_of_a_lost_cluster_is_bound_except_to_its_own_cluster():
+    async with Source().acting() as source:
+        proxy, own = await source.proxy(), await source.proxy("b")
+        proxy.place()
+        own.place("c1")
+        source.log.decide(ClusterLost(cluster="c2"), ClusterLost(cluster="c1"))
+
+        assert await proxy.is_bound() == NODE
+        await settled()
+        assert (await own.pod()).spec.node_name is None
+
+
+async def test_pods_are_ready_again_after_kubernetes_said_otherwise_unless_their_cluster_is_lost():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+
+        async def ready():
+            return condition(await proxy.pod(), "Ready").status == "True"
+
+        await eventually(ready)
+        await source.set_status("a", conditions=[{"type": "Ready", "status": "False"}])
+        await eventually(ready)
+
+        source.log.decide(ClusterLost(cluster="c2"))
+
+        async def unready():
+            return not await ready()
+
+        await eventually(unready)
+        await settled()
+        shown = condition(await proxy.pod(), "Ready")
+        assert (shown.status, shown.reason) == ("False", "ClusterLost")
+
+        async def told():
+            return (await source.events()).get("ClusterLost")
+
+        assert await eventually(told) == shown.message
+
+        source.log.decide(ClusterRecovered(cluster="c2"))
+        await eventually(ready)
+
+
+async def test_a_new_proxy_under_an_old_name_is_not_affected_by_old_decisions():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        proxy.observe()
+        await proxy.shows("Running")
+        await source.cluster.delete(PODS, "a", namespace="default", grace_s=0)
+        proxy.release()
+        await proxy.is_gone()
+        await source.proxy()
+        proxy.observe(Phase.FAILED)
+        await settled()
+
+        assert (await source.pod("a")).status.phase == "Pending"
+        assert source.writes == []
+
+
+async def test_feedback_catches_up_after_an_outage_of_the_api_server():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        source.cluster.stop()
+        proxy.place()
+        proxy.observe()
+        await settled()
+        source.cluster.start()
+
+        await proxy.shows("Running")
+
+
+async def test_a_deleted_proxy_is_forgotten():
+    async with Source().acting() as source:
+        proxy = await source.proxy()
+        proxy.place()
+        await source.cluster.delete(PODS, "a", namespace="default")
+        proxy.release()
+        await proxy.is_gone()
+
+        await eventually(lambda: not source.feedback._placements.ledger.placements)
+
+
+async def test_a_burst_of_pods_is_shown_completely():
+    async with Source().acting() as source:
+        proxies = [await source.proxy(f"p{number}") for number in range(30)]
+        for proxy in proxies:
+            proxy.place()
+            proxy.observe()
+        for proxy in proxies:
+            await proxy.shows("Running")
+        await settled()
+
+        assert len(source.writes) == 2 * len(proxies)
+
+
+async def test_where_a_pod_goes_is_no_event_once_it_is_deleted(monkeypatch):
+    monkeypatch.setattr("mcs.runtime.event_recorder.DELAY_S", 0.3)
+    source = Source()
+    async with source.acting():
+        gone, stays = await source.proxy("gone"), await source.proxy("stays")
+        gone.place()
+        stays.place()
+        await source.cluster.delete(PODS, "gone", namespace="default")
+
+        async def recorded():
+            return [each.metadata.name for each in (await source.cluster.list(EVENTS)).items]
+
+        assert [name.partition(".")[0] for name in await eventually(recorded)] == ["stays"]
+
+
+async def test_a_slow_start_in_a_burst_costs_no_write():
+    async with Source().acting() as source:
+        proxies = [await source.proxy(f"p{number}") for number in range(30)]
+        for proxy in proxies:
+            proxy.place()
+            proxy.observe(Phase.PENDING)
+        await source.clock.sleep(4 * feedback.STATUS_DELAY_S)
+        for proxy in proxies:
+            proxy.observe()
+        for proxy in proxies:
+            await proxy.shows("Running")
+
+        assert len(source.writes) == 2 * len(proxies)

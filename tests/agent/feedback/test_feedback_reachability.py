@@ -1,0 +1,140 @@
+"""A pod in another cluster is ready behind a Service only if it can be reached here."""
+
+import pytest
+
+from mcs.kubernetes.kinds import PODS, SERVICES
+from tests.agent.feedback.test_feedback import Source, condition
+from tests.support.members import settled
+from tools.polling import eventually
+
+ADDRESS = {"podIPs": [{"ip": "10.0.0.7"}]}
+OWNER = {
+    "apiVersion": "apps/v1",
+    "kind": "ReplicaSet",
+    "name": "web",
+    "uid": "web",
+    "controller": True,
+}
+
+
+def service(**spec):
+    spec = {"selector": {"app": "web"}} | spec
+    return {"metadata": {"name": "web"}, "spec": spec}
+
+
+async def running(source, target="c2", owners=(OWNER,), **spec):
+    """A proxy with label app=web whose delegate runs and is ready."""
+    proxy = await source.proxy(**spec)
+    metadata = {"labels": {"app": "web"}, "ownerReferences": owners}
+    await source.cluster.patch(
+        PODS, proxy.names["name"], {"metadata": metadata}, namespace="default"
+    )
+    proxy.place(target)
+    proxy.observe(target=target, **ADDRESS)
+    await proxy.shows("Running")
+    await settled()
+    return proxy
+
+
+async def ready(proxy):
+    return condition(await proxy.pod(), "Ready")
+
+
+async def test_a_pod_behind_a_service_that_nothing_here_can_reach_is_not_ready():
+    async with Source().acting() as source:
+        await source.cluster.create(SERVICES, service(), namespace="default")
+        proxy = await running(source)
+
+        shown = await ready(proxy)
+        assert (shown.status, shown.reason) == ("False", "NotReachable")
+        assert "Service web selects this pod, which runs in cluster c2" in shown.message
+        assert "--joined-network c2" in shown.message
+        assert (await proxy.pod()).status.pod_ip is None
+        assert (await eventually(source.events))["NotReachable"] == shown.message
+
+
+async def test_a_pod_that_runs_to_its_end_is_ready_behind_a_service():
+    """No update waits for it, and Kueue would end its Job."""
+    async with Source().acting() as source:
+        await source.cluster.create(SERVICES, service(), namespace="default")
+        proxy = await running(source, restartPolicy="Never")
+
+        assert (await ready(proxy)).status == "True"
+        assert (await proxy.pod()).status.pod_ip is None
+
+
+async def test_a_pod_without_a_controller_is_ready_behind_a_service():
+    """No update waits for it, but the operator of a distributed computation."""
+    async with Source().acting() as source:
+        await source.cluster.create(SERVICES, service(), namespace="default")
+
+        assert (await ready(await running(source, owners=()))).status == "True"
+
+
+@pytest.mark.parametrize(
+    ("subdomain", "address", "status"),
+    [("web", "None", "True"), ("web", "10.96.0.7", "False"), ("another", "None", "False")],
+)
+async def test_members_that_find_each_other_by_a_service_are_ready(subdomain, address, status):
+    async with Source().acting() as source:
+        await source.cluster.create(SERVICES, service(clusterIP=address), namespace="default")
+
+        proxy = await running(source, subdomain=subdomain)
+
+        assert (await ready(proxy)).status == status
+
+
+async def test_readiness_follows_the_services():
+    async with Source().acting() as source:
+        proxy = await running(source)
+        assert (await ready(proxy)).status == "True"
+
+        await source.cluster.create(SERVICES, service(), namespace="default")
+        await eventually(lambda: _is(proxy, "False"))
+        change = {"spec": {"selector": {"app": "other"}}}
+        await source.cluster.patch(SERVICES, "web", change, namespace="default")
+        await eventually(lambda: _is(proxy, "True"))
+        change = {"spec": {"selector": {"app": "web"}}}
+        await source.cluster.patch(SERVICES, "web", change, namespace="default")
+        await eventually(lambda: _is(proxy, "False"))
+        await source.cluster.delete(SERVICES, "web", namespace="default")
+        await eventually(lambda: _is(proxy, "True"))
+
+
+async def _is(proxy, status):
+    return (await ready(proxy)).status == status
+
+
+@pytest.mark.parametrize("pattern", ["c2", "c*", "*"])
+async def test_a_pod_in_a_joined_network_is_ready_with_its_address(pattern):
+    async with Source(joined=(pattern,)).acting() as source:
+        await source.cluster.create(SERVICES, service(), namespace="default")
+        proxy = await running(source)
+
+        assert (await ready(proxy)).status == "True"
+        assert (await proxy.pod()).status.pod_ip == "10.0.0.7"
+
+
+async def test_a_pod_that_runs_at_home_is_ready_with_its_address():
+    async with Source(joined=("c3",)).acting() as source:
+        await source.cluster.create(SERVICES, service(), namespace="default")
+        proxy = await running(source, "c1")
+
+        assert (await ready(proxy)).status == "True"
+        assert (await proxy.pod()).status.pod_ip == "10.0.0.7"
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"selector": None},
+        {"selector": {"app": "web", "tier": "front"}},
+        {"type": "ExternalName", "externalName": "example.com"},
+        {"publishNotReadyAddresses": True},
+    ],
+)
+async def test_other_services_do_not_need_a_pod_to_be_reachable(spec):
+    async with Source().acting() as source:
+        await source.cluster.create(SERVICES, service(**spec), namespace="default")
+
+        assert (await ready(await running(source))).status == "True"

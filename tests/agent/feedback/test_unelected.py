@@ -1,0 +1,100 @@
+"""Pods that ask for a cluster, and are not elected, say why."""
+
+import pytest
+
+from mcs.errors import Conflict
+from mcs.kubernetes.kinds import PODS
+from tests.agent.feedback.test_feedback import Source, condition
+from tests.support.members import KEYS, USER_POD, settled
+from tools.polling import eventually
+
+
+async def create(source, *, annotations=None, **spec):
+    source.cluster.mutators = []  # as if the webhook was not called
+    metadata = USER_POD["metadata"] | {"annotations": annotations or {}}
+    manifest = USER_POD | {"metadata": metadata, "spec": USER_POD["spec"] | spec}
+    return await source.cluster.create(PODS, manifest, namespace="default")
+
+
+async def told(source):
+    async def event():
+        return (await source.events()).get("NotElected")
+
+    return await eventually(event)
+
+
+async def test_a_pod_that_waits_for_the_scheduler_of_mcs_in_vain_says_so():
+    async with Source().acting() as source:
+        await source.opt_in()
+        await create(source, schedulerName="mcs")
+
+        message = await told(source)
+        assert "lacks the annotation" in message
+        shown = condition(await source.pod("a"), "PodScheduled")
+        assert (shown.status, shown.reason, shown.message) == ("False", "NotElected", message)
+
+
+async def test_a_pod_in_a_namespace_that_did_not_opt_in_says_so():
+    async with Source().acting() as source:
+        await create(source, annotations={KEYS.elect: ""})
+
+        assert "label the namespace" in await told(source)
+
+
+async def test_a_pod_that_is_annotated_after_its_creation_says_that_it_is_too_late():
+    async with Source().acting() as source:
+        await source.opt_in()
+        await create(source, nodeName="n1")
+        await settled()
+        assert await source.events() == {}
+
+        change = {"metadata": {"annotations": {KEYS.elect: ""}}}
+        await source.cluster.patch(PODS, "a", change, namespace="default")
+
+        assert "when they are created" in await told(source)
+
+
+@pytest.mark.parametrize("annotations", [{}, {"note": "1"}])
+async def test_other_pods_get_no_event(annotations):
+    async with Source().acting() as source:
+        await create(source, annotations=annotations)
+        await settled()
+
+        assert await source.events() == {}
+
+
+async def test_each_pod_is_told_once():
+    async with Source().acting() as source:
+        await create(source, annotations={KEYS.elect: ""})
+        await told(source)
+        created = source.cluster.requests
+        for number in range(5):
+            change = {"metadata": {"annotations": {"beat": str(number)}}}
+            await source.cluster.patch(PODS, "a", change, namespace="default")
+        await settled()
+
+        assert source.cluster.requests == created + 5
+
+
+async def test_a_pod_that_ran_at_home_while_no_agent_did_is_let_go():
+    """Somebody opened its gate. With our finalizer it could never be deleted."""
+    source = Source()
+    await create(source, annotations={KEYS.elect: ""}, nodeName="n1")
+    held = {"metadata": {"finalizers": [KEYS.finalizer]}}
+    await source.cluster.patch(PODS, "a", held, namespace="default")
+    await source.set_status("a", phase="Succeeded")
+    await source.cluster.delete(PODS, "a", namespace="default")
+    refusals = [Conflict("the object has been modified", code=409)]
+
+    async def refuse(request):
+        if request.verb == "patch" and refusals:
+            raise refusals.pop()
+
+    source.cluster.before = refuse
+    async with source.acting():
+
+        async def gone():
+            return await source.pod("a") is None
+
+        await eventually(gone)
+    assert not refusals

@@ -1,0 +1,496 @@
+"""A Service reaches its pods that run elsewhere, and a pod is ready once it does."""
+
+import asyncio
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.agent.feedback import feedback
+from mcs.agent.gateway import gateway
+from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
+from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
+from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
+from mcs.kubernetes.objects.gateway_slices import SLICES, slice_manifest, slice_spec
+from mcs.ports import HttpResponse
+from mcs.runtime.counters import COUNTERS
+from tests.agent.feedback.test_feedback import Source, condition
+from tests.agent.feedback.test_feedback_reachability import running, service
+from tests.kubernetes.nodes.test_port_forward import sent
+from tests.support.members import settled
+from tools.polling import eventually
+
+ADDRESS = "10.0.0.9"
+HTTP = {"name": "http", "port": 80, "targetPort": 8888, "protocol": "TCP"}
+
+
+class Gateways:
+    """The ports on which this process listens."""
+
+    address = ADDRESS
+
+    def __init__(self):
+        self.accepting = {}
+        self.ports = [*range(11240, 11250)]
+        self.full = False
+
+    @contextlib.asynccontextmanager
+    async def listen(self, accept, *, avoid=()):
+        if self.full:
+            raise BadSettings("no port is free")
+        port = next(port for port in reversed(self.ports) if port not in avoid)
+        self.ports.remove(port)
+        self.accepting[port] = accept
+        yield port
+        del self.accepting[port]
+        self.ports.append(port)
+
+
+class Container:
+    """An ``Exchange`` with a port of a pod that answers in capitals."""
+
+    response = HttpResponse(101)
+
+    def __init__(self, number):
+        self.sent = asyncio.Queue()
+        self.closed = False
+        port = number.to_bytes(2, "little")
+        self.sent.put_nowait(sent(b"\0" + port) + sent(b"\1" + port))
+
+    async def read(self):
+        return await self.sent.get()
+
+    async def write(self, data):
+        self.sent.put_nowait(sent(b"\0" + data[7:].upper()))
+
+    async def close(self):
+        self.closed = True
+
+
+class Target:
+    """What the other cluster's agent answers."""
+
+    def __init__(self):
+        self.error = None
+        self.broken = ""  # the pod whose node does not answer
+        self.refusal = ""
+        self.asked = []
+        self.opened = []
+        self.answers = asyncio.Event()
+        self.answers.set()
+
+    async def open(self, cluster, question):
+        await self.answers.wait()
+        asked = msgspec.msgpack.decode(question, type=PodQuestion).request
+        self.asked.append((cluster, asked.pod, dict(asked.query)["ports"]))
+        if self.error:
+            raise self.error
+        if asked.pod == self.broken:
+            return TextAnswer(500, "dial tcp 10.0.0.3:10250: i/o timeout")
+        if self.refusal:
+            return TextAnswer(400, self.refusal.format(pod=asked.pod))
+        self.opened.append(Container(int(dict(asked.query)["ports"])))
+        return self.opened[-1]
+
+
+class Client:
+    """A connection from a pod of this cluster."""
+
+    def __init__(self, *said):
+        self.says = asyncio.Queue()
+        self.heard = b""
+        for each in said:
+            self.says.put_nowait(each)
+
+    async def read(self):
+        return await self.says.get()
+
+    async def write(self, data):
+        self.heard += data
+
+
+class Home(Source):
+    """A source whose agent can be reached by Services."""
+
+    def __init__(self, **more):
+        self.gateways, self.target = Gateways(), Target()
+        super().__init__(servers=self.gateways, streams=self.target, **more)
+
+    async def serve(self, **spec):
+        await self.cluster.create(
+            SERVICES, service(**{"ports": [HTTP]} | spec), namespace="default"
+        )
+
+    async def slices(self):
+        listed = await self.cluster.list(SLICES)
+        return {each.metadata.name: each for each in listed.items}
+
+    async def slice(self):
+        return (await self.slices()).get("web-mcs-gateway")
+
+    @contextlib.asynccontextmanager
+    async def connected(self, client, address="10.0.0.5"):
+        """A client's connection through the Service's first port."""
+        found = await eventually(self.slice)
+        accept = self.gateways.accepting[found.ports[0].port]
+        task = asyncio.create_task(accept(client, address))
+        try:
+            yield task
+        finally:
+            client.says.put_nowait(b"")
+            await asyncio.gather(task, return_exceptions=True)
+
+
+async def is_ready(proxy, status="True"):
+    return condition(await proxy.pod(), "Ready").status == status
+
+
+async def test_a_service_reaches_its_pod_in_another_cluster_which_is_ready_then():
+    async with Home().acting() as source:
+        await source.serve()
+        proxy = await running(source)
+
+        await eventually(lambda: is_ready(proxy))
+        found = await source.slice()
+        assert [each.addresses for each in found.endpoints] == [(ADDRESS,)]
+        assert [each.name for each in found.ports] == ["http"]
+        client = Client(b"hello ", b"there")
+        async with source.connected(client):
+            await eventually(lambda: client.heard == b"HELLO THERE")
+        assert {*source.target.asked} == {("c2", "a", "8888")}
+        assert all(each.closed for each in source.target.opened)
+        assert (await proxy.pod()).status.pod_ip is None
+        assert "NotReachable" not in await source.events()
+
+        counted = "gateway_bytes", "default/web"
+        assert COUNTERS[counted] > 0
+        await source.cluster.delete(SERVICES, "web", namespace="default")
+        await eventually(lambda: counted not in COUNTERS)  # else metrics grow with each name
+
+
+async def test_a_target_that_refuses_is_named_with_the_remedy_until_it_allows_it(monkeypatch):
+    monkeypatch.setattr(gateway, "RETRY_S", 0.02)
+    home = Home()
+    home.target.refusal = "forbidden. The cluster where the pod runs allows this with: kubectl x"
+    async with home.acting() as source:
+        await source.serve()
+        proxy = await running(source)
+
+        await eventually(lambda: _says(proxy, "allows this with: kubectl x"))
+        assert condition(await proxy.pod(), "Ready").message.endswith("kubectl x")  # to be copied
+        assert await source.slice() is None
+        source.target.refusal = ""
+        await eventually(lambda: is_ready(proxy))
+        assert await source.slice()
+
+
+async def test_a_refusal_for_many_pods_is_written_once_for_each(monkeypatch):
+    monkeypatch.setattr(gateway, "RETRY_S", 0.02)
+    home = Home()
+    home.target.refusal = 'pods "{pod}" is forbidden'
+    async with home.acting() as source:
+        await source.serve()
+        pods = [await running(source, name=name) for name in ("a", "b")]
+        for pod in pods:
+            await eventually(lambda pod=pod: _says(pod, "pods is forbidden"))
+        await settled()
+        source.writes.clear()
+        before = len(source.target.asked)
+        await eventually(lambda: len(source.target.asked) > before + 3)
+        await settled()
+        assert source.writes == []
+
+
+async def _says(proxy, text):
+    found = condition(await proxy.pod(), "Ready")
+    return found.reason == "NotReachable" and text in found.message
+
+
+async def test_a_pod_is_not_ready_after_a_connection_failed():
+    async with Home().acting() as source:
+        await source.serve()
+        proxy = await running(source)
+        await eventually(lambda: is_ready(proxy))
+
+        source.target.error = NoAnswer("cluster c2 does not answer")
+        async with source.connected(Client()) as connection:
+            with pytest.raises(Unavailable, match="c2 does not answer"):
+                await connection
+        await eventually(lambda: _says(proxy, "cluster c2 does not answer"))
+        await eventually(lambda: _is_gone(source))
+
+
+async def test_a_pod_that_does_not_answer_takes_no_connections_from_others():
+    async with Home().acting() as source:
+        await source.serve()
+        pods = [await running(source, name=name) for name in ("a", "b")]
+        for pod in pods:
+            await eventually(lambda pod=pod: is_ready(pod))
+
+        source.target.broken = "a"
+        answered = 0
+        for _ in range(4):
+            client = Client(b"hello")
+            async with source.connected(client) as connection:
+                await eventually(lambda client=client, each=connection: client.heard or each.done())
+            answered += client.heard == b"HELLO"
+            await settled()
+        assert answered >= 2
+        assert all([await is_ready(pod) for pod in pods])
+
+
+async def test_a_pod_that_is_not_ready_closes_the_way_to_no_other():
+    async with Home().acting() as source:
+        pods = [await running(source, name=name) for name in ("a", "b")]
+        source.target.broken = "a"
+        pods[0].observe(conditions=[{"type": "Ready", "status": "False"}])
+        await eventually(lambda: is_ready(pods[0], "False"))
+
+        await source.serve()
+        await eventually(source.slice)
+        await settled()
+        assert "NotReachable" not in await source.events()
+
+
+async def test_pods_stay_ready_while_their_cluster_serves_too_many_connections():
+    async with Home().acting() as source:
+        await source.serve()
+        proxy = await running(source)
+        await eventually(lambda: is_ready(proxy))
+
+        source.target.error = Refused("cluster c2 already serves 512 connections")
+        before = len(source.target.asked)
+        async with source.connected(Client()) as connection:
+            with pytest.raises(Refused):
+                await connection
+        await eventually(lambda: len(source.target.asked) == before + 2)  # it was tried once more
+        await settled()
+        assert await is_ready(proxy)
+        assert await source.slice()
+
+
+@pytest.mark.parametrize("limit", ["CONNECTIONS", "POD_CONNECTIONS"])
+async def test_connections_are_limited(monkeypatch, limit):
+    monkeypatch.setattr(gateway, limit, 1)
+    async with Home().acting() as source:
+        await source.serve()
+        await running(source)
+
+        first = Client(b"a")
+        async with source.connected(first):
+            await eventually(lambda: first.heard)
+            async with source.connected(Client()) as second:
+                with pytest.raises(Unavailable, match="too many connections"):
+                    await second
+        again = Client(b"b")
+        async with source.connected(again):
+            await eventually(lambda: again.heard)
+
+
+async def test_one_pod_leaves_connections_to_others(monkeypatch):
+    monkeypatch.setattr(gateway, "CONNECTIONS", 4)
+    monkeypatch.setattr(gateway, "POD_SHARE", 1)
+    async with Home().acting() as source:
+        await source.serve()
+        await running(source)
+
+        clients = [Client(b"a"), Client(b"b")]
+        async with source.connected(clients[0]), source.connected(clients[1]):
+            await eventually(lambda: all(each.heard for each in clients))
+            async with source.connected(Client(b"")) as third:
+                with pytest.raises(Unavailable, match="too many connections"):
+                    await third
+
+
+async def test_a_service_gets_ports_once_some_are_free(monkeypatch):
+    monkeypatch.setattr(gateway, "RETRY_S", 0.02)
+    home = Home()
+    home.gateways.full = True
+    async with home.acting() as source:
+        await source.serve()
+        proxy = await running(source)
+        assert await is_ready(proxy, "False")
+
+        source.gateways.full = False
+        await eventually(lambda: is_ready(proxy))
+
+
+async def _is_gone(source):
+    return await source.slice() is None
+
+
+@pytest.mark.parametrize("spec", [{"clusterIP": "None"}, {"ports": [HTTP | {"protocol": "UDP"}]}])
+async def test_what_needs_an_address_for_each_pod_stays_unreachable(spec):
+    async with Home().acting() as source:
+        await source.serve(**spec)
+        proxy = await running(source)
+
+        await eventually(lambda: _says(proxy, "headless"))
+        assert source.target.asked == []
+
+
+async def test_a_pod_is_not_ready_while_one_port_of_its_service_stays_closed():
+    udp = {"name": "quic", "port": 443, "protocol": "UDP"}
+    async with Home().acting() as source:
+        await source.serve(ports=[HTTP, udp])
+        proxy = await running(source)
+        found = await eventually(source.slice)
+        await settled()
+
+        assert [each.name for each in found.ports] == ["http"]
+        assert await _says(proxy, "UDP a joined network")
+
+
+async def test_joined_networks_need_no_gateway():
+    async with Home(joined=("c2",)).acting() as source:
+        await source.serve()
+        proxy = await running(source)
+        await eventually(lambda: is_ready(proxy))
+        await settled()
+
+        assert await source.slices() == {}
+        assert source.target.asked == []
+
+
+async def test_a_pod_that_runs_at_home_needs_no_gateway():
+    async with Home().acting() as source:
+        await source.serve()
+        proxy = await running(source, "c1")
+        await eventually(lambda: is_ready(proxy))
+        await settled()
+
+        assert await source.slices() == {}
+        assert source.target.asked == []
+
+
+async def test_the_slice_goes_with_the_last_pod_and_with_the_service():
+    async with Home().acting() as source:
+        await source.serve()
+        await running(source)
+        await eventually(source.slice)
+
+        await source.cluster.patch(
+            SERVICES, "web", {"spec": {"selector": {"app": "other"}}}, namespace="default"
+        )
+        await eventually(lambda: _is_gone(source))
+        await eventually(lambda: not source.gateways.accepting)
+        await source.cluster.patch(
+            SERVICES, "web", {"spec": {"selector": {"app": "web"}}}, namespace="default"
+        )
+        await eventually(source.slice)
+        await source.cluster.delete(SERVICES, "web", namespace="default")
+        await eventually(lambda: _is_gone(source))
+
+
+async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
+    monkeypatch.setattr(feedback, "STATUS_DELAY_S", 0.0)  # else it could hide a short change
+    async with Home().acting() as first:
+        await first.serve()
+        proxy = await running(first)
+        await eventually(lambda: is_ready(proxy))
+    assert await first.slices() == {}  # else connections would still go to its address
+    second = Home(log=first.log, cluster=first.cluster)
+    second.gateways.address = "10.0.0.10"
+    second.target.answers.clear()
+    async with second.acting():
+        await settled()
+        assert await is_ready(proxy)
+        second.target.answers.set()
+        await eventually(lambda: _moved(second))
+        await settled()
+
+        assert await is_ready(proxy)
+        assert second.writes == []
+
+
+async def _moved(source):
+    found = await source.slice()
+    return found and found.endpoints[0].addresses == ("10.0.0.10",)
+
+
+async def test_network_policies_hold_for_clients_of_the_gateway():
+    only_hubs = {
+        "podSelector": {"matchLabels": {"app": "web"}},
+        "policyTypes": ["Ingress"],
+        "ingress": [{"from": [{"podSelector": {"matchLabels": {"role": "hub"}}}]}],
+    }
+    async with Home().acting() as source:
+        await source.serve()
+        for name, address, role in ("hub", "10.0.0.5", "hub"), ("spy", "10.0.0.6", "spy"):
+            await source.create_pod(name=name, labels={"role": role})
+            status = {"status": {"phase": "Running", "podIP": address}}
+            await source.cluster.patch(
+                PODS, name, status, namespace="default", subresource="status"
+            )
+        proxy = await running(source)
+        await eventually(lambda: is_ready(proxy))
+        manifest = {"metadata": {"name": "hubs"}, "spec": only_hubs}
+        await source.cluster.create(NETWORK_POLICIES, manifest, namespace="default")
+        await settled()
+
+        async with source.connected(Client(b"spy"), "10.0.0.6") as connection:
+            with pytest.raises(Unavailable, match="no NetworkPolicy lets"):
+                await connection
+        asked = []
+
+        async def count(request):
+            if request.verb == "list" and request.kind is PODS:
+                asked.append(request)
+                await settled()
+
+        source.cluster.before = count
+        hub, page = Client(b"hub"), Client(b"page")
+        async with source.connected(hub, "10.0.0.5"), source.connected(page, "10.0.0.5"):
+            await eventually(lambda: (hub.heard, page.heard) == (b"HUB", b"PAGE"))
+        assert len(asked) == 1
+
+
+async def test_an_agent_newer_than_its_manifests_says_so_and_keeps_ready_what_no_update_waits_for():
+    async def refuse(request):
+        if request.kind is SLICES:
+            raise Forbidden("endpointslices is forbidden")
+
+    home = Home()
+    home.cluster.before = refuse
+    async with home.acting() as source:
+        await source.serve()
+        proxy = await running(source)
+        found = condition(await proxy.pod(), "Ready")
+        assert (found.status, found.reason) == ("False", "Connecting")
+        assert "apply `mcs manifests agent` again" in found.message
+
+        await source.cluster.patch(
+            PODS, "a", {"metadata": {"ownerReferences": None}}, namespace="default"
+        )
+        await eventually(lambda: is_ready(proxy))
+
+
+async def test_no_service_gets_a_port_that_nodes_connect_with_another():
+    """An agent that failed left its slices."""
+    async with Home().acting() as first:
+        await first.serve()
+        proxy = await running(first)
+        await eventually(lambda: is_ready(proxy))
+    other = service(ports=[HTTP]) | {"metadata": {"name": "z"}}
+    uid = (await first.cluster.create(SERVICES, other, namespace="default")).metadata.uid
+    ports = {ServicePort(port=80): 11249, ServicePort(port=443): 11248}
+    left = slice_manifest("z", uid, slice_spec(ADDRESS, ports))
+    await first.cluster.create(SLICES, left, namespace="default")
+    async with Home(log=first.log, cluster=first.cluster).acting() as second:
+        found = await eventually(second.slice)
+        assert found.ports[0].port not in (11248, 11249)
+
+
+async def test_slices_of_other_controllers_stay_as_they_are():
+    labels = {"kubernetes.io/service-name": "web"}
+    other = {"metadata": {"name": "web-x1", "labels": labels}, "addressType": "IPv4"}
+    async with Home().acting() as source:
+        await source.cluster.create(SLICES, other, namespace="default")
+        before = (await source.slices())["web-x1"]
+        await source.serve()
+        await running(source)
+        await eventually(source.slice)
+        await source.cluster.delete(SERVICES, "web", namespace="default")
+        await eventually(lambda: _is_gone(source))
+
+        assert await source.slices() == {"web-x1": before}

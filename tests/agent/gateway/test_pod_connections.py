@@ -1,0 +1,133 @@
+"""Connections to ports of pods: by WebSocket as kubelets speak it, and with a limit of bytes."""
+
+import asyncio
+
+import h11
+import msgspec
+import pytest
+from aiohttp import web
+
+from mcs.adapters.http.exchange import HttpConnection
+from mcs.agent.gateway.pod_connections import BURST_S, Pace, connect
+from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
+from mcs.errors import Unavailable
+from mcs.kubernetes.kinds import Metadata, Pod
+from mcs.kubernetes.nodes.kubelet_api import passed
+from mcs.ports import HttpRequest
+
+pytestmark = pytest.mark.real_time  # these tests use sockets
+
+PROXY = Pod(metadata=Metadata(name="lab", namespace="default", uid="u1"))
+
+
+class Kubelet:
+    """A server of WebSockets behind the streams of another cluster; its pod answers in capitals,
+    and refuses port 1.
+    """
+
+    async def __aenter__(self):
+        application = web.Application()
+        application.router.add_get("/{path:.*}", self.forward)
+        self.runner = web.AppRunner(application)
+        await self.runner.setup()
+        site = web.TCPSite(self.runner, "127.0.0.1", 0)
+        await site.start()
+        self.port = self.runner.addresses[0][1]
+        return self
+
+    async def __aexit__(self, *error):
+        await self.runner.cleanup()
+
+    async def forward(self, request):
+        socket = web.WebSocketResponse(protocols=["v4.channel.k8s.io"], compress=False)
+        await socket.prepare(request)
+        assert socket.ws_protocol == "v4.channel.k8s.io"
+        port = int(request.query["ports"])
+        for channel in b"\0", b"\1":
+            await socket.send_bytes(channel + port.to_bytes(2, "little"))
+        if port == 1:
+            await socket.send_bytes(b"\1connection refused")
+        else:
+            async for message in socket:
+                assert message.data[:1] == b"\0"
+                await socket.send_bytes(message.data.upper())
+                if message.data.endswith(b"bye"):
+                    break
+        await socket.close()
+        return socket
+
+    async def open(self, _cluster, question):
+        """Send the request as the other cluster's agent does."""
+        asked = msgspec.msgpack.decode(question, type=PodQuestion).request
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+        connection = HttpConnection(reader, writer, h11.CLIENT)
+        headers = (("host", "kubelet"), *passed(asked.headers))
+        await connection.ask(HttpRequest(asked.method, asked.target("ns", "lab"), headers))
+        return connection
+
+
+async def test_a_pods_port_answers_until_it_closes():
+    large = b"x" * 300_000
+    async with Kubelet() as kubelet:
+        pod = await connect(kubelet, "c2", PROXY, 8888)
+        found = b""
+        for said in b"hello", large, b"bye":
+            await pod.write(said)
+        while data := await pod.read():
+            found += data
+        await pod.close()
+
+    assert found == b"HELLO" + large.upper() + b"BYE"
+
+
+async def test_a_port_on_which_nothing_listens_is_an_error():
+    async with Kubelet() as kubelet:
+        pod = await connect(kubelet, "c2", PROXY, 1)
+        with pytest.raises(Unavailable, match="connection refused"):
+            await pod.read()
+        await pod.close()
+
+
+async def test_a_target_that_refuses_without_end_is_not_read_to_it():
+    class Talker(TextAnswer):
+        async def read(self):
+            return b"no" * 10_000
+
+    class Streams:
+        async def open(self, cluster, question):
+            return Talker(400, "")
+
+    with pytest.raises(Unavailable, match="nonono"):
+        async with asyncio.timeout(5):
+            await connect(Streams(), "c2", PROXY, 80)
+
+
+class Clock:
+    """Time passes only by sleeping."""
+
+    def __init__(self):
+        self.now_s = 1000.0
+
+    def monotonic(self):
+        return self.now_s
+
+    async def sleep(self, seconds):
+        self.now_s += seconds
+
+
+async def passing(pace, clock, *sizes):
+    """The seconds that these parts take."""
+    begun_s = clock.now_s
+    for size in sizes:
+        await pace.passed(size)
+    return clock.now_s - begun_s
+
+
+async def test_a_page_passes_at_once_and_bulk_data_at_the_rate():
+    clock = Clock()
+    pace = Pace(clock, 100.0)
+
+    assert await passing(pace, clock, 100, 100 * (BURST_S - 1)) == 0
+    assert await passing(pace, clock, *[50] * 20) == 10
+    clock.now_s += 60  # it does not save up more than one burst
+    assert await passing(pace, clock, 100 * BURST_S + 500) == 5

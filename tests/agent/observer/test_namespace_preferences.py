@@ -1,0 +1,65 @@
+"""Pods that state no preference have that of their namespace."""
+
+import contextlib
+import re
+from pathlib import Path
+
+from mcs.agent.observer.namespace_preferences import NamespacePreferences
+from mcs.events.observations import ProxyObserved
+from mcs.kubernetes.kinds import EVENTS, NAMESPACES
+from mcs.runtime.event_recorder import EventRecorder
+from mcs.runtime.informers.namespaces import NamespaceInformer
+from tests.agent.observer.test_observer import Target
+from tests.support.members import KEYS, running
+
+PAGE = Path(__file__).parents[3] / "docs" / "placement.md"
+FAST = {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]}
+
+
+@contextlib.asynccontextmanager
+async def preferring(text):
+    """A source whose namespace ``default`` prefers these clusters."""
+    parts = []
+
+    def preferences(cluster, clock):
+        parts.extend((NamespaceInformer(cluster, clock), EventRecorder(cluster, clock)))
+        return NamespacePreferences(*parts, KEYS)
+
+    source = Target(preferences=preferences)
+    stated = {"metadata": {"annotations": {KEYS.prefer: text}}}
+    await source.cluster.patch(NAMESPACES, "default", stated)
+    async with running(*parts), source.running():
+        yield source
+
+
+def weights(proxy):
+    """What a proxy prefers: the value of each term, with its weight."""
+    return {each.term.labels[0].values[0]: each.weight for each in proxy.constraints.preferred}
+
+
+async def test_pods_without_a_preference_have_that_of_their_namespace():
+    (example,) = re.findall(rf"annotate namespace ml {KEYS.prefer}=(\S+)", PAGE.read_text())
+    terms = [{"weight": 5, "preference": FAST}]
+    stated = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
+    async with preferring(example) as source:
+        await source.proxy("silent")
+        await source.proxy("choosy", {"affinity": stated})
+        await source.settled()
+
+    proxies = {each.name: weights(each) for each in source.published("proxy", ProxyObserved)}
+    assert proxies == {"silent": {"onprem": 200, "aws": 100}, "choosy": {"ssd": 5}}
+
+
+async def test_a_malformed_preference_is_named_on_each_pod_and_ignored():
+    async with preferring("On Prem") as source:
+        await source.proxy("a")
+        await source.settled()
+        await source.clock.advance(1)
+        events = (await source.cluster.list(EVENTS)).items
+
+    assert [weights(each) for each in source.published("proxy", ProxyObserved)] == [{}]
+    (event,) = events
+    assert event.reason == "InvalidPreference"
+    assert event.message.startswith(
+        f"annotation {KEYS.prefer} of namespace default is ignored: 'On Prem' cannot name a cluster"
+    )

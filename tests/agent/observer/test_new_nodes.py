@@ -1,0 +1,113 @@
+"""A new node is published once the pods that waited for it are bound."""
+
+import pytest
+
+from mcs.agent.observer.new_nodes import PATIENCE_S, NewNodes
+from mcs.agent.observer.usage import NodeUsage
+from mcs.events.constraints import Taint
+from tests.log_builder import node
+from tests.support.clocks import HandClock, turns
+from tests.support.members import running
+
+BIG, SMALL = {"cpu": 800}, {"cpu": 100}
+
+
+@pytest.fixture
+def usage():
+    return NodeUsage()
+
+
+@pytest.fixture
+def published():
+    return []
+
+
+@pytest.fixture
+def clock():
+    return HandClock()
+
+
+@pytest.fixture
+def new(clock, usage, published):
+    return NewNodes(clock, usage, published.append)
+
+
+def test_without_waiting_pods_nothing_is_held_back(new):
+    assert not new.holds(None, node())
+
+
+def test_a_new_node_waits_for_the_pod_that_it_came_for(new, usage, published):
+    new.set_waiting("u", BIG)
+    assert new.holds(None, node())
+    usage.take("n1", BIG)
+    new.set_waiting("u", None)
+
+    assert published == [node()]
+    assert not new.holds(node(), node())
+
+
+def test_a_node_is_held_until_all_are_bound_that_fit(new, usage, published):
+    for uid in ("a", "b"):
+        new.set_waiting(uid, SMALL)
+    new.set_waiting("elsewhere", {"gpu": 1})
+    assert new.holds(None, node())
+    usage.take("n1", SMALL)
+    new.set_waiting("a", None)
+    assert published == []
+    usage.take("n1", SMALL)
+    new.set_waiting("b", None)
+
+    assert published == [node()]
+
+
+def test_only_more_capacity_is_held_back(new, published):
+    new.set_waiting("u", BIG)
+
+    assert not new.holds(node(), node(labels={"a": "b"}))
+    assert not new.holds(node(), node(ready=False))
+    assert not new.holds(node(), node(cpu=900)), "it has less"
+    leaves = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
+    assert not new.holds(node(), node(taints=(leaves,))), "it takes no more pods"
+    assert new.holds(node(taints=(leaves,)), node())
+    new.forget("n1")
+    assert new.holds(node(ready=False), node())
+    assert new.holds(node(), node(labels={"a": "b"})), "it is still awaited"
+    assert new.holds(node(), node(ready=False)), "and published at once"
+    assert published == [node(ready=False)]
+
+
+def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage, published):
+    new.set_waiting("u", BIG)
+    new.holds(None, node())
+    usage.take("n1", BIG)  # by another pod
+
+    assert new.holds(node(), node())
+    assert published == [node()]
+
+
+def test_a_node_without_room_for_another_pod_is_not_held(new, usage):
+    new.set_waiting("u", SMALL)
+    usage.take("n1", {})
+
+    assert not new.holds(None, node(pods=1))
+
+
+def test_a_node_that_is_gone_is_not_published(new, published):
+    new.set_waiting("u", BIG)
+    new.holds(None, node())
+    new.forget("n1")
+    new.set_waiting("u", None)
+
+    assert published == []
+
+
+async def test_a_pod_that_is_never_bound_holds_no_node_for_long(new, clock, published):
+    async with running(new):
+        await turns()
+        new.set_waiting("u", BIG)
+        new.holds(None, node())
+        await clock.advance(PATIENCE_S - 1)
+        assert published == []
+        await clock.advance(1)
+
+    assert published == [node()]

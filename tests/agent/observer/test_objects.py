@@ -1,0 +1,135 @@
+"""What a target reports of the objects that delegates may refer to."""
+
+from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, PRIORITY_CLASSES, ROLES, SERVICE_ACCOUNTS
+from tests.agent.observer.test_observer import Target
+
+ENABLED = {"multicluster-scheduler": "enabled"}
+
+
+def opened(*clusters):
+    return {f"from.multicluster-scheduler/{name}": "enabled" for name in clusters}
+
+
+class Cluster(Target):
+    """A target in which objects of any kind are created and changed."""
+
+    async def create(self, kind, name, namespace="", fields=(), **metadata):
+        manifest = {"metadata": {"name": name, **metadata}, **dict(fields)}
+        await self.cluster.create(kind, manifest, namespace=namespace)
+
+    async def change(self, kind, name, namespace="", **metadata):
+        await self.cluster.patch(kind, name, {"metadata": metadata}, namespace=namespace)
+
+    def reported(self):
+        """The objects that a reader of the log knows, as ``kind namespace/name=value``."""
+        found = {}
+        for event in self.published("capacity", ObjectObserved, ObjectGone):
+            key = (event.kind, event.namespace, event.name)
+            if isinstance(event, ObjectObserved):
+                found[key] = event.value
+            elif event.kind == "Namespace":
+                found = {known: found[known] for known in found if known[1] != event.namespace}
+            else:
+                del found[key]
+        return {f"{kind} {space}/{name}={found[kind, space, name]}" for kind, space, name in found}
+
+
+async def test_only_what_delegates_may_refer_to_is_reported():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    await made.create(NAMESPACES, "private")
+    for namespace in ("ci", "private"):
+        for name in ("default", "build"):
+            await made.create(SERVICE_ACCOUNTS, name, namespace)
+    await made.create(CLAIMS, "own", "ci")
+    await made.create(CLAIMS, "shared", "ci", labels=opened("c3", "c1"))
+    await made.create(PRIORITY_CLASSES, "high", fields={"value": 1000})
+    polite = {"value": -5, "preemptionPolicy": "Never", "globalDefault": True}
+    await made.create(PRIORITY_CLASSES, "polite", fields=polite)
+    async with made.running():
+        pass
+
+    assert made.reported() == {
+        "Namespace ci/ci=",
+        "ServiceAccount ci/build=",
+        "PersistentVolumeClaim ci/shared=c1,c3",
+        "PriorityClass /high=1000",
+        "PriorityClass /polite=-5;Never;default",
+    }
+
+
+async def test_only_the_role_for_results_is_reported():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    for name in ("admin", "mcs-results"):
+        await made.create(ROLES, name, "ci")
+    async with made.running():
+        pass
+
+    assert made.reported() == {"Namespace ci/ci=", "Role ci/mcs-results="}
+
+
+async def test_changes_are_reported_once():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    await made.create(CLAIMS, "data", "ci")
+    async with made.running():
+        await made.create(SERVICE_ACCOUNTS, "build", "ci")
+        await made.change(SERVICE_ACCOUNTS, "build", "ci", labels={"a": "b"})
+        await made.change(CLAIMS, "data", "ci", labels=opened("ALL", "c1"))
+        await made.settled()
+        assert made.reported() == {
+            "Namespace ci/ci=",
+            "ServiceAccount ci/build=",
+            "PersistentVolumeClaim ci/data=ALL",
+        }
+
+        await made.change(CLAIMS, "data", "ci", labels=dict.fromkeys(opened("ALL", "c1")))
+        await made.cluster.delete(SERVICE_ACCOUNTS, "build", namespace="ci")
+        await made.settled()
+
+    assert made.reported() == {"Namespace ci/ci="}
+    assert len(made.published("capacity", ObjectObserved, ObjectGone)) == 5
+
+
+async def test_a_namespace_that_opts_in_or_out_takes_its_objects_with_it():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci")
+    await made.create(SERVICE_ACCOUNTS, "build", "ci")
+    async with made.running():
+        assert made.reported() == set()
+
+        await made.change(NAMESPACES, "ci", labels=ENABLED)
+        await made.settled()
+        assert made.reported() == {"Namespace ci/ci=", "ServiceAccount ci/build="}
+
+        await made.change(NAMESPACES, "ci", labels={"multicluster-scheduler": None})
+        await made.create(SERVICE_ACCOUNTS, "later", "ci")
+        await made.settled()
+        assert made.reported() == set()
+
+
+async def test_the_quota_counter_of_a_namespace_is_dropped_when_the_namespace_opts_out():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    async with made.running():
+        made.observer.objects.on_room("ci")
+        assert "ci" in made.observer.objects._freed
+
+        await made.change(NAMESPACES, "ci", labels={"multicluster-scheduler": None})
+        await made.settled()
+        made.observer.objects.on_room("ci")
+
+        assert not made.observer.objects._freed
+
+
+async def test_a_resync_reports_every_object_again():
+    made = Cluster()
+    await made.create(NAMESPACES, "ci", labels=ENABLED)
+    async with made.running():
+        await made.clock.advance(60)
+        assert made.observer.request_resync("capacity")
+        await made.settled()
+
+    assert len(made.published("capacity", ObjectObserved)) == 2

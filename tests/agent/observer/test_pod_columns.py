@@ -1,0 +1,62 @@
+"""Pods in columns are equal to the pods one by one."""
+
+import msgspec
+from hypothesis import given
+from hypothesis import strategies as st
+
+from mcs.agent.observer.pod_columns import MAX_PODS, PodColumns
+from mcs.events.frames import FRAME_BYTES
+from mcs.events.observations import PodObserved
+
+WORDS = st.sampled_from(("a", "b", "c"))
+PODS = st.builds(
+    PodObserved,
+    uid=st.uuids().map(str),
+    namespace=WORDS,
+    name=WORDS,
+    node=WORDS,
+    requests=st.dictionaries(WORDS, st.integers(0, 2**63 - 1), max_size=2),
+    priority=st.sampled_from([0, -1, 1000]),
+)
+
+
+@given(st.lists(PODS, max_size=20))
+def test_pods_are_taken_in_the_order_they_were_added(pods):
+    columns = PodColumns()
+    for pod in pods:
+        columns.add(pod)
+    event = columns.take()
+
+    assert event.fits
+    assert list(event.each()) == pods
+    assert len(columns) == 0
+
+
+def test_values_shared_by_pods_are_written_once():
+    columns = PodColumns()
+    for uid in "xyz":
+        columns.add(PodObserved(uid=uid, namespace="n", name=uid, node="m", requests={"cpu": 1}))
+    event = columns.take()
+
+    assert (event.namespaces, event.nodes, event.requests) == (("n",), ("m",), ({"cpu": 1},))
+
+
+def test_columns_are_full_before_they_exceed_a_frame():
+    columns = PodColumns()
+    while not columns.full:
+        uid = f"{len(columns):036d}"
+        requests = {f"example.com/{each}-{uid}": 2**63 - 1 for each in range(9)}
+        columns.add(
+            PodObserved(
+                uid=uid, namespace=f"n-{uid}", name="p" * 253, node=f"m-{uid}", requests=requests
+            )
+        )
+    assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take())) < FRAME_BYTES * 0.6
+
+
+def test_columns_have_room_for_a_thousand_ordinary_pods():
+    columns = PodColumns()
+    while not columns.full:
+        uid = f"{len(columns):036d}"
+        columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))
+    assert len(columns) == MAX_PODS

@@ -1,0 +1,173 @@
+"""Of changes of proxies only a digest is published, and not too often."""
+
+import pytest
+
+from mcs.agent.observer.missing import RETRY_S
+from mcs.agent.observer.throttle import BURST, INTERVAL_S
+from mcs.errors import Forbidden
+from mcs.events.constraints import Dependency
+from mcs.events.observations import DelegateObserved, ProxyObserved
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.nodes.virtual_nodes import binding
+from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
+from mcs.ports import Patch
+from mcs.runtime.pod_writes import post_to_pod
+from tests.agent.observer.test_observer import TO_C1, Target, placed
+from tests.support.members import KEYS
+from tools.polling import eventually
+
+
+def changes(target):
+    """How often a changed proxy was published; each time with another digest."""
+    events = target.published("proxy", ProxyObserved)
+    assert len({(event.uid, event.digest) for event in events}) == len(events)
+    return len(events) - len({event.uid for event in events})
+
+
+async def annotate(target, **annotations):
+    await target.patch("a", {"annotations": annotations})
+    await target.settled()
+
+
+async def test_each_change_gives_another_digest_and_nothing_of_the_pod():
+    target = Target()
+    await target.proxy("a")
+    async with target.running():
+        await target.patch("a", {"annotations": {"note": "hunter2"}, "labels": {"app": "b"}})
+        image = {"spec": {"containers": [{"name": "main", "image": "busybox:2"}]}}
+        await target.cluster.patch(PODS, "a", image, namespace="default", type=Patch.STRATEGIC)
+        await eventually(lambda: changes(target) == 2)
+        await annotate(target, note=None)
+
+    assert changes(target) == 3
+    assert "hunter2" not in str(target.published("proxy", ProxyObserved))
+
+
+async def test_a_proxy_is_published_at_once_if_its_target_waits_for_that():
+    target = Target()
+    await target.proxy("a")
+    async with target.running():
+        for number in range(2 * BURST):
+            await annotate(target, beat=str(number))
+        assert changes(target) == BURST
+        (uid,) = target.pods.proxies
+
+        target.observer.proxies.publish_now(uid)
+        await target.settled()
+
+    assert changes(target) == BURST + 1
+
+
+async def test_what_mcs_itself_writes_on_a_proxy_is_no_change():
+    target = Target()
+    await target.proxy("a")
+    async with target.running():
+        await annotate(target, **{KEYS.delegate_ips: "10.0.0.1"})
+
+    assert changes(target) == 0
+
+
+async def test_a_proxy_that_changes_all_the_time_is_published_seldom():
+    target = Target()
+    await target.proxy("a")
+    await target.proxy("b")
+    async with target.running():
+        for number in range(3 * BURST):
+            await annotate(target, beat=str(number))
+        assert changes(target) == BURST
+
+        await target.patch("b", {"annotations": {"note": "1"}})
+        await eventually(lambda: changes(target) == BURST + 1)
+
+        await target.clock.advance(INTERVAL_S)
+        await eventually(lambda: changes(target) == BURST + 2)
+
+
+async def test_changes_of_a_proxy_that_has_ended_are_not_published():
+    target = Target()
+    await target.proxy("a")
+    async with target.running():
+        await target.status("a", phase="Succeeded")
+        await target.settled()
+        ended = changes(target)
+        await annotate(target, note="1")
+
+    assert changes(target) == ended
+
+
+async def test_a_delegate_that_is_annotated_all_the_time_is_published_seldom():
+    target = Target()
+    placed(target.log, "u1")
+    await target.delegate("a", "u1")
+    async with target.running():
+        for number in range(3 * BURST):
+            await annotate(target, beat=str(number))
+        known = target.published(TO_C1, DelegateObserved)
+        assert len(known) <= BURST + 2
+
+        await target.status("a", phase="Running")
+        await target.settled()
+        assert target.published(TO_C1, DelegateObserved)[-1].phase == "Running"
+
+        await annotate(target, beat="last")
+        await target.clock.advance(2 * INTERVAL_S)
+        await target.settled()
+
+    assert target.published(TO_C1, DelegateObserved)[-1].annotations == {"beat": "last"}
+
+
+CLAIMS = {"resourceClaims": [{"name": "gpu", "resourceClaimTemplateName": "one-gpu"}]}
+TEMPLATE = Dependency(kind="ResourceClaimTemplate", name="one-gpu")
+
+
+async def create_template(target):
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu"}}
+    spec = {"spec": {"devices": {"requests": [request]}}}
+    manifest = {"metadata": {"name": "one-gpu"}, "spec": spec}
+    await target.cluster.create(CLAIM_TEMPLATES, manifest, namespace="default")
+
+
+async def test_a_proxy_requests_the_devices_of_its_claim_template_once_that_exists():
+    target = Target()
+    await target.proxy("a", CLAIMS)
+    async with target.running():
+        await create_template(target)
+        await target.clock.advance(RETRY_S)
+        await target.settled()
+
+    before, after = target.published("proxy", ProxyObserved)
+    assert before.missing == before.dependencies == (TEMPLATE,)
+    assert after.missing == after.dependencies == ()
+    assert after.requests == {"cpu": 200, "deviceclass.resource.kubernetes.io/gpu": 1}
+
+
+async def test_a_proxy_keeps_its_devices_when_it_is_bound():
+    target = Target()
+    await create_template(target)
+    pod = await target.proxy("a", CLAIMS)
+    async with target.running():
+        await post_to_pod(target.cluster, pod, "binding", binding(pod, "mcs-c1"))
+        await target.settled()
+        assert (await target.cluster.get(PODS, "a", namespace="default")).spec.node_name
+
+    (seen,) = target.published("proxy", ProxyObserved)
+    assert seen.requests == {"cpu": 200, "deviceclass.resource.kubernetes.io/gpu": 1}
+
+
+@pytest.mark.parametrize("withheld", ["resourceslices", "resourceclaimtemplates"])
+async def test_a_proxy_stays_with_its_claims_where_these_cannot_be_read(withheld):
+    target = Target()
+
+    async def refuse(request):
+        if request.kind.plural == withheld:
+            raise Forbidden("an administrator withheld the right")
+
+    await create_template(target)
+    await target.proxy("a", CLAIMS)
+    target.cluster.before = refuse
+    async with target.running():
+        pass
+
+    (seen,) = target.published("proxy", ProxyObserved)
+    assert (seen.missing, seen.dependencies) == ((), (TEMPLATE,))
+    assert seen.requests == {"cpu": 200}

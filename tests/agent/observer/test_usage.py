@@ -1,0 +1,43 @@
+"""Running sums of what pods use."""
+
+from mcs.agent.observer.usage import NodeUsage
+
+
+def test_requests_on_a_node_add_up():
+    usage = NodeUsage()
+    usage.set_delegate("a", "n1", {"cpu": 200})
+    usage.set_delegate("b", "n1", {"cpu": 300, "memory": 5})
+    usage.set_delegate("c", "n2", {"cpu": 1})
+
+    assert usage.used == {"n1": {"cpu": 500, "memory": 5}, "n2": {"cpu": 1}}
+    assert usage.pods == {"n1": 2, "n2": 1}
+
+
+def test_a_delegates_new_requests_replace_the_old_ones():
+    usage = NodeUsage()
+    usage.set_delegate("a", "n1", {"cpu": 200})
+    usage.set_delegate("a", "n1", {"cpu": 200})
+    usage.set_delegate("a", "n2", {"cpu": 100})
+
+    assert usage.used == {"n2": {"cpu": 100}}
+    assert usage.pods == {"n2": 1}
+
+
+def test_a_removed_delegate_uses_nothing():
+    usage = NodeUsage()
+    usage.set_delegate("a", "n1", {"cpu": 200})
+    usage.remove_delegate("a")
+    usage.remove_delegate("a")
+
+    assert usage.used == {}
+    assert not usage.pods
+
+
+def test_requests_of_other_pods_are_added_and_removed():
+    usage = NodeUsage()
+    usage.take("n1", {"cpu": 200})
+    usage.take("n1", {"memory": 5})
+    usage.free("n1", {"cpu": 200})
+
+    assert usage.used == {"n1": {"cpu": 0, "memory": 5}}
+    assert usage.pods == {"n1": 1}

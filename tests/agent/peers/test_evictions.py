@@ -1,0 +1,126 @@
+"""Evictions of delegates: the source's disruption budgets decide, wherever the drained node is."""
+
+import msgspec
+
+from mcs.agent.peers.evictions import EvictionReviewer, ProxyEvictor
+from mcs.errors import Busy
+from mcs.kubernetes.kinds import PODS
+from mcs.names import virtual_node
+from mcs.testing.api_server.cluster import MemoryCluster
+from tests.support.members import KEYS, Log, Member, manifest
+from tools.polling import eventually
+
+REFUSAL = "Cannot evict pod as it would violate the pod's disruption budget."
+
+
+class BudgetedCluster(MemoryCluster):
+    """An API server that evicts pods as long as ``allowed``."""
+
+    allowed = 1
+
+    async def create(self, kind, manifest, *, namespace="", name="", subresource=""):
+        if subresource != "eviction":
+            return await super().create(
+                kind, manifest, namespace=namespace, name=name, subresource=subresource
+            )
+        if not self.allowed:
+            raise Busy(REFUSAL)
+        if "dryRun" not in manifest["deleteOptions"]:
+            self.allowed -= 1
+            uid = manifest["deleteOptions"]["preconditions"]["uid"]
+            await self.delete(kind, name, namespace=namespace, uid=uid)
+        return kind.type()
+
+
+class Federation:
+    """Source c1 with budgets, target c2 with a delegate of each of its proxies."""
+
+    def __init__(self):
+        log = Log()
+        self.source = Member(log, "c1", BudgetedCluster("c1", log.clock))
+        self.target = Member(log, "c2")
+        self.evictor = ProxyEvictor(self.source.context())
+        self.reviewer = EvictionReviewer("c2", self.target.cluster, KEYS, self.target.connection)
+
+    async def run_elsewhere(self, name):
+        """A proxy on the target's virtual node, and its delegate."""
+        proxy = await self.source.create_proxy(name)
+        await self.source.bind(name, virtual_node("c2"))
+        made = msgspec.json.decode(manifest(name=name, uid=proxy.metadata.uid))
+        delegate = await self.target.cluster.create(PODS, made, namespace="default")
+        await eventually(lambda: self._is_bound(proxy.metadata.uid))
+        return delegate.metadata.name
+
+    def _is_bound(self, uid):
+        return uid in self.source.pods.proxies and self.source.pods.proxies[uid].spec.node_name
+
+    async def evict(self, name, **request):
+        """The webhook's answer to an eviction in the target: allowed, and the status if not."""
+        body = {"uid": "1", "namespace": "default", "name": name, "subResource": "eviction"}
+        status, answer = await self.reviewer.answer(
+            msgspec.json.encode({"request": body | request})
+        )
+        assert status == 200
+        response = msgspec.json.decode(answer)["response"]
+        return response["allowed"], response.get("status", {})
+
+
+async def test_an_eviction_of_a_delegate_evicts_its_proxy_as_budgets_there_allow():
+    federation = Federation()
+    async with federation.source.running(federation.evictor):
+        first, second = [await federation.run_elsewhere(name) for name in ("a", "b")]
+
+        assert await federation.evict(first, dryRun=True) == (True, {})
+        assert await federation.evict(first) == (True, {})
+        assert (await federation.source.pod("a")).metadata.deletion_timestamp
+        await eventually(
+            lambda: federation.evict(first)
+        )  # a repeated request is no second eviction
+
+        allowed, status = await federation.evict(second)
+        assert not allowed
+        assert status["code"] == 429
+        assert status["message"] == f"pod default/b of cluster c1: {REFUSAL}"
+        assert not (await federation.source.pod("b")).metadata.deletion_timestamp
+
+
+async def test_a_source_that_does_not_answer_keeps_its_pods():
+    federation = Federation()
+    async with federation.source.running():
+        name = await federation.run_elsewhere("a")
+
+        allowed, status = await federation.evict(name)
+
+    assert not allowed
+    assert "default/a of cluster c1, which does not answer" in status["message"]
+
+
+async def test_other_pods_are_evicted_without_asking():
+    federation = Federation()
+    await federation.target.create_pod(name="plain")
+
+    assert await federation.evict("plain") == (True, {})
+    assert await federation.evict("gone") == (True, {})
+
+
+async def test_a_target_cannot_have_proxies_evicted_that_run_elsewhere():
+    federation = Federation()
+    async with federation.source.running(federation.evictor):
+        await federation.run_elsewhere("a")
+        stranger = EvictionReviewer(
+            "c3", federation.target.cluster, KEYS, federation.target.connection
+        )
+        federation.reviewer = stranger
+
+        await federation.evict("c1-default-a")
+
+        assert not (await federation.source.pod("a")).metadata.deletion_timestamp
+
+
+async def test_a_request_that_is_no_review_is_refused():
+    reviewer = Federation().reviewer
+
+    status, answer = await reviewer.answer(b"{}")
+
+    assert status == 400
+    assert b"not a review of an eviction" in answer

@@ -1,0 +1,111 @@
+"""A target asks each source for its pods: many at once, and one silent source delays no other."""
+
+import asyncio
+
+import msgspec
+
+from mcs.agent.peers import manifests
+from mcs.agent.peers.manifests import PATIENCE_S, ManifestReader
+from mcs.errors import NoAnswer, Unavailable
+from mcs.kubernetes.pods.delegate import manifest_digest
+from mcs.projections.placement import Placement
+from tests.support.clocks import HandClock
+from tests.support.members import running
+
+
+class Sources:
+    """Answers with ``pods``, by uid; ``errors``: what a question to a cluster raises."""
+
+    def __init__(self, count=1):
+        self.pods = {f"u{number}": f'{{"pod": {number}}}' for number in range(count)}
+        self.errors = {}
+        self.questions = []
+        self.clock, self.notified = HandClock(), []
+        self.reader = ManifestReader(self, self.clock)
+        self.reader.subscribe(self.notified.append)
+
+    async def ask(self, cluster, _topic, question):
+        uids = msgspec.msgpack.decode(question)
+        self.questions.append((cluster, len(uids)))
+        await asyncio.sleep(0)
+        if error := self.errors.get(cluster):
+            raise error
+        return msgspec.msgpack.encode([self.pods.get(uid, "") for uid in uids])
+
+    def placement(self, number=0, source="c1", digest=None):
+        uid = f"u{number}"
+        digest = digest or manifest_digest(self.pods.get(uid, ""))
+        return Placement(id=f"{uid}.1", uid=uid, attempt=1, source=source, digest=digest)
+
+
+async def test_many_pods_come_with_one_answer():
+    sources = Sources(150)
+    placements = [sources.placement(number) for number in range(150)]
+    async with running(sources.reader):
+        assert [sources.reader.get(each) for each in placements] == [None] * 150
+        await sources.clock.advance(0)
+
+        assert sources.questions == [("c1", 150)]
+        assert sorted(sources.notified) == sorted(each.id for each in placements)
+        assert sources.reader.get(placements[7]) == '{"pod": 7}'
+
+
+async def test_a_silent_source_delays_only_its_own_pods_i8():
+    sources = Sources(2)
+    sources.errors["c1"] = NoAnswer("no responders")
+    silent, other = sources.placement(0), sources.placement(1, source="c2")
+    async with running(sources.reader):
+        assert sources.reader.get(silent) is sources.reader.get(other) is None
+        await sources.clock.advance(PATIENCE_S - 1)
+        assert sources.notified == [other.id]
+        assert sources.reader.overdue(silent) == ""
+
+        await sources.clock.advance(2)
+        assert silent.id in sources.notified
+        assert sources.reader.overdue(silent) == ("cluster c1 does not send the pod: no responders")
+
+
+async def test_an_outage_of_the_log_is_not_the_sources():
+    sources = Sources()
+    sources.errors["c1"] = Unavailable("not connected")
+    placement = sources.placement()
+    async with running(sources.reader):
+        sources.reader.get(placement)
+        await sources.clock.advance(3 * PATIENCE_S)
+        assert sources.reader.overdue(placement) == ""
+
+        sources.errors.clear()
+        await sources.clock.advance(2)
+        assert sources.reader.get(placement) == '{"pod": 0}'
+
+
+async def test_a_pod_with_another_digest_than_the_logs_is_not_created():
+    sources = Sources()
+    placement = sources.placement(digest="of another pod")
+    async with running(sources.reader):
+        sources.reader.get(placement)
+        await sources.clock.advance(5)
+        assert sources.reader.get(placement) is None
+        assert sources.notified == []
+
+        placement.digest = manifest_digest(sources.pods["u0"])  # the log has it now
+        sources.reader.get(placement)
+        await sources.clock.advance(0)
+        assert sources.reader.get(placement) == '{"pod": 0}'
+
+
+async def test_large_pods_that_wait_for_their_creation_are_limited(monkeypatch):
+    monkeypatch.setattr(manifests, "HELD_BYTES", 10)
+    monkeypatch.setattr(manifests, "BATCH", 2)
+    sources = Sources(4)
+    placements = [sources.placement(number) for number in range(4)]
+    async with running(sources.reader):
+        for each in placements:
+            sources.reader.get(each)
+        await sources.clock.advance(5)
+        assert len(sources.notified) == 2
+
+        for each in placements[:2]:
+            sources.reader.forget(each)
+        await sources.clock.advance(5)
+        assert len(sources.notified) == 4

@@ -1,0 +1,109 @@
+"""A source hands out its pods to the clusters where the log has them placed, and to no other."""
+
+import asyncio
+
+import msgspec
+
+from mcs.agent.peers.manifests import ProxyManifests
+from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.projections.ledger import Ledger
+from tests.support.members import KEYS, Log, Member, settled
+from tools.polling import eventually
+
+
+class Source(Member):
+    def __init__(self):
+        super().__init__(Log(), "c1")
+        self.ledger, self.republished = Ledger(), []
+        context = self.context(publish_now=self.republished.append)
+        self.manifests = ProxyManifests(context, self.ledger)
+
+    async def place(self, name="a", read=True, **metadata):
+        """Create an elected pod that is placed in ``c2``; returns its uid. ``read``: this cluster
+        knows of it.
+        """
+        annotations = {KEYS.elect: "", **metadata.pop("annotations", {})}
+        pod = await self.create_pod(name=name, annotations=annotations, **metadata)
+        uid = pod.metadata.uid
+        names = {"uid": uid, "source": "c1", "target": "c2", "namespace": "default", "name": name}
+        digest = user_pod(pod, KEYS).digest
+        placed = PodPlaced(placement=f"{uid}.1", delegate="d", digest=digest, node="n1", **names)
+        self.placed = placed
+        if read:
+            self.ledger.apply(placed, sequence=1)
+        await eventually(lambda: uid in self.pods.proxies)
+        return uid
+
+    async def ask(self, *uids, asker="c2"):
+        """The pods that a cluster gets; None for those that it does not get."""
+        answer = await self.manifests.answer(asker, msgspec.msgpack.encode(uids))
+        texts = msgspec.msgpack.decode(answer)
+        return [msgspec.json.decode(text) if text else None for text in texts]
+
+
+async def test_a_target_gets_the_pods_that_are_placed_there():
+    source = Source()
+    async with source.running():
+        uid = await source.place(labels={"app": "x"})
+
+        (pod,) = await source.ask(uid)
+
+    assert pod["metadata"] == {"name": "a", "namespace": "default", "labels": {"app": "x"}}
+    assert pod["spec"]["containers"][0]["image"] == "busybox"
+    assert source.republished == []
+
+
+async def test_no_other_cluster_and_no_other_pod_is_served():
+    source = Source()
+    async with source.running():
+        uid = await source.place()
+        plain = await source.create_pod(name="plain", labels={KEYS.proxy_uid: uid})
+        waits = await source.create_proxy("waits")
+        await eventually(lambda: waits.metadata.uid in source.pods.proxies)
+
+        assert await source.ask(uid, asker="c3") == [None]
+        others = (plain.metadata.uid, waits.metadata.uid, "nobody's")
+        assert await source.ask(*others) == [None, None, None]
+
+        released = ProxyReleased(
+            placement=f"{uid}.1",
+            uid=uid,
+            source="c1",
+            namespace="default",
+            name="a",
+            reason=Cause.OPERATOR,
+        )
+        source.ledger.apply(released)
+        assert await source.ask(uid) == [None]
+
+
+async def test_a_pod_that_was_changed_since_its_placement_is_published_at_once():
+    source = Source()
+    async with source.running():
+        uid = await source.place()
+        before = source.pods.proxies[uid]
+        note = {"metadata": {"annotations": {"note": "1"}}}
+        await source.cluster.patch(PODS, "a", note, namespace="default")
+        await eventually(lambda: source.pods.proxies[uid] is not before)
+
+        (pod,) = await source.ask(uid)
+
+    assert pod["metadata"]["annotations"] == {"note": "1"}
+    assert source.republished == [uid]
+
+
+async def test_a_target_that_read_the_decision_first_gets_the_pod_with_its_first_question():
+    source = Source()
+    async with source.running():
+        uid = await source.place(read=False)
+        asking = asyncio.create_task(source.ask(uid))
+        await settled()
+        assert not asking.done()
+
+        source.ledger.apply(source.placed, sequence=1)
+        source.manifests.on_event()
+        (pod,) = await asking
+
+    assert pod["metadata"]["name"] == "a"

@@ -1,0 +1,128 @@
+"""A cluster reaches its own delegates only, and each connection leaves an event."""
+
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from mcs.agent.peers.pod_streams import PodQuestion, PodStreams, TextAnswer
+from mcs.errors import Unreachable
+from mcs.events.observations import DelegateConnected
+from mcs.kubernetes.kinds import Metadata, Pod
+from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource
+from mcs.names import Keys
+from mcs.ports import HttpResponse
+
+KEYS = Keys()
+
+
+def delegate(source, proxy, attempt):
+    labels = {KEYS.source: source, KEYS.proxy_uid: proxy, KEYS.attempt: str(attempt)}
+    created = f"2026-01-01T00:00:{attempt:02}Z"
+    metadata = Metadata(
+        name=f"{source}-web-{attempt}", namespace="ns", labels=labels, creation_timestamp=created
+    )
+    return f"{proxy}.{attempt}", Pod(metadata=metadata)
+
+
+class Target:
+    """A cluster with delegates of c1 and c3, its API server's answer, and what was published."""
+
+    def __init__(self, answer):
+        self.delegates = dict(
+            [delegate("c1", "u1", 1), delegate("c1", "u1", 2), delegate("c3", "u3", 1)]
+        )
+        self.answer = answer
+        self.requests = []
+        self.published = []
+        self.now_s = 0.0
+        self.streams = None
+
+    def monotonic(self):
+        return self.now_s
+
+    async def exchange(self, request):
+        self.requests.append(request)
+        if isinstance(self.answer, Exception):
+            raise self.answer
+        return self.answer
+
+    def offer(self, channel, event):
+        self.published.append((channel, event))
+
+    async def ask(self, source, proxy, subresource=Subresource.EXEC):
+        request = PodRequest(subresource, "ns", "web", "main", (), "POST", (("cookie", "x"),))
+        question = msgspec.msgpack.encode(PodQuestion(proxy, request))
+        if self.streams is None:
+            shared = dict.fromkeys(("cluster", "pods", "publisher", "clock"), self)
+            self.streams = PodStreams(SimpleNamespace(keys=KEYS, streams=None, **shared))
+        exchange = await self.streams.open(source, question)
+        text = (await exchange.read()).decode() if isinstance(exchange, TextAnswer) else ""
+        return exchange.response.status, text
+
+
+class Upgraded(TextAnswer):
+    def __init__(self):
+        super().__init__(101, "")
+        self.response = HttpResponse(101)
+
+
+async def test_the_newest_delegate_answers_and_the_log_knows():
+    target = Target(Upgraded())
+
+    assert await target.ask("c1", "u1") == (101, "")
+    assert target.requests[0].target == "/api/v1/namespaces/ns/pods/c1-web-2/exec?container=main"
+    assert target.requests[0].headers == ()
+    event = DelegateConnected(placement="u1.2", subresource="exec")
+    assert target.published == [("delegate.c1", event)]
+
+
+async def test_logs_leave_no_event():
+    target = Target(TextAnswer(200, "line"))
+
+    assert await target.ask("c1", "u1", Subresource.LOG) == (200, "line")
+    assert target.published == []
+
+
+async def test_of_many_connections_to_ports_the_log_knows_one_a_minute():
+    target = Target(Upgraded())
+
+    for now_s in 1.0, 30.0, 60.0, 61.0, 100.0:
+        target.now_s = now_s
+        assert await target.ask("c1", "u1", Subresource.PORT_FORWARD) == (101, "")
+    await target.ask("c3", "u3", Subresource.PORT_FORWARD)
+
+    event = DelegateConnected(placement="u1.2", subresource="portforward")
+    assert target.published[:2] == [("delegate.c1", event)] * 2
+    assert [event.placement for _, event in target.published[2:]] == ["u3.1"]
+
+
+@pytest.mark.parametrize(("source", "proxy"), [("c2", "u1"), ("c3", "u1"), ("c1", "u")])
+async def test_no_cluster_reaches_the_pods_of_another(source, proxy):
+    target = Target(Upgraded())
+
+    assert (await target.ask(source, proxy))[0] == 400
+    assert target.requests == []
+
+
+async def test_a_refusal_names_the_users_pod_and_the_remedy():
+    user = 'User \\"system:serviceaccount:other:agent\\" cannot create resource \\"pods/exec\\"'
+    status = f'{{"kind":"Status","message":"pods \\"c1-web-2\\" is forbidden: {user}","code":403}}'
+    target = Target(TextAnswer(403, status))
+
+    code, text = await target.ask("c1", "u1")
+
+    assert code == 400
+    assert text.startswith('pods "web" is forbidden: User "system:serviceaccount:other:agent" ')
+    assert "kubectl create rolebinding mcs-agent-exec --namespace ns" in text
+    assert text.endswith("--serviceaccount other:agent")
+    assert target.published == []
+
+
+async def test_a_dead_api_server_is_an_answer():
+    target = Target(Unreachable("connection refused"))
+
+    assert await target.ask("c1", "u1") == (
+        500,
+        "the API server of the pod's cluster does not answer: connection refused",
+    )

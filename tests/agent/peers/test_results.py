@@ -1,0 +1,222 @@
+"""Results of delegates arrive beside their proxies, or the user sees why they do not."""
+
+import asyncio
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.agent.peers import results
+from mcs.agent.peers.results import BATCH, Found, ResultCollector, ResultReader
+from mcs.decisions.proxy_reconciler import Results
+from mcs.errors import Forbidden, Invalid
+from mcs.events.decisions import ClusterLost
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.objects.results import NAMED_BY, TASK_RESULTS
+from mcs.projections.placement import Placement
+from tests.support.members import Log, Member, manifest, running, settled
+from tools.polling import eventually
+
+ANNOTATIONS = {NAMED_BY: "w-1"}
+
+
+@pytest.fixture(autouse=True)
+def quick(monkeypatch):
+    monkeypatch.setattr(results, "RETRY_S", 0.01)
+    monkeypatch.setattr(results, "LATE_S", 0.0)
+    monkeypatch.setattr(results, "LOST_S", 0.0)
+
+
+class Federation:
+    """Source c1, and target c2 with a delegate of each of its proxies."""
+
+    def __init__(self):
+        log = Log()
+        self.source, self.target = Member(log, "c1"), Member(log, "c2")
+        self.source.join()
+        self.target.join()
+        self.late = {}
+        self.changed = []
+        self.collector = ResultCollector(
+            self.source.context(),
+            changed=self.changed.append,
+            late=lambda proxy, message: self.late.update({proxy.metadata.name: message}),
+        )
+        self.reader = ResultReader(self.target.context())
+
+    @contextlib.asynccontextmanager
+    async def running(self, *services):
+        async with (
+            self.source.running(self.collector),
+            self.target.running(*(services or (self.reader,))),
+        ):
+            await eventually(self.target.pods.synced.is_set)
+            yield self
+
+    async def step(self, name="a", **outputs):
+        """A proxy, its placement, and its delegate, which wrote ``outputs``."""
+        proxy = await self.source.create_proxy(name, **{NAMED_BY: f"w-{name}"})
+        uid = proxy.metadata.uid
+        made = msgspec.json.decode(manifest(name=name, uid=uid))
+        made["metadata"]["annotations"] |= ANNOTATIONS
+        delegate = await self.target.cluster.create(PODS, made, namespace="default")
+        if outputs:
+            body = {"metadata": {"name": delegate.metadata.name}, "outputs": outputs}
+            await self.target.cluster.create(TASK_RESULTS, body, namespace="default")
+        await eventually(lambda: f"{uid}.1" in self.target.pods.delegates)
+        return proxy, Placement(id=f"{uid}.1", uid=uid, attempt=1, target="c2")
+
+    def written(self):
+        """Outputs of the results in the source, by name."""
+        found = self.source.cluster.objects(TASK_RESULTS)
+        return {each["metadata"]["name"]: each.get("outputs") for each in found}
+
+    async def settle(self, proxy, latest):
+        """The state of a proxy's results once it is known."""
+        self.collector.want(proxy, latest)
+        await eventually(lambda: not self.collector.results(proxy, latest).due)
+        return self.collector.results(proxy, latest)
+
+
+async def test_a_result_stands_beside_the_proxy_before_it_counts_as_collected():
+    async with Federation().running() as federation:
+        proxy, latest = await federation.step(result="42")
+        assert federation.collector.results(proxy, latest) == Results(due=True)
+
+        assert await federation.settle(proxy, latest) == Results()
+
+        assert federation.written() == {"w-a": {"result": "42"}}
+        assert federation.changed == [proxy.metadata.uid]
+
+
+async def test_no_result_is_in_the_log_i10():
+    async with Federation().running() as federation:
+        await federation.settle(*await federation.step(result="hunter2"))
+        streams = federation.source.log.broker.streams.values()
+        assert all(b"hunter2" not in each.data for stream in streams for each in stream.messages)
+
+
+async def test_a_pod_that_wrote_nothing_is_not_waited_for():
+    async with Federation().running() as federation:
+        assert await federation.settle(*await federation.step()) == Results()
+        assert federation.written() == {}
+
+
+async def test_pods_without_results_and_those_in_their_own_cluster_are_not_waited_for():
+    federation = Federation()
+    plain = await federation.source.create_proxy("plain")
+    step = await federation.source.create_proxy("step", **ANNOTATIONS)
+    elsewhere = Placement(id="u.1", uid="u", attempt=1, target="c2")
+    here = Placement(id="u.1", uid="u", attempt=1, target="c1")
+
+    assert federation.collector.results(plain, elsewhere) == Results()
+    assert federation.collector.results(step, here) == Results()
+    assert federation.collector.results(step, None) == Results()
+    assert federation.collector.results(step, elsewhere) == Results(due=True)
+
+
+async def test_many_results_arrive():
+    async with Federation().running() as federation:
+        steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH + 1)]
+        await asyncio.gather(*(federation.settle(*step) for step in steps))
+        assert federation.written() == {f"w-s{n}": {"result": str(n)} for n in range(2 * BATCH + 1)}
+
+
+async def test_a_restarted_source_writes_the_result_again():
+    async with Federation().running() as federation:
+        proxy, latest = await federation.step(result="42")
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": proxy.metadata.uid}
+        metadata = {"name": "w-a", "ownerReferences": [owner]}
+        partial = {"metadata": metadata, "outputs": {"result": "", "exitCode": "0"}}
+        await federation.source.cluster.create(TASK_RESULTS, partial, namespace="default")
+
+        assert await federation.settle(proxy, latest) == Results()
+
+        assert federation.written() == {"w-a": {"result": "42", "exitCode": "0"}}
+
+
+@pytest.mark.parametrize("owners", [[], [{"kind": "Pod", "name": "b", "uid": "another"}]])
+async def test_the_result_of_another_pod_is_not_replaced(owners):
+    async with Federation().running() as federation:
+        proxy, latest = await federation.step(result="forged")
+        theirs = {"metadata": {"name": "w-a", "ownerReferences": owners}, "outputs": {"result": 1}}
+        await federation.source.cluster.create(TASK_RESULTS, theirs, namespace="default")
+
+        found = await federation.settle(proxy, latest)
+
+        assert "WorkflowTaskResult w-a belongs to another pod" in found.lost
+        assert federation.written() == {"w-a": {"result": 1}}
+
+
+async def test_results_wait_for_a_target_that_is_away_and_the_user_sees_why():
+    federation = Federation()
+    async with federation.source.running(federation.collector), federation.target.running():
+        proxy, latest = await federation.step(result="42")
+        federation.collector.want(proxy, latest)
+        await eventually(lambda: federation.late)
+        assert "ended in cluster c2; awaits its results" in federation.late["a"]
+        assert federation.collector.results(proxy, latest).due
+
+        async with running(federation.reader):
+            await eventually(federation.written)
+
+
+async def test_results_of_a_lost_cluster_are_given_up():
+    federation = Federation()
+    async with federation.source.running(federation.collector), federation.target.running():
+        proxy, latest = await federation.step(result="42")
+        federation.source.log.decide(ClusterLost(cluster="c2"))
+        await eventually(lambda: federation.source.cluster_status.lost)
+        assert await federation.settle(proxy, latest) == Results(lost="the cluster is lost")
+
+
+async def test_results_of_a_deleted_delegate_are_lost():
+    async with Federation().running() as federation:
+        proxy, latest = await federation.step(result="42")
+        name = f"c1-default-{proxy.metadata.name}"
+        await federation.target.cluster.delete(PODS, name, namespace="default", grace_s=0)
+        await eventually(lambda: not federation.target.pods.delegates)
+        assert "deleted" in (await federation.settle(proxy, latest)).lost
+
+
+async def test_another_clusters_delegates_are_not_handed_out():
+    federation = Federation()
+    thief = Member(federation.source.log, "c3")
+    thief.join()
+    async with federation.running():
+        _, latest = await federation.step(result="hunter2")
+        question = msgspec.msgpack.encode([latest.id])
+        answer = await thief.sealed.ask("c2", "results", question)
+        assert msgspec.msgpack.decode(answer, type=list[Found]) == [Found(gone=True)]
+
+
+async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
+    async with Federation().running() as federation:
+        bad, good = await federation.step("bad", x=1), await federation.step("good", x=2)
+        forbidden = await federation.step("forbidden", x=3)
+
+        def validate(request):
+            if request.kind is TASK_RESULTS and request.name == "w-bad":
+                raise Invalid("outputs.x in body must be of type string", code=422)
+            if request.kind is TASK_RESULTS and request.name == "w-forbidden":
+                raise Forbidden("cannot create resource", code=403)
+
+        federation.source.cluster.validators.append(validate)
+        federation.collector.want(*forbidden)
+
+        assert "must be of type string" in (await federation.settle(*bad)).lost
+        assert await federation.settle(*good) == Results()
+        await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
+
+
+async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
+    federation = Federation()
+    async with federation.source.running(federation.collector), federation.target.running():
+        proxy, latest = await federation.step(result="42")
+        federation.collector.want(proxy, latest)
+        await eventually(lambda: federation.late)
+        federation.collector.forget(proxy.metadata.uid)
+        async with running(federation.reader):
+            await settled()
+            assert federation.written() == {}
+            assert federation.changed == []

@@ -1,0 +1,42 @@
+"""Delegates' usage: a cluster without the Metrics API has none, one that does not answer fails."""
+
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from mcs.agent.peers.usage import UsageReporter
+from mcs.errors import NotFound, Unreachable
+from mcs.kubernetes.kinds import Metadata, Pod
+
+
+class Cluster:
+    """Answers with an error. The delegate ``d`` runs in it."""
+
+    delegates = ()
+
+    def __init__(self, error):
+        self.error = error
+
+    def delegates_of(self, _source):
+        return [SimpleNamespace(pod=Pod(metadata=Metadata(name="d", namespace="n")), owner=None)]
+
+    async def list(self, *_, **__):
+        raise self.error
+
+
+def _reporter(cluster):
+    return UsageReporter(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
+
+
+async def test_a_cluster_without_the_metrics_api_has_no_usage():
+    cluster = Cluster(NotFound("the server could not find the requested resource"))
+
+    assert msgspec.msgpack.decode(await _reporter(cluster)._answer("c1", b"")) == {}
+
+
+async def test_a_metrics_api_that_does_not_answer_is_an_error():
+    cluster = Cluster(Unreachable("the server is currently unable to handle the request"))
+
+    with pytest.raises(Unreachable):
+        await _reporter(cluster)._answer("c1", b"")

@@ -1,0 +1,171 @@
+"""Kubernetes Events about delegates are published: warnings at once, others together."""
+
+import contextlib
+
+from mcs.agent.reporters.delegate_events import BATCH_S, MAX_REASONS, MAX_TEXTS, DelegateEvents
+from mcs.events.observations import DelegateObserved, DelegateReported
+from mcs.kubernetes.kinds import EVENTS
+from tests.agent.observer.test_observer import TO_C1, Target
+from tests.support.clocks import turns
+from tests.support.members import running
+from tools.polling import eventually
+
+
+class Reported(Target):
+    """A target with its watch of Events."""
+
+    def __init__(self):
+        super().__init__()
+        self.events = DelegateEvents(self)
+
+    @contextlib.asynccontextmanager
+    async def watching(self):
+        async with self.running(), running(self.events):
+            await turns()
+            yield self
+
+    async def event(
+        self, pod, reason="Pulled", *, type="Normal", message="m", count=1, component="kubelet"
+    ):
+        manifest = {
+            "metadata": {"generateName": "event-"},
+            "involvedObject": {"kind": "Pod", "uid": pod.metadata.uid},
+            "source": {"component": component},
+        }
+        manifest |= {"reason": reason, "type": type, "message": message, "count": count}
+        await self.cluster.create(EVENTS, manifest, namespace="default")
+        await turns()
+
+    async def unschedulable(self, pod):
+        """kube-scheduler finds no node for a pod."""
+        told = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+        await self.status(pod, conditions=[told | {"message": "no node"}])
+
+    def reasons(self):
+        """The reasons of each observation."""
+        return [[e.reason for e in told.events] for told in self.published(TO_C1, DelegateReported)]
+
+
+async def test_normal_events_are_published_together():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        for reason in "Pulled", "Created", "Started":
+            await target.event(pod, reason)
+        assert target.reasons() == []
+
+        await target.clock.advance(BATCH_S)
+        await eventually(target.reasons)
+
+    assert target.reasons() == [["Pulled", "Created", "Started"]]
+
+
+async def test_a_warning_is_published_at_once_after_what_came_before_it():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        await target.event(pod, "Pulling")
+        await target.event(pod, "Failed", type="Warning")
+
+        await eventually(target.reasons)
+        assert target.reasons() == [["Pulling", "Failed"]]
+
+
+async def test_events_of_other_pods_and_older_ones_are_not_published():
+    target = Reported()
+    old = await target.delegate("old", "u1", nodeName="n1")
+    other = await target.pod("other", nodeName="n1")
+    await target.event(old, type="Warning")
+    async with target.watching():
+        await target.event(other, type="Warning")
+        await target.clock.advance(BATCH_S)
+        await target.settled()
+
+    assert target.reasons() == []
+
+
+async def test_a_repeated_event_is_published_when_its_number_has_doubled():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        for number in range(1, 41):
+            await target.event(pod, "BackOff", type="Warning", count=number)
+        await target.settled()
+
+    counts = [told.events[0].count for told in target.published(TO_C1, DelegateReported)]
+    assert counts == [1, 2, 4, 8, 16, 32]
+
+
+async def test_many_different_messages_count_as_repetitions():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        for number in range(40):
+            await target.event(pod, "Unhealthy", type="Warning", message=str(number))
+        await target.settled()
+
+    assert len(target.reasons()) == MAX_TEXTS + 2  # and the 16th and 32nd
+
+
+async def test_the_last_events_of_a_delegate_that_is_gone_are_published():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        await target.event(pod, "Killing")
+        await target.delete("d")
+        await target.clock.advance(BATCH_S)
+        await eventually(target.reasons)
+
+    assert target.reasons() == [["Killing"]]
+
+
+async def test_strange_reasons_are_limited_for_each_delegate():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        for number in range(MAX_REASONS + 5):
+            await target.event(pod, f"Strange{number}", type="Warning")
+        await target.settled()
+
+    assert len(target.reasons()) == MAX_REASONS
+
+
+async def test_an_autoscaler_refuses_a_node_until_it_adds_one():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1")
+        await target.unschedulable("d")
+        await target.event(pod, "FailedScheduling", type="Warning")  # kube-scheduler's
+        await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")
+        await target.event(pod, "Nominated", component="karpenter")
+        await target.clock.advance(BATCH_S)
+        await target.settled()
+
+    seen = target.published(TO_C1, DelegateObserved)
+    assert [(each.refused, each.problem) for each in seen] == [
+        (False, ""),
+        (False, "no node"),
+        (True, "m"),
+        (False, "no node"),
+    ]
+
+
+async def test_a_refusal_is_read_though_kube_scheduler_said_much_with_the_same_reason():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1")
+        await target.unschedulable("d")
+        for nodes in range(MAX_TEXTS + 1):
+            told = f"0/{nodes} nodes are available"
+            await target.event(pod, "FailedScheduling", type="Warning", message=told)
+        await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")
+        await target.settled()
+
+    assert target.published(TO_C1, DelegateObserved)[-1].refused
+
+
+async def test_a_failed_mount_is_a_problem_until_a_component_reports_progress():
+    async with Reported().watching() as target:
+        pod = await target.delegate("d", "u1", nodeName="n1")
+        timeout = "no volume: timed out waiting for the condition"
+        for message in timeout, "no x", timeout:
+            await target.event(pod, "FailedMount", type="Warning", message=message)
+        await target.event(pod, "FailedToRetrieveImagePullSecret", type="Warning")
+        await target.event(pod, "Pulling")
+        await target.clock.advance(BATCH_S)
+        await target.settled()
+
+    problems = [seen.problem for seen in target.published(TO_C1, DelegateObserved)]
+    assert problems == ["", f"FailedMount: {timeout}", "FailedMount: no x", ""]

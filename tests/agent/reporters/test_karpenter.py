@@ -1,0 +1,123 @@
+"""What a cluster can grow by is published; what grew, after the pods that it grew for."""
+
+from mcs.agent.reporters.karpenter import ABSENT_S, EVERY_S, KarpenterReader
+from mcs.errors import NotFound, Unreachable
+from mcs.events.observations import (
+    DelegateObserved,
+    NodeObserved,
+    NodePoolGone,
+    NodePoolObserved,
+    PodObserved,
+)
+from mcs.kubernetes.kinds import PODS
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, parse_pool
+from mcs.ports import Stream
+from tests.agent.observer.test_observer import TO_C1, Target
+from tests.support.clocks import turns
+from tests.support.members import running
+
+A100 = parse_pool("a100=4cpu,max=2")
+UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+
+
+def pools(target):
+    return target.published("capacity", NodePoolObserved, NodePoolGone)
+
+
+async def bind(target, pod, node):
+    binding = {"metadata": {"name": pod}, "target": {"kind": "Node", "name": node}}
+    named = {"namespace": "default", "name": pod, "subresource": "binding"}
+    await target.cluster.create(PODS, binding, **named)
+
+
+async def test_a_stated_pool_is_published_before_it_has_a_node():
+    target = Target(pools=[A100])
+    async with target.running():
+        await target.node("n1", agentpool="a100")
+        await target.settled()
+
+    assert [(each.name, each.nodes, each.limit) for each in pools(target)] == [
+        ("a100", 0, 2),
+        ("a100", 1, 2),
+    ]
+    assert pools(target)[0].allocatable == {"cpu": 4000}
+    assert target.observer.capacity.growth() == {"cpu": 4000}
+
+
+async def test_nodes_that_are_there_and_those_that_may_come_have_the_labels_of_their_cluster():
+    target = Target(pools=[parse_pool("a100=4cpu,max=2,disk=ssd")], labels={"price": "3"})
+    async with target.running():
+        await target.node("n1", agentpool="a100", price="own")
+        await target.settled()
+
+    assert pools(target)[0].labels == {"disk": "ssd", "price": "3"}
+    (node,) = target.published("capacity", NodeObserved)
+    assert node.labels == {"agentpool": "a100", "price": "own"}
+
+
+async def test_a_new_node_is_published_after_the_pods_that_waited_for_it():
+    target = Target()
+    async with target.running():
+        await target.pod("theirs")
+        await target.delegate("ours", "u1")
+        for name in ("theirs", "ours"):
+            await target.status(name, conditions=[UNSCHEDULABLE])
+        await target.node("new")
+        await target.settled()
+        assert not target.published("capacity", NodeObserved)
+        await bind(target, "theirs", "new")
+        await bind(target, "ours", "new")
+        await target.settled()
+
+    (used, node) = target.published("capacity", PodObserved, NodeObserved)
+    assert (used.name, node.name) == ("theirs", "new")
+    assert target.published(TO_C1, DelegateObserved)[-1].node == "new"
+    stored = [each.data for each in target.log.broker.streams[Stream.OBSERVATIONS].messages]
+    bound = [n for n, data in enumerate(stored) if b"delegate.observed" in data][-1]
+    assert bound < next(n for n, data in enumerate(stored) if b'"node.observed' in data)
+
+
+class Karpenter:
+    """Karpenter's objects in a target."""
+
+    def __init__(self, target):
+        self.target = target
+        self.reader = KarpenterReader(target)
+
+    async def pool(self, **limits):
+        manifest = {"metadata": {"name": "burst"}, "spec": {"limits": limits}}
+        await self.target.cluster.create(KARPENTER_POOLS, manifest)
+
+
+async def test_karpenters_pools_are_read_again_and_again():
+    target = Target()
+    karpenter = Karpenter(target)
+    async with target.running(), running(karpenter.reader):
+        await karpenter.pool(cpu="16")
+        await target.clock.advance(EVERY_S)
+        await target.settled()
+        assert [each.allocatable["cpu"] for each in pools(target)] == [16_000]
+        await target.cluster.delete(KARPENTER_POOLS, "burst")
+        await target.clock.advance(EVERY_S)
+        await target.settled()
+
+    assert pools(target)[-1] == NodePoolGone(name="burst")
+
+
+async def test_without_karpenter_its_objects_are_sought_seldom():
+    target = Target()
+    karpenter = Karpenter(target)
+    answers = [NotFound("no such kind", code=404), Unreachable("no answer")]
+    asked = []
+
+    async def fail(request):
+        if request.kind is KARPENTER_POOLS and answers:
+            asked.append(target.clock.monotonic())
+            raise answers.pop(0)
+
+    target.cluster.before = fail
+    async with target.running(), running(karpenter.reader):
+        await target.clock.advance(ABSENT_S + EVERY_S)
+        await turns()
+
+    assert [later - asked[0] for later in asked] == [0, ABSENT_S]

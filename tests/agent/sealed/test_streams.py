@@ -1,0 +1,357 @@
+"""Streams between agents arrive whole and in order, and end when either side does."""
+
+import asyncio
+import itertools
+
+import msgspec
+import pytest
+
+from mcs.adapters.nats.event_log import connect
+from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.process.clock import SystemClock
+from mcs.adapters.process.sealing import HpkeSealing
+from mcs.agent.sealed import streams as sealed_streams
+from mcs.agent.sealed.streams import IDLE_S, LOST_S, MAX_STREAMS, PART_BYTES, SealedStreams
+from mcs.errors import NoAnswer, Refused, Unavailable
+from mcs.events import codec, subjects
+from mcs.events.frames import ObservationFrame
+from mcs.events.observations import ClusterJoined
+from mcs.ports import HttpResponse
+from mcs.testing.event_log import MemoryBroker
+from mcs.testing.virtual_time import VirtualClock
+from tests.scheduler.terms import Agents
+from tools.polling import eventually
+from tools.servers.nats import NatsServer
+
+
+class Pipe:
+    """An ``Exchange`` in memory: what is written comes back."""
+
+    def __init__(self, *parts, upgraded=False):
+        self.response = HttpResponse(101 if upgraded else 200, (("content-type", "text/plain"),))
+        self.queue = asyncio.Queue()
+        self.closed = False
+        for part in parts:
+            self.queue.put_nowait(part)
+
+    async def read(self):
+        return await self.queue.get()
+
+    async def write(self, data):
+        self.queue.put_nowait(data)
+
+    async def close(self):
+        self.closed = True
+
+
+class Network:
+    """The requests of c1: while it is ``silent`` they wait for the end of their timeout, or only
+    their answers are lost; ``twice``: each arrives again.
+    """
+
+    def __init__(self, connection):
+        self.connection = connection
+        self.answer = connection.answer
+        self.silent = self.deaf = self.twice = False
+
+    async def ask(self, subject, data=b"", *, timeout_s=2.0):
+        try:
+            async with asyncio.timeout(timeout_s):
+                if not self.silent:
+                    for _ in range(1 + self.twice):
+                        answer = await self.connection.ask(subject, data, timeout_s=timeout_s)
+                    if not self.deaf:
+                        return answer
+                return await asyncio.get_running_loop().create_future()
+        except TimeoutError:
+            raise Unavailable("no reply") from None
+
+
+class Pair:
+    """Clusters c1, which asks, and c2, which answers with ``pipe``."""
+
+    def __init__(self, *parts, **options):
+        self.pipe = Pipe(*parts, **options)
+        self.questions = []
+        self.broker = MemoryBroker(VirtualClock())
+        self.network = None
+        agents = Agents(self.broker)
+        self.streams = {}
+        for name in ("c1", "c2"):
+            sealing = HpkeSealing()
+            joined = ClusterJoined(id=name, uid=name, key=sealing.renew(), roles=("source",))
+            agents.observe(name, "cluster", joined, epoch=0, number=0)
+            connection = self.broker.connect()
+            ids = iter(f"{name}-{number}" for number in range(1000))
+            self.network = Network(connection) if name == "c1" else self.network
+            self.streams[name] = SealedStreams(
+                name,
+                log=connection,
+                requests=self.network if name == "c1" else connection,
+                sealing=sealing,
+                clock=VirtualClock(),
+                draw_id=lambda ids=ids: next(ids),
+            )
+
+    async def answer(self, asker, question):
+        self.questions.append((asker, question))
+        return self.pipe
+
+    async def __aenter__(self):
+        self.serving = asyncio.create_task(self.streams["c2"].serve(self.answer))
+        await asyncio.sleep(1)
+        return self
+
+    async def __aexit__(self, *_):
+        self.serving.cancel()
+        await asyncio.gather(self.serving, return_exceptions=True)
+
+    async def open(self):
+        return await self.streams["c1"].open("c2", b"question")
+
+
+async def whole(stream):
+    found = b""
+    while data := await stream.read():
+        found += data
+    return found
+
+
+async def test_a_long_answer_arrives_whole_and_in_order():
+    parts = [bytes([number]) * 1000 for number in range(200)]
+    async with Pair(*parts, b"") as pair:
+        stream = await pair.open()
+
+        assert (stream.response.status, pair.questions) == (200, [("c1", b"question")])
+        assert await whole(stream) == b"".join(parts)
+        await stream.close()
+        await asyncio.sleep(1)
+        assert pair.pipe.closed
+
+
+async def test_a_connection_that_is_idle_for_hours_goes_on():
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        reading = asyncio.create_task(stream.read())
+        await asyncio.sleep(4 * 3600)
+        await stream.write(b"typed")
+
+        assert await reading == b"typed"
+
+
+async def test_a_connection_that_is_idle_after_much_output_goes_on():
+    async with Pair(*[b"line"] * 20, upgraded=True) as pair:
+        stream = await pair.open()
+        for _ in range(20):
+            await stream.read()
+        reading = asyncio.create_task(stream.read())
+        await asyncio.sleep(3600)
+        await stream.write(b"typed")
+
+        assert await reading == b"typed"
+
+
+@pytest.mark.parametrize("silence_s", [2, 5, 20, 45])
+@pytest.mark.parametrize("lost", ["silent", "deaf"])
+async def test_a_stream_goes_on_after_a_silence_of_the_network(silence_s, lost):
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        reading = asyncio.create_task(whole(stream))
+        expected = b""
+        for number in range(100):
+            setattr(pair.network, lost, 20 <= number < 20 + silence_s)
+            expected += bytes([number])
+            pair.pipe.queue.put_nowait(bytes([number]))
+            await asyncio.sleep(1)
+        pair.pipe.queue.put_nowait(b"")
+
+        assert await reading == expected
+
+
+@pytest.mark.parametrize("lost", ["silent", "deaf"])
+async def test_what_is_typed_during_a_silence_arrives_once(lost):
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        setattr(pair.network, lost, True)
+        writing = asyncio.create_task(stream.write(b"rm x"))
+        await asyncio.sleep(20)
+        setattr(pair.network, lost, False)
+        await writing
+        await stream.write(b"; ls")
+        await asyncio.sleep(1)
+
+        assert await stream.read() + await stream.read() == b"rm x; ls"
+
+
+async def test_requests_that_arrive_twice_are_done_once():
+    parts = [bytes([number]) * 1000 for number in range(200)]
+    async with Pair(*parts, b"") as pair:
+        stream = await pair.open()
+        pair.network.twice = True
+
+        assert await whole(stream) == b"".join(parts)
+
+
+async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
+    async with Pair(b"half of it", upgraded=True) as pair:
+        stream = await pair.open()
+        assert await stream.read() == b"half of it"
+        pair.network.silent = True
+
+        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+            await stream.read()
+
+
+async def test_a_silent_cluster_is_reported_within_five_seconds():
+    async with Pair(b"never sent") as pair:
+        pair.network.silent = True
+
+        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+            await asyncio.wait_for(pair.open(), 5)
+
+
+async def test_an_older_agent_is_asked_once_for_each_part(monkeypatch):
+    """It would answer a repeated request with the next part, and one would be missing."""
+    monkeypatch.setattr(sealed_streams, "_Opened", lambda _: msgspec.Raw(b""))
+    async with Pair(b"one", b"two", upgraded=True) as pair:
+        stream = await pair.open()
+        pair.network.deaf = True
+
+        with pytest.raises(NoAnswer):
+            await stream.read()
+
+
+async def test_a_read_that_is_cancelled_loses_nothing():
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(stream.read(), IDLE_S / 2)
+        await stream.write(b"late")
+
+        assert await stream.read() == b"late"
+
+
+async def test_a_stream_without_requests_is_closed():
+    async with Pair(b"more") as pair:
+        await pair.open()
+        await asyncio.sleep(2 * LOST_S)
+
+        assert pair.pipe.closed
+
+
+async def test_closing_a_stream_closes_it_on_the_other_side():
+    async with Pair(b"more") as pair:
+        stream = await pair.open()
+        await stream.close()
+        await asyncio.sleep(1)
+
+        assert pair.pipe.closed
+
+
+async def test_a_stream_opens_while_its_agent_restarts():
+    pair = Pair(b"late", b"")
+    opening = asyncio.create_task(pair.open())
+    await asyncio.sleep(3)
+    async with pair:
+        assert await whole(await opening) == b"late"
+
+
+async def test_an_agent_that_stays_away_is_an_error_within_seconds():
+    async with asyncio.timeout(5):
+        with pytest.raises(NoAnswer, match=r"c2 does not answer: .* no responders"):
+            await Pair().open()
+
+
+async def test_an_agent_that_ends_breaks_its_streams():
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        pair.serving.cancel()
+        await asyncio.sleep(1)
+
+        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+            await stream.read()
+
+
+async def test_an_agent_that_ends_says_so_to_those_who_wait_for_news():
+    async with Pair(upgraded=True) as pair:
+        stream = await pair.open()
+        reading = asyncio.create_task(stream.read())
+        await asyncio.sleep(1)
+        pair.serving.cancel()
+
+        with pytest.raises(NoAnswer, match="the request failed"):
+            await asyncio.wait_for(reading, 1)
+
+
+async def test_each_cluster_has_its_own_limit():
+    async with Pair(upgraded=True) as pair:
+        for _ in range(MAX_STREAMS):
+            await pair.open()
+
+        with pytest.raises(Refused, match=f"c2, .* already serves {MAX_STREAMS} logs and other"):
+            await pair.open()
+
+
+class Gigabyte(Pipe):
+    """A log of a thousand million bytes."""
+
+    left = 1_000_000_000
+
+    async def read(self):
+        size = min(self.left, PART_BYTES)
+        self.left -= size
+        return bytes(size)
+
+
+@pytest.mark.live
+async def test_a_gigabyte_of_logs_delays_no_heartbeat(tmp_path):
+    """Streams have a connection of their own, so what is appended meanwhile overtakes them."""
+    async with NatsServer(tmp_path) as server:
+        log = await connect(server.url, name="heartbeats")
+        await apply_streams(log)
+        streams, connections = {}, [log]
+        for name in ("c1", "c2"):
+            sealing, own = HpkeSealing(), await connect(server.url, name=f"{name} streams")
+            connections.append(own)
+            joined = ClusterJoined(id=name, uid=name, key=sealing.renew(), roles=("source",))
+            frame = ObservationFrame(cluster=name, channel="cluster", events=(joined,))
+            await log.append([(subjects.observation(name, "cluster"), codec.encode(frame))])
+            ids = map(f"{name}-{{}}".format, itertools.count())
+            streams[name] = SealedStreams(
+                name,
+                log=log,
+                requests=own,
+                sealing=sealing,
+                clock=SystemClock(),
+                draw_id=ids.__next__,
+            )
+
+        async def answer(_asker, _question):
+            return Gigabyte()
+
+        serving = asyncio.create_task(streams["c2"].serve(answer))
+        await asyncio.sleep(1)
+        stream, size, passed = await streams["c1"].open("c2", b""), 0, []
+
+        async def read_all():
+            nonlocal size
+            while data := await stream.read():
+                size += len(data)
+
+        reading = asyncio.create_task(read_all())
+
+        async def send_heartbeat():
+            before = size
+            await log.append([("mcs.obs.c1.cluster", b"{}")])
+            passed.append(size - before)
+            return reading.done()
+
+        await eventually(send_heartbeat, interval_s=0.05, timeout_s=600)
+        serving.cancel()
+        for connection in connections:
+            await connection.close()
+
+    await reading
+    assert size == 1_000_000_000
+    assert len(passed) > 10
+    assert max(passed) < size / 4, "a heartbeat waited behind a large part of the stream"

@@ -1,0 +1,37 @@
+"""What a cluster says of itself gives it labels."""
+
+import pytest
+
+from mcs.agent.cluster_properties import read_properties
+from mcs.errors import Forbidden, Invalid, NotFound, Unreachable
+from mcs.kubernetes.pods.cluster_labels import PROPERTIES
+from mcs.testing.api_server.cluster import MemoryCluster
+from tests.support.clocks import LeapingClock
+
+NO_KIND = NotFound("no such kind", code=404)
+
+
+@pytest.mark.parametrize(
+    ("served", "failures", "labels"),
+    [
+        (0, [], {"country": "de"}),
+        (0, [Unreachable("no answer"), Unreachable("no answer")], {"country": "de"}),
+        (1, [NO_KIND], {"country": "de"}),
+        (1, [NO_KIND, NO_KIND], {}),
+        (0, [Forbidden("may not list", code=403)], {}),
+        (0, [Invalid("a broken definition", code=422)], {}),
+    ],
+)
+async def test_properties_are_labels_where_the_agent_may_read_them(served, failures, labels):
+    clock = LeapingClock()
+    cluster = MemoryCluster("c1", clock)
+    stated = {"metadata": {"name": "country"}, "spec": {"value": "de"}}
+    await cluster.create(PROPERTIES[served], stated)
+
+    async def fail(_request):
+        if failures:
+            raise failures.pop(0)
+
+    cluster.before = fail
+    assert await read_properties(cluster, clock) == labels
+    assert not failures

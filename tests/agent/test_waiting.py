@@ -1,0 +1,73 @@
+"""What an agent says that it waits for: names, and no content of pods."""
+
+import asyncio
+
+from mcs.agent.observer.missing import WORKERS, MissingObjects
+from mcs.agent.waiting import what_waits
+from mcs.events.constraints import Dependency
+from mcs.events.subjects import decision
+from mcs.kubernetes.kinds import SECRETS
+from mcs.settings import TARGET
+from tests.agent.test_controllers import Federation
+from tests.support.members import Log, Member, running
+from tools.polling import eventually
+
+
+def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
+    assert what_waits(None)["waits_for"] == "the Lease: ask the agent of this cluster that has it"
+    assert what_waits(None, "no NATS")["waits_for"] == "no NATS"
+
+
+async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
+    world, pods, log = Federation(), asyncio.Event(), asyncio.Event()
+    agent = world.agent(world.target, TARGET)
+
+    async def says(text):
+        async def said():
+            return agent.context and what_waits(agent.context)["waits_for"] == text
+
+        await eventually(said)
+
+    async def listed(request):
+        if request.verb == "list":
+            await pods.wait()
+
+    world.target.before = listed
+    (connection,) = world.broker.connections
+    read = connection.read
+
+    async def later(stream, *, subject="", **options):
+        if subject == decision("c2", "*"):
+            await log.wait()
+        return await read(stream, subject=subject, **options)
+
+    connection.read = later
+    working = asyncio.create_task(agent.run())
+    try:
+        await says("the log, to read it to its end")
+        log.set()
+        await says("its API server, to list the pods")
+        pods.set()
+        await says("")
+    finally:
+        working.cancel()
+        await asyncio.gather(working, return_exceptions=True)
+
+
+async def test_a_queue_names_no_secret_that_a_pod_uses():
+    member, answers = Member(Log(), "c1"), asyncio.Event()
+
+    async def hang(_request):
+        await answers.wait()
+
+    member.cluster.before = hang
+    missing = MissingObjects(member.cluster, member.clock, str)
+    async with running(missing):
+        secrets = [Dependency(kind=SECRETS.name, name=f"db-{n}") for n in range(WORKERS + 1)]
+        missing.of("uid", "default", secrets)
+
+        async def queued():
+            shown = what_waits(None)["queues"].get("references")
+            return shown and shown["depth"] == 1 and shown
+
+        assert (await eventually(queued))["oldest"] == "a Secret in default"

@@ -1,0 +1,83 @@
+"""Members are shown where an administrator wants an inventory."""
+
+from mcs.agent.virtual_nodes import cluster_profiles
+from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
+from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.events.decisions import ClusterLost, ClusterRemoved
+from mcs.events.observations import ClusterHeartbeat, ClusterJoined
+from mcs.kubernetes.kinds import NAMESPACES
+from mcs.kubernetes.objects.cluster_profiles import CLUSTER_SET, PROFILES
+from tests.support.members import Log, Member, settled
+from tools.polling import eventually
+
+HOME = "mcs-system"
+
+
+class Source(Member):
+    """A source, and the profiles in it."""
+
+    def __init__(self):
+        super().__init__(Log(), "c1")
+        self.targets = TargetHeartbeats(self.connection)
+        self.profiles = ClusterProfiles(self.context(), self.targets)
+
+    def beat(self, name, free):
+        epoch = self.log.join(name, ClusterJoined(id=name, uid=name, roles=("target",)))
+        amounts = {"allocatable": {"cpu": 4000}, "free": {"cpu": free}}
+        beat = ClusterHeartbeat(kubernetes="v1.36.3", nodes=2, **amounts)
+        self.log.observe(name, "cluster", beat, epoch=epoch)
+
+    async def shown(self):
+        """Names of the profiles."""
+        listed = await self.cluster.list(PROFILES, namespace=HOME)
+        return [item.metadata.name for item in listed.items]
+
+    async def is_empty(self):
+        return not await self.shown()
+
+    async def status(self, name, healthy="True"):
+        """The status of a profile, once it has this condition."""
+        if name not in await self.shown():
+            return None
+        found = await self.cluster.read(PROFILES, name, namespace=HOME)
+        status = found.get("status")
+        return status if status and status["conditions"][0]["status"] == healthy else None
+
+
+async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
+    monkeypatch.setattr(cluster_profiles, "EVERY_S", 0.01)
+    source = Source()
+    await source.cluster.create(NAMESPACES, {"metadata": {"name": HOME}})
+    source.beat("c2", 500)
+    async with source.running(source.targets, source.profiles):
+        await settled()
+        assert not await source.shown(), "no administrator wants an inventory"
+        stated = {"metadata": {"labels": {CLUSTER_SET: "ours"}}}
+        await source.cluster.patch(NAMESPACES, HOME, stated)
+
+        status = await eventually(lambda: source.status("c2"))
+        assert status["version"] == {"kubernetes": "v1.36.3"}
+        assert {each["name"]: each["value"] for each in status["properties"]} == {
+            "cluster.clusterset.k8s.io": "c2",
+            "nodes": "2",
+            "allocatable.cpu": "4",
+            "free.cpu": "500m",
+        }
+
+        source.log.decide(ClusterLost(cluster="c2"), target="", source="")
+        await eventually(lambda: source.status("c2", "Unknown"))
+        removal = ClusterRemoved(cluster="c2")
+        source.log.decide(removal, target="", source="", based_on=10**6)
+        await eventually(source.is_empty)
+
+
+async def test_a_profile_of_another_manager_stays_and_hides_no_member():
+    source = Source()
+    stated = {"name": HOME, "labels": {CLUSTER_SET: "ours"}}
+    await source.cluster.create(NAMESPACES, {"metadata": stated})
+    await source.cluster.create(PROFILES, {"metadata": {"name": "c2"}}, namespace=HOME)
+    for name in ("c2", "c3"):
+        source.beat(name, 500)
+    async with source.running(source.targets, source.profiles):
+        assert await eventually(lambda: source.status("c3"))
+        assert "status" not in await source.cluster.read(PROFILES, "c2", namespace=HOME)

@@ -1,0 +1,47 @@
+"""A target that does not answer is an error of its virtual node, and never "no pods"."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
+from mcs.errors import NoAnswer, Refused, Unavailable
+from mcs.kubernetes.kinds import Metadata, Pod, PodSpec
+from mcs.ports import HttpRequest
+
+ERRORS = {
+    NoAnswer(
+        "no reply"
+    ): "cluster c2, where the pod runs, does not answer; its last heartbeat came at 12:00",
+    Refused("cluster c2 already serves 512 logs"): "cluster c2 already serves 512 logs",
+    Unavailable("not connected"): "the agent of this cluster does not reach NATS: not connected",
+}
+
+
+class Target:
+    """Raises this error for each question."""
+
+    def __init__(self, error):
+        self.error = error
+
+    async def refusal(self, _node, _request, _certificate):
+        return None
+
+    async def ask(self, *_question):
+        raise self.error
+
+    open = ask
+
+
+@pytest.mark.parametrize("error", ERRORS, ids=lambda error: type(error).__name__)
+@pytest.mark.parametrize("path", ["/metrics/resource", "/containerLogs/default/a/main"])
+async def test_a_target_that_cannot_be_asked_is_an_error(path, error):
+    target = Target(error)
+    proxy = Pod(metadata=Metadata(name="a", namespace="default"), spec=PodSpec(node_name="mcs-c2"))
+    pods = SimpleNamespace(proxies={"u": proxy})
+    context = SimpleNamespace(pods=pods, sealed=target, streams=target)
+    api = KubeletApi(context, target, lambda _: "12:00")
+
+    answer = await api.answer("mcs-c2", HttpRequest("GET", path), None)
+
+    assert (answer.response.status, (await answer.read()).decode()) == (500, ERRORS[error])

@@ -1,0 +1,131 @@
+"""Quotas follow the clusters that are not lost."""
+
+import logging
+
+import pytest
+
+from mcs.agent.virtual_nodes import queue_quotas
+from mcs.agent.virtual_nodes.queue_quotas import QueueQuotas
+from mcs.agent.virtual_nodes.targets import TargetHeartbeats
+from mcs.errors import Forbidden
+from mcs.events.decisions import ClusterLost
+from mcs.events.observations import ClusterHeartbeat, ClusterJoined
+from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES
+from mcs.ports import Patch
+from tests.support.members import KEYS, Log, Member, settled
+from tools.polling import eventually
+
+
+class Source(Member):
+    """A source with Kueue. Its API server replaces lists whole, as Kueue's definitions say."""
+
+    def __init__(self, monkeypatch):
+        super().__init__(Log(), "c1")
+        monkeypatch.setattr(queue_quotas, "EVERY_S", 0.01)
+        monkeypatch.setattr(queue_quotas, "ABSENT_S", 0.01)
+        self.targets = TargetHeartbeats(self.connection)
+        self.quotas = QueueQuotas(self.context(cluster=self), self.targets)
+        self.refused, self.applied = False, 0
+        self.fixed = set()  # queues that Kueue lets nobody change
+
+    async def list(self, kind):
+        if self.refused:
+            raise Forbidden("clusterqueues is forbidden")
+        return await self.cluster.list(kind)
+
+    async def read(self, kind, name):
+        return await self.cluster.read(kind, name)
+
+    async def patch(self, kind, name, patch, *, type):
+        assert type is Patch.APPLY
+        if name in self.fixed:
+            raise Forbidden("lendingLimit must be less than or equal to the nominalQuota")
+        self.applied += 1
+        return await self.cluster.patch(kind, name, {"spec": patch["spec"]})
+
+    async def queue(self, name, share, cpu="1"):
+        quota = {"name": "any", "resources": [{"name": "cpu", "nominalQuota": cpu}]}
+        spec = {"resourceGroups": [{"coveredResources": ["cpu"], "flavors": [quota]}]}
+        metadata = {"name": name, "annotations": {KEYS.quota: share} if share else {}}
+        await self.cluster.create(CLUSTER_QUEUES, {"metadata": metadata, "spec": spec})
+
+    async def cpu(self, name):
+        found = await self.cluster.read(CLUSTER_QUEUES, name)
+        return found["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["nominalQuota"]
+
+    def beat(self, name, cpu, **fields):
+        epoch = self.log.join(name, ClusterJoined(id=name, uid=name, roles=("target",)))
+        beat = ClusterHeartbeat(allocatable={"cpu": cpu} if cpu else {}, **fields)
+        self.log.observe(name, "cluster", beat, epoch=epoch)
+
+
+@pytest.fixture
+def source(monkeypatch):
+    return Source(monkeypatch)
+
+
+async def test_a_queue_has_its_share_of_all_targets_that_are_not_lost(source):
+    await source.queue("half", "50%")
+    await source.queue("own", "")
+    source.beat("c2", 4000)
+    async with source.running(source.targets, source.quotas):
+        await eventually(lambda: _has(source, "half", "2"))
+        source.beat("c3", 8000)
+        await eventually(lambda: _has(source, "half", "6"))
+        source.beat("c4", 0, growth={"cpu": 2000}, resyncs={"capacity": 1})
+        await eventually(lambda: _has(source, "half", "7"))
+        source.log.decide(ClusterLost(cluster="c2"), target="", source="")
+        await eventually(lambda: _has(source, "half", "5"))
+        assert await source.cpu("own") == "1"
+        applied = source.applied
+        await settled()
+        assert source.applied == applied, "nothing is written twice"
+
+
+async def test_an_agent_without_the_right_to_queues_says_nothing(source, caplog):
+    await source.queue("all", "100%")
+    source.refused = True
+    source.beat("c2", 4000)
+    async with source.running(source.targets, source.quotas):
+        await settled()
+        assert not [each for each in caplog.records if each.levelno >= logging.WARNING]
+        source.refused = False
+        await eventually(lambda: _has(source, "all", "4"))
+
+
+async def test_a_wrong_share_is_named_once(source, caplog):
+    await source.queue("odd", "half")
+    source.beat("c2", 4000)
+    async with source.running(source.targets, source.quotas):
+        await eventually(lambda: caplog.records)
+        await settled()
+        assert len([each for each in caplog.records if "ClusterQueue odd" in each.message]) == 1
+
+
+async def test_a_queue_that_cannot_follow_keeps_no_other_from_it(source, caplog):
+    source.fixed = {"lends"}
+    await source.queue("lends", "100%")
+    await source.queue("odd", "100%", cpu="1e99")
+    await source.queue("plain", "100%")
+    source.beat("c2", 4000)
+    async with source.running(source.targets, source.quotas):
+        await eventually(lambda: _has(source, "plain", "4"))
+        await settled()
+    [lends, odd] = [each.message for each in caplog.records]
+    assert lends.startswith("ClusterQueue lends: lendingLimit must be")
+    assert odd.startswith("ClusterQueue odd: '1e99' is out of range")
+
+
+async def test_no_queue_shrinks_while_an_agent_that_begins_lists_its_nodes(source):
+    await source.queue("all", "100%", cpu="12")
+    source.beat("c2", 4000)
+    source.beat("c3", 0)
+    async with source.running(source.targets, source.quotas):
+        await settled()
+        assert await source.cpu("all") == "12"
+        source.beat("c3", 0, resyncs={"capacity": 7})
+        await eventually(lambda: _has(source, "all", "4"))
+
+
+async def _has(source, name, cpu):
+    return await source.cpu(name) == cpu

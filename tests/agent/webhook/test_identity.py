@@ -1,0 +1,44 @@
+"""An agent asks for its user name until the API server answers."""
+
+import pytest
+
+from mcs.agent.webhook.identity import REVIEWS, SelfSubjectReview, whoami
+from mcs.errors import Forbidden, Unreachable
+from tests.support.clocks import LeapingClock
+
+
+class Server:
+    """Gives its answers one after another."""
+
+    def __init__(self, *answers):
+        self.answers = list(answers)
+
+    async def create(self, kind, manifest):
+        assert (kind, manifest["kind"]) == (REVIEWS, "SelfSubjectReview")
+        answer = self.answers.pop(0)
+        if isinstance(answer, Exception):
+            raise answer
+        import msgspec
+
+        return msgspec.json.decode(answer, type=SelfSubjectReview)
+
+
+NAMED = b'{"status":{"userInfo":{"username":"system:serviceaccount:mcs-system:mcs-agent"}}}'
+
+
+async def test_the_user_name_comes_from_the_api_server():
+    assert await whoami(Server(NAMED), LeapingClock()) == (
+        "system:serviceaccount:mcs-system:mcs-agent"
+    )
+
+
+async def test_a_request_without_an_answer_is_retried():
+    clock = LeapingClock()
+
+    assert await whoami(Server(Unreachable("down"), Unreachable("down"), NAMED), clock)
+    assert len(clock.slept) == 2
+
+
+async def test_an_error_other_than_an_outage_is_raised():
+    with pytest.raises(Forbidden):
+        await whoami(Server(Forbidden("no")), LeapingClock())

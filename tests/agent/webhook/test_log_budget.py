@@ -1,0 +1,58 @@
+"""The pods of one namespace cannot fill the log."""
+
+import json
+
+from mcs.agent.webhook.log_budget import HOUR_S, LogBudget
+from mcs.kubernetes.admission.review import review
+from mcs.names import Keys
+from tests.support.clocks import HandClock
+
+KEYS = Keys()
+MIB = 1 << 20
+
+
+def create(budget, namespace, *, operation="CREATE", **fields):
+    """The API server's answer to a new elected pod; None if it is admitted."""
+    pod = {
+        "metadata": {"name": "a", "annotations": {KEYS.elect: ""}},
+        "spec": {"containers": [{"name": "main"}]},
+    }
+    request = {"uid": "r", "namespace": namespace, "operation": operation, "object": pod, **fields}
+    _, body = review(json.dumps({"request": request}).encode(), KEYS, budget.refusal)
+    return json.loads(body)["response"].get("status")
+
+
+def flood(budget, namespace):
+    """Create pods until one is refused; returns how many were admitted."""
+    count = 0
+    while create(budget, namespace) is None:
+        count += 1
+    return count
+
+
+def test_a_namespace_that_creates_too_many_pods_waits_and_others_do_not():
+    clock = HandClock()
+    budget = LogBudget(clock, MIB)
+
+    assert 200 < flood(budget, "eve") < 400
+    refused = create(budget, "eve")
+    assert refused["code"] == 429
+    assert "namespace eve" in refused["message"]
+    assert "--log-budget" in refused["message"]
+    assert create(budget, "ann") is None
+
+    clock.elapsed_s += HOUR_S / 2
+    assert 100 < flood(budget, "eve") < 200
+
+
+def test_requests_that_create_nothing_cost_nothing():
+    budget = LogBudget(HandClock(), 1)
+    for _ in range(3):
+        assert create(budget, "eve", dryRun=True) is None
+    assert create(budget, "eve") is None
+    assert create(budget, "eve") is not None
+
+
+def test_without_a_limit_nothing_is_refused():
+    budget = LogBudget(HandClock(), 0)
+    assert all(create(budget, "eve") is None for _ in range(1000))

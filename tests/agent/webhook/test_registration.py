@@ -1,0 +1,237 @@
+import asyncio
+import json
+
+import pytest
+
+from mcs.agent.webhook.registration import Registration
+from mcs.errors import Forbidden
+from mcs.kubernetes.admission.registration import (
+    ANSWERS,
+    WEBHOOK,
+    Url,
+    registered_paths,
+    registered_word,
+)
+from mcs.kubernetes.kinds import WEBHOOKS
+from mcs.kubernetes.status.rollout import DEPLOYMENTS
+from mcs.names import Keys
+from mcs.testing.api_server.cluster import MemoryCluster
+
+
+class StillClock:
+    def now(self):
+        return 1_800_000_000.0
+
+    def monotonic(self):
+        return 0.0
+
+    async def sleep(self, seconds):
+        assert seconds <= 1.0
+
+
+def registration(at, **options):
+    return Registration(at, Keys(), StillClock(), at=Url("https://a"), **options)
+
+
+async def registered(at):
+    return await at.read(WEBHOOKS, WEBHOOK)
+
+
+def cluster():
+    return MemoryCluster("c1", StillClock())
+
+
+async def test_a_missing_registration_is_created():
+    at = cluster()
+    made = registration(at)
+    assert made.missing()
+
+    await made.ensure_webhook(b"PEM")
+
+    hook, *_ = (await registered(at))["webhooks"]
+    assert (
+        hook["clientConfig"]["url"] == f"https://a/mutate/{registered_word(await registered(at))}"
+    )
+    assert not made.missing()
+
+
+async def test_a_correct_registration_is_not_written_again():
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    writes = []
+
+    async def note(request):
+        if request.verb not in {"get", "read"}:
+            writes.append(request)
+
+    at.before = note
+    await registration(at).ensure_webhook(b"PEM")
+
+    assert writes == []
+
+
+async def test_drift_and_a_new_certificate_authority_are_repaired():
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    before = await at.read(WEBHOOKS, WEBHOOK)
+    await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": [], "metadata": {"labels": {"mine": "x"}}})
+
+    await registration(at).ensure_webhook(b"PEM")
+
+    after = await at.read(WEBHOOKS, WEBHOOK)
+    new, old = map(registered_word, (after, before))
+    assert new != old
+    assert json.loads(json.dumps(after["webhooks"]).replace(new, old)) == before["webhooks"]
+    assert after["metadata"]["labels"] == {"mine": "x"}
+    await registration(at).ensure_webhook(b"NEW")
+    hook, *_ = (await at.read(WEBHOOKS, WEBHOOK))["webhooks"]
+    assert hook["clientConfig"]["caBundle"] == "TkVX"
+
+
+async def test_two_replicas_may_register_at_the_same_time():
+    at = cluster()
+
+    async def overtake(request):
+        if request.verb == "create" and at.before:
+            at.before = None
+            await registration(at).ensure_webhook(b"OTHER")
+
+    at.before = overtake
+    await registration(at).ensure_webhook(b"PEM")
+
+    hook, *_ = (await at.read(WEBHOOKS, WEBHOOK))["webhooks"]
+    assert hook["clientConfig"]["caBundle"] == "UEVN"
+
+
+async def test_a_missing_permission_is_explained():
+    at = cluster()
+
+    async def refuse(request):
+        if request.verb == "create":
+            raise Forbidden("no", code=403)
+
+    at.before = refuse
+
+    with pytest.raises(Forbidden, match="mcs manifests agent"):
+        await registration(at).ensure_webhook(b"PEM")
+
+
+async def test_who_may_not_write_checks_that_the_certificate_is_trusted():
+    at = cluster()
+    checked = registration(at, writes=False)
+
+    with pytest.raises(Forbidden, match="is missing"):
+        await checked.ensure_webhook(b"PEM")
+    await registration(at).ensure_webhook(b"OTHER")
+    with pytest.raises(Forbidden, match="does not trust"):
+        await checked.ensure_webhook(b"PEM")
+    assert checked.missing()
+
+    await checked.ensure_webhook(b"OTHER")
+
+    assert not checked.missing()
+
+
+async def reset(at):
+    """What `kubectl apply` and `helm upgrade` do: the manifests have paths without a word."""
+    hooks = (await registered(at))["webhooks"]
+    for hook in hooks:
+        url = hook["clientConfig"]["url"]
+        hook["clientConfig"]["url"] = url.removesuffix("/" + registered_word(await registered(at)))
+    await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": hooks})
+
+
+async def test_webhooks_answer_only_on_paths_that_nobody_guesses():
+    at = cluster()
+    served = registration(at)
+    await served.ensure_webhook(b"PEM")
+
+    paths = registered_paths(await registered(at))
+
+    assert {path.rpartition("/")[0] for path in paths} == {
+        *("/mutate", "/workloads", "/hints", "/evict", "/results")
+    }
+    assert len(registered_word(await registered(at))) == 32
+    assert all([await served.is_registered(path) for path in paths])
+    for guessed in ("/mutate", "/evict", "/evict/", "/evict/0", ""):
+        assert not await served.is_registered(guessed)
+
+
+async def test_every_replica_knows_the_word_and_a_restart_keeps_it():
+    at = cluster()
+    await registration(at).ensure_webhook(b"PEM")
+    paths = registered_paths(await registered(at))
+
+    for each in (registration(at), registration(at, writes=False)):
+        assert all([await each.is_registered(path) for path in paths])
+        await each.ensure_webhook(b"PEM")
+        assert registered_paths(await registered(at)) == paths
+
+
+async def test_an_applied_registration_works_at_once_and_gets_a_new_word():
+    at = cluster()
+    agent, keeper = registration(at, writes=False), registration(at)
+    await keeper.ensure_webhook(b"PEM")
+    old = registered_paths(await registered(at))
+    await agent.ensure_webhook(b"PEM")
+
+    await reset(at)
+
+    assert await agent.is_registered("/evict")
+    await keeper.ensure_webhook(b"PEM")
+    new = registered_paths(await registered(at))
+    assert not new & (old | {"/evict"})
+    assert all([await agent.is_registered(path) for path in new])
+    await agent.ensure_webhook(b"PEM")
+    assert not await agent.is_registered("/evict")
+
+
+async def test_unknown_paths_cost_one_reading_for_all_that_wait():
+    at = cluster()
+    served, reads = registration(at), []
+    await served.ensure_webhook(b"PEM")
+
+    async def note(request):
+        reads.append(request)
+        served._clock.now_s = 1.0
+
+    class Clock(StillClock):
+        now_s = 0.0
+
+        def monotonic(self):
+            return self.now_s
+
+    served._clock = Clock()
+    at.before = note
+    found = await asyncio.gather(*(served.is_registered(f"/evict/{n}") for n in range(50)))
+
+    assert not any(found)
+    assert len(reads) <= 2
+
+
+def deployment(*, ready=2, annotations=None):
+    return {
+        "metadata": {"name": "mcs-agent"},
+        "spec": {"replicas": 2, "template": {"metadata": {"annotations": annotations or {}}}},
+        "status": {"replicas": 2, "updatedReplicas": 2, "readyReplicas": ready},
+    }
+
+
+@pytest.mark.parametrize(
+    ("agents", "has_word"),
+    [
+        (deployment(), False),
+        (deployment(ready=1, annotations=ANSWERS), False),
+        (deployment(annotations=ANSWERS), True),
+    ],
+    ids=["older agents", "some older agents", "all new"],
+)
+async def test_the_paths_get_a_word_once_all_agents_of_an_upgrade_know_it(agents, has_word):
+    at = cluster()
+    status = {"status": agents["status"]}
+    await at.create(DEPLOYMENTS, agents, namespace="default")
+    await at.patch(DEPLOYMENTS, "mcs-agent", status, namespace="default", subresource="status")
+
+    await registration(at, agents=("default", "mcs-agent")).ensure_webhook(b"PEM")
+
+    assert bool(registered_word(await registered(at))) is has_word

@@ -1,0 +1,48 @@
+"""Warnings about elected workloads, from the Services of their namespace."""
+
+import json
+
+from mcs.agent.webhook.workloads import WorkloadReviewer
+from mcs.errors import Forbidden
+from mcs.kubernetes.kinds import SERVICES
+from mcs.testing.api_server.cluster import MemoryCluster
+from tests.support.clocks import HandClock
+from tests.support.members import KEYS
+
+POD = {"metadata": {"labels": {"app": "web"}, "annotations": {KEYS.elect: ""}}}
+REQUEST = {"uid": "u", "namespace": "default", "object": {"spec": {"template": POD}}}
+
+
+async def answer(cluster, body=None):
+    reviewer = WorkloadReviewer("c1", cluster, (), KEYS)
+    body = json.dumps({"request": REQUEST}).encode() if body is None else body
+    status, text = await reviewer.answer(body)
+    return status, json.loads(text)
+
+
+async def test_a_service_of_the_namespace_is_named():
+    cluster = MemoryCluster("c1", HandClock())
+    web = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}}
+    await cluster.create(SERVICES, web, namespace="default")
+    await cluster.create(SERVICES, web, namespace="kube-system")
+
+    status, review = await answer(cluster)
+
+    assert status == 200
+    assert len(review["response"]["warnings"]) == 1
+
+
+async def test_a_workload_is_allowed_if_services_cannot_be_read():
+    cluster = MemoryCluster("c1", HandClock())
+
+    async def refuse(request):
+        raise Forbidden("no")
+
+    cluster.before = refuse
+    status, review = await answer(cluster)
+
+    assert (status, review["response"]["allowed"]) == (200, True)
+
+
+async def test_another_body_is_a_bad_request():
+    assert (await answer(MemoryCluster("c1", HandClock()), b"{}"))[0] == 400

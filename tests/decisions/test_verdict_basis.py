@@ -1,0 +1,143 @@
+"""The facts and bookings that each verdict is based on."""
+
+import pytest
+
+from mcs.events import subjects
+from mcs.events.constraints import Constraints, Taint
+from mcs.events.decisions import ClusterLost
+from mcs.events.observations import (
+    ClusterLeft,
+    DelegateRejected,
+    ResyncStarted,
+    Verb,
+    VirtualNodeObserved,
+)
+from mcs.text.cluster_verdicts import verdicts_of
+from mcs.text.phrases import plain
+from tests.log_builder import World, node, pod, proxy
+
+
+def world_of_two(*proxies, **fields):
+    world = World()
+    world.join("c1", node("n1"))
+    world.join("c2", node("n9", **fields))
+    world.proxies("c1", *(proxies or (proxy("u1", pinned_to="c2"),)))
+    return world
+
+
+def verdict(world, cluster, uid="u1"):
+    return next(row for row in verdicts_of(world.state, uid) if row.cluster == cluster)
+
+
+def cordoned(world):
+    world.command(id="1", verb=Verb.CORDON, cluster="c2")
+
+
+def lost(world):
+    world._append((ClusterLost(cluster="c2"),))
+
+
+def left(world):
+    world.observe("c2", subjects.CLUSTER, ClusterLeft())
+
+
+def virtual_cordoned(world):
+    event = VirtualNodeObserved(target="c2", cordoned=True)
+    world.capacity("c1", event)
+
+
+def anew(world):
+    world.join("c2")
+    world.channels.pop(("c2", subjects.CAPACITY))
+    world.state.membership.members["c2"].channels.pop(subjects.CAPACITY)
+    world.observe("c2", subjects.CAPACITY, ResyncStarted())
+
+
+def refused(world):
+    world.cycle()
+    event = DelegateRejected(placement="u1.1", namespace="default", name="d", reason="Forbidden")
+    world.delegates("c2", "c1", event)
+
+
+@pytest.mark.parametrize(
+    ("happens", "fields", "text", "facts"),
+    [
+        (cordoned, {}, "cluster cordoned", [("cordon", "c2")]),
+        (lost, {}, "cluster lost", [("lost", "c2")]),
+        (left, {}, "agent stopped", [("left", "c2")]),
+        (virtual_cordoned, {}, "virtual node cordoned", [("virtual", "c1", "c2")]),
+        (anew, {}, "capacity not known yet", [("joined", "c2"), ("capacity", "c2")]),
+        (refused, {}, "backing off (Forbidden), again in 10s", [("charge", "u1.1")]),
+        (None, {"ready": False}, "node not ready", [("proxy", "u1"), ("node", "c2", "n9")]),
+        (None, {"cordoned": True}, "node cordoned", [("proxy", "u1"), ("node", "c2", "n9")]),
+        (
+            None,
+            {"taints": (Taint(key="k", effect="NoSchedule"),)},
+            "untolerated taint (k)",
+            [("proxy", "u1"), ("node", "c2", "n9")],
+        ),
+    ],
+)
+def test_the_verdict_about_an_excluded_cluster_is_based_on_its_cause(happens, fields, text, facts):
+    world = world_of_two(**fields)
+    if happens is not None:
+        happens(world)
+
+    row = verdict(world, "c2")
+
+    assert plain(row.words).startswith(text)
+    assert list(row.basis.facts) == facts
+    assert row.basis.bookings == ()
+
+
+def test_the_verdict_about_a_pin_is_based_on_the_pod():
+    world = world_of_two()
+
+    assert verdict(world, "c1").basis.facts == (("proxy", "u1"),)
+
+
+def test_the_verdict_about_a_pin_to_an_unknown_cluster_is_based_on_pod_and_join():
+    world = world_of_two(proxy("u1", pinned_to="c9"))
+
+    assert verdict(world, "c9").basis.facts == (("proxy", "u1"), ("joined", "c9"))
+
+
+def test_the_verdict_about_a_cluster_without_nodes_is_based_on_its_resync():
+    world = World()
+    world.join("c1")
+    world.proxies("c1", proxy("u1"))
+
+    assert verdict(world, "c1").basis.facts == (("capacity", "c1"),)
+
+
+def test_the_verdict_about_a_selector_is_based_on_pod_and_node():
+    world = world_of_two(proxy("u1", constraints=Constraints(selector={"gpu": "yes"})))
+
+    assert verdict(world, "c2").basis.facts == (("proxy", "u1"), ("node", "c2", "n9"))
+
+
+def test_the_verdict_about_capacity_is_based_on_one_node_and_its_pods():
+    world = World()
+    world.join("c1", node("n1", cpu=500), node("n2", cpu=900), pod("a", "n2", 300))
+    world.proxies("c1", proxy("u1"), proxy("u2", cpu=700))
+
+    fits, lacks = verdict(world, "c1", "u1"), verdict(world, "c1", "u2")
+
+    assert fits.basis.facts == (("node", "c1", "n2"), ("charge", "c1/a"))
+    assert plain(lacks.words).endswith("the freest of 2 nodes (n1) has 500m")
+    assert lacks.basis.facts == (("node", "c1", "n1"),)
+
+
+def test_bookings_count_until_their_delegates_are_observed_as_bound():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+    world.proxies("c1", proxy("u2"), proxy("u3"))
+
+    found = verdict(world, "c1", "u3").basis.bookings
+
+    assert [(each.placement, each.name, each.node, each.decision) for each in found] == [
+        ("u1.1", "pod-u1", "n1", 2),
+        ("u2.1", "pod-u2", "n1", 0),
+    ]

@@ -1,0 +1,95 @@
+"""Dry runs of pods give no false alarm: what refuses them may take those of users."""
+
+import re
+
+import pytest
+
+from mcs.errors import Forbidden, Invalid, Unreachable
+from mcs.install.checks.cluster_facts import Refusal
+from mcs.install.checks.collectors.admission import election, refusals
+from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
+from mcs.names import PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, Keys
+
+MEMORY = {"1Mi": 1, "128Mi": 128}
+TOLERATION = TolerationSpec(
+    key=VIRTUAL_NODE_TAINT, operator="Equal", value=PROVIDER, effect="NoSchedule"
+)
+PROXY = PodSpec(scheduler_name=SCHEDULER_NAME, tolerations=(TOLERATION,))
+
+
+class Namespace:
+    """An API server whose namespace judges pods by ``judge(requests)``, which may raise. An elected
+    pod may run there only without a webhook.
+    """
+
+    def __init__(self, judge, *, webhook=True):
+        self._judge, self._webhook = judge, webhook
+
+    async def create(self, kind, manifest, *, namespace, dry_run):
+        assert (kind.name, dry_run) == ("Pod", True)
+        self._judge(manifest["spec"]["containers"][0]["resources"]["requests"])
+        elected = manifest["metadata"]["annotations"].get(Keys().clustername) and self._webhook
+        return Pod(spec=PROXY if elected else PodSpec())
+
+
+def anything(requests):
+    """Accepts every pod."""
+
+
+def at_least_16_mi(requests):
+    """A LimitRange with a minimum, and a quota for which each pod has to name its memory."""
+    if not requests:
+        raise Forbidden("failed quota: q: must specify limits.memory", code=403)
+    if MEMORY[requests["memory"]] < 16:
+        raise Forbidden("minimum memory usage per Container is 16Mi, but request is 1Mi", code=403)
+
+
+def defaults_only(requests):
+    if requests:
+        raise Invalid("requests are set by the administrator", code=422)
+
+
+def refuses(error):
+    def judge(requests):
+        raise error
+
+    return judge
+
+
+USED_UP = Forbidden("exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3", code=403)
+BROKEN = Unreachable('failed calling webhook "gone.policy.example": no answer', code=500)
+OURS = 'failed calling webhook "pods.multicluster.admiralty.io": connection refused'
+DRY = Invalid('admission webhook "x.example" does not support dry run', code=400)
+
+
+@pytest.mark.parametrize(
+    ("judge", "refusal"),
+    [
+        (anything, None),
+        (at_least_16_mi, None),
+        (defaults_only, None),
+        (refuses(USED_UP), Refusal(USED_UP.message, some=True)),
+        (refuses(BROKEN), Refusal(BROKEN.message)),
+        (refuses(DRY), None),
+    ],
+    ids=["open", "minimum", "defaults", "quota", "webhook", "dry run"],
+)
+async def test_a_namespace_refuses_pods_only_if_it_would_refuse_those_of_users(judge, refusal):
+    assert (await refusals(Namespace(judge), ["n"])).get("n") == refusal
+
+
+@pytest.mark.parametrize(
+    ("judge", "webhook", "problem"),
+    [
+        (anything, True, ""),
+        (at_least_16_mi, True, ""),
+        (refuses(USED_UP), True, ""),
+        (refuses(BROKEN), True, ""),
+        (refuses(Unreachable(OURS, code=500)), True, OURS),
+        (anything, False, "the webhook does not change it"),
+    ],
+)
+async def test_only_our_webhook_can_fail_to_elect_a_pod(judge, webhook, problem):
+    found = await election(Namespace(judge, webhook=webhook), "n", Keys())
+
+    assert re.fullmatch(re.escape(problem), found)

@@ -1,0 +1,54 @@
+"""What `mcs check` reads of a cluster whose registration of the webhooks is that of its options."""
+
+import msgspec
+import pytest
+
+from mcs.deployment.manifests import agent_objects
+from mcs.deployment.workloads import DeploymentSettings
+from mcs.install.checks.cluster_facts import ClusterFacts
+from mcs.install.checks.collectors.cluster import read_cluster
+from mcs.install.checks.collectors.preflight import REVIEWS
+from mcs.kubernetes.kinds import WEBHOOKS
+from mcs.testing.api_server.cluster import MemoryCluster
+from tests.log_builder import World, node
+
+SETTINGS = DeploymentSettings(image="", namespace="mcs-system", nats="")
+
+
+class StillClock:
+    def now(self):
+        return 1_800_000_000.0
+
+
+class Cluster(MemoryCluster):
+    """It also says who asks."""
+
+    async def create(self, kind, manifest, **options):
+        if kind is REVIEWS:
+            return msgspec.convert({"metadata": {"name": "r"}}, REVIEWS.type)
+        return await super().create(kind, manifest, **options)
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "differs"),
+    [
+        ("c1", {}, False),
+        ("c1", {"refuse_while_away": True}, False),
+        ("c1", {"cluster": "c9"}, True),
+        ("", {}, False),  # it has not joined
+    ],
+    ids=["as usual", "refuses pods while mcs is away", "of another cluster", "not joined"],
+)
+async def test_a_registration_differs_only_if_no_option_explains_it(name, options, differs):
+    world = World()
+    world.join("c1", node())
+    cluster = Cluster("c1", StillClock())
+    made = agent_objects(SETTINGS, **{"cluster": "c1"} | options)
+    (hooks,) = (each for each in made if each["kind"] == WEBHOOKS.name)
+    await cluster.create(WEBHOOKS, hooks)
+
+    known = ClusterFacts(name=name, state=world.state)
+    facts = await read_cluster(cluster, StillClock(), lambda _: 9.0, known)
+
+    assert not facts.error
+    assert facts.webhook.differs is differs

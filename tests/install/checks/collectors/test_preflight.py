@@ -1,0 +1,37 @@
+"""A cluster is checked before anything is installed, without changing it."""
+
+from mcs.adapters.kubernetes.cluster import connect
+from mcs.adapters.process.clock import SystemClock
+from mcs.deployment.manifests import agent_objects
+from mcs.deployment.workloads import DeploymentSettings
+from mcs.install.checks.check import Level
+from mcs.install.checks.collectors.preflight import preflight
+from tests.adapters.kubernetes.api_servers import FakeServer
+
+SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
+OBJECTS = agent_objects(SETTINGS, cluster="c1")
+DELETED = {
+    "apiVersion": "v1",
+    "kind": "Namespace",
+    "metadata": {"name": "mcs-system", "finalizers": ["example.org/slow"]},
+}
+
+
+def troubles(results):
+    return {each.check: each.problems[0].text for each in results if each.level is not Level.OK}
+
+
+async def test_a_cluster_that_cannot_be_reached_is_a_result(tmp_path):
+    async def never(*_):
+        raise AssertionError
+
+    server = FakeServer(tmp_path, never)
+    async with server.connected():
+        pass  # it has stopped
+    cluster = await connect(str(server.kubeconfig))
+    try:
+        found = await preflight(cluster, SystemClock(), OBJECTS, context="c")
+    finally:
+        await cluster.close()
+
+    assert list(troubles(found)) == ["api-server"]

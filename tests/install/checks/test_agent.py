@@ -1,0 +1,147 @@
+"""What is wrong with a cluster's agent, each found by its own check; see also
+``tests/control_planes/test_check.py``.
+"""
+
+import msgspec
+import pytest
+
+from mcs.events import subjects
+from mcs.install.checks.agent import IN_LOG
+from mcs.install.checks.catalogue import CLUSTER
+from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.cluster_facts import (
+    ClusterFacts,
+    Difference,
+    VirtualNode,
+    Webhook,
+    Workload,
+)
+from mcs.names import DEFAULT_DOMAIN, OPEN_NAMESPACE
+from tests.log_builder import World, node
+
+REACHED = VirtualNode(address="10.0.0.1:10250")
+
+
+def joined():
+    world = World()
+    world.join("c1", node())
+    world.join("c2", node())
+    return world
+
+
+def facts(world, **changed):
+    good = ClusterFacts(
+        name="c1",
+        context="kind-c1",
+        version="v1.36.3",
+        state=world.state,
+        claimed="c1",
+        domain=DEFAULT_DOMAIN,
+        domains={"c1": DEFAULT_DOMAIN, "c2": DEFAULT_DOMAIN},
+        lease_age_s=1.0,
+        webhook=Webhook(),
+        virtual_nodes={"c1": REACHED, "c2": REACHED},
+        labels={"default": OPEN_NAMESPACE, "other": {}},
+    )
+    return msgspec.structs.replace(good, **changed)
+
+
+def problems(world, **changed):
+    results = run_checks(CLUSTER, facts(world, **changed), "c1")
+    return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
+
+
+def test_a_healthy_cluster_passes():
+    assert problems(joined()) == {}
+
+
+def test_a_cluster_without_mcs_has_one_problem():
+    found = problems(World(), name="", claimed="", webhook=None, lease_age_s=None)
+
+    assert list(found) == ["installed"]
+    assert found["installed"].remedy.startswith("mcs manifests agent --cluster NAME | kubectl")
+
+
+def test_a_missing_definition_is_named():
+    missing = Difference("CustomResourceDefinition", "delegatesets.x", missing=True)
+
+    assert list(problems(joined(), differences=(missing,))) == ["delegate-sets"]
+
+
+def test_an_agent_that_a_user_started_needs_no_role_but_misses_the_policies():
+    missing = ("ServiceAccount", "ClusterRole", "ValidatingAdmissionPolicy")
+    found = problems(
+        joined(), differences=[Difference(kind, "x", missing=True) for kind in missing]
+    )
+
+    assert list(found) == ["admission-policies"]
+    assert found["admission-policies"].warning
+
+
+def test_a_cluster_whose_name_is_taken_needs_another():
+    found = problems(joined(), name="", claimed="c2")
+
+    assert list(found) == ["joined"]
+    assert "--cluster ANOTHER-NAME" in found["joined"].remedy
+
+
+def test_another_cluster_that_uses_the_name_is_reported():
+    world = joined()
+    world.state.membership.members["c1"].conflicting_uid = "u-9"
+
+    assert list(problems(world)) == ["name"]
+
+
+def test_a_lost_cluster_is_reported():
+    world = joined()
+    for _ in range(60):
+        world.tick(1)
+        world.heartbeat("c2")
+    world.cycle()
+
+    found = problems(world)
+
+    assert list(found) == ["heartbeat"]
+    remedy = found["heartbeat"].remedy
+    assert remedy.startswith("kubectl")
+    assert remedy.endswith("its pods would run twice: mcs cluster remove c1")
+
+
+def test_an_agent_that_writes_older_events_is_reported():
+    assert list(problems(joined(), schema=0)) == ["agent-version"]
+
+
+def test_unknown_capacity_is_reported():
+    world = joined()
+    world.observe("c1", subjects.CAPACITY, node(), number=99)
+
+    assert list(problems(world)) == ["capacity"]
+
+
+@pytest.mark.parametrize(("roles", "option"), [(("target",), " --target"), ((), "")])
+def test_a_remedy_has_the_options_of_the_cluster(roles, option):
+    world = World()
+    world.join("c1", node(), roles=roles or ("source", "target"))
+    changed = Difference("ClusterRole", "mcs-agent")
+    found = problems(world, differences=(changed,), virtual_nodes={"c1": REACHED})
+
+    command = "kubectl --context kind-c1 apply -f -"
+    assert f"mcs manifests agent --cluster c1{option} | {command}" in found["agent-rights"].remedy
+
+
+def test_commands_for_a_cluster_outside_of_the_kubeconfig_ask_no_other_one():
+    world = joined()
+    world.observe("c1", subjects.CAPACITY, node(), number=99)
+    results = run_checks(IN_LOG, facts(world, context=""), "c1")
+    (found,) = [problem for each in results for problem in each.problems]
+
+    assert found.remedy.startswith("kubectl --context CONTEXT-OF-c1 --namespace mcs-system logs")
+
+
+def test_a_page_that_does_not_start_is_a_warning_and_hides_no_other_problem():
+    page = Workload(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
+    found = problems(joined(), workloads=(page,), lease_age_s=60.0)
+
+    assert list(found) == ["page", "lease"]
+    assert found["page"].warning
+    assert found["page"].text == "0 of 1 pods of mcs-ui are ready: ImagePullBackOff"

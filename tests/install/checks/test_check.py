@@ -1,0 +1,42 @@
+"""Checks run in order; what an earlier problem explains is not reported again."""
+
+from mcs.install.checks.check import Check, Level, Problem, kubectl, run_checks
+
+
+def found(*problems):
+    return lambda _facts: problems
+
+
+BROKEN = Problem("it is broken", "mend it")
+UNTIDY = Problem("it is untidy", "tidy up", warning=True)
+
+
+def test_a_check_without_a_problem_is_ok():
+    (result,) = run_checks([Check("a", "a works", found())], None, "c1")
+
+    assert (result.subject, result.check, result.title) == ("c1", "a", "a works")
+    assert result.level is Level.OK
+
+
+def test_the_worst_problem_decides_the_level():
+    both, mild = run_checks(
+        [Check("a", "", found(UNTIDY, BROKEN)), Check("b", "", found(UNTIDY))], None, ""
+    )
+
+    assert (both.level, mild.level) == (Level.ERROR, Level.WARNING)
+
+
+def test_what_an_earlier_problem_explains_is_left_out():
+    checks = [
+        Check("a", "", found(BROKEN)),
+        Check("b", "", found(BROKEN), after=("a",)),
+        Check("c", "", found(BROKEN), after=("b",)),
+        Check("d", "", found()),
+    ]
+
+    assert [result.check for result in run_checks(checks, None, "")] == ["a", "d"]
+
+
+def test_a_name_that_others_chose_cannot_add_a_command():
+    assert kubectl("a; reboot", "get", "$(id)") == "kubectl --context 'a; reboot' get '$(id)'"
+    assert kubectl("", "get", "pods") == "kubectl get pods"

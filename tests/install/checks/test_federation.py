@@ -1,0 +1,58 @@
+"""What the log shows of the scheduler and of pods that cannot go on."""
+
+from mcs.events.observations import DelegateRejected, Phase
+from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.federation import FEDERATION, LogFacts
+from tests.log_builder import World, delegate, node, proxy
+
+
+def problems(world, **facts):
+    found = LogFacts(**{"state": world.state, "silent_s": 1.0, **facts})
+    results = run_checks(FEDERATION, found, "federation")
+    return {each.check: each.problems[0] for each in results if each.level is not Level.OK}
+
+
+def placed():
+    """A pod of c1 that was placed in c2."""
+    world = World()
+    world.join("c1", node("n1", cpu=100))
+    world.join("c2", node("n1"))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+    return world
+
+
+def test_a_working_federation_has_no_problem():
+    assert problems(placed()) == {}
+
+
+def test_a_scheduler_that_knows_fewer_events_is_reported():
+    found = problems(placed(), schema=99)
+
+    assert list(found) == ["scheduler-version"]
+    assert found["scheduler-version"].remedy.startswith("mcs manifests scheduler")
+
+
+def test_a_refused_pod_is_shown_with_the_answer_of_the_api_server():
+    world = placed()
+    refusal = DelegateRejected(
+        placement="u1.1", namespace="default", name="d", reason="Forbidden", message="no quota"
+    )
+    world.delegates("c2", "c1", refusal)
+    found = problems(world)
+
+    assert list(found) == ["refused-pods"]
+    assert found["refused-pods"].text == "c2 refuses default/pod-u1 of c1: no quota"
+
+
+def test_a_pod_in_a_lost_cluster_is_shown_with_the_command_that_resolves_it():
+    world = placed()
+    world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
+    for _ in range(60):
+        world.tick(1)
+        world.heartbeat("c1")
+    world.cycle()
+    found = problems(world)
+
+    assert list(found) == ["stuck-pods"]
+    assert "repair c2, its network or its agent" in found["stuck-pods"].remedy

@@ -1,0 +1,49 @@
+"""Problems of nats-server that no test server has."""
+
+import msgspec
+
+from mcs.install.checks.check import Level, run_checks
+from mcs.install.checks.nats import NATS, Disk, NatsFacts
+
+
+def problems(**facts):
+    results = run_checks(NATS, NatsFacts(**facts), "NATS")
+    return {each.check: each for each in results if each.level is not Level.OK}
+
+
+def test_a_server_that_lets_everyone_in_is_a_warning():
+    (found,) = problems(is_open=True).values()
+
+    assert (found.check, found.level) == ("nats-open", Level.WARNING)
+    assert found.problems[0].remedy == "mcs nats init"
+
+
+def test_an_error_of_mcs_is_split_into_problem_and_remedy():
+    (found,) = problems(unsuitable="nats-server at x is 2.9; mcs needs 2.12: upgrade it").values()
+
+    assert found.check == "nats-version"
+    assert msgspec.structs.astuple(found.problems[0])[:2] == (
+        "nats-server at x is 2.9; mcs needs 2.12",
+        "upgrade it",
+    )
+
+
+def test_a_command_in_the_remedy_can_be_copied():
+    (found,) = problems(
+        refused=True, error="the certificate has expired: run `mcs nats renew`"
+    ).values()
+
+    assert found.problems[0].remedy == "mcs nats renew"
+
+
+def test_an_expired_certificate_and_a_full_disk_are_errors():
+    found = problems(certificates={"cluster c1": -1.0}, disks=(Disk("n1", 99, 100),))
+
+    assert {name: each.level for name, each in found.items()} == {
+        "nats-certificates": Level.ERROR,
+        "nats-space": Level.ERROR,
+    }
+
+
+def test_a_disk_without_a_limit_is_never_full():
+    assert problems(disks=(Disk("account", 99, -1), Disk("no JetStream", 0, 0))) == {}

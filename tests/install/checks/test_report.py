@@ -1,0 +1,49 @@
+"""The report names each check, and below a problem the command that resolves it."""
+
+from mcs.install.checks.check import Problem, Result
+from mcs.install.checks.report import check_json, check_report
+from mcs.text.phrases import plain
+
+FINE = Result(subject="NATS", check="a", title="it answers")
+SOON = Result(
+    subject="c1", check="b", title="it lasts", problems=(Problem("it\nends", "renew it", True),)
+)
+BROKEN = Result(subject="c1", check="c", title="it runs", problems=(Problem("no", "start"),) * 7)
+
+
+def shown(*results):
+    return [plain(line) for line in check_report(results)]
+
+
+def test_results_are_grouped_by_subject():
+    assert shown(FINE, SOON) == [
+        "NATS",
+        "  ✓ it answers",
+        "",
+        "c1",
+        "  ! it lasts",
+        "      it ends",
+        "      renew it",
+        "",
+        "No check failed; 1 has a warning",
+    ]
+
+
+def test_many_problems_of_one_check_are_counted():
+    lines = shown(BROKEN)
+
+    assert lines[1] == "  × it runs"  # noqa: RUF001 (a cross)
+    assert lines.count("      start") == 5
+    assert lines[-3:] == ["      and 2 more", "", "1 of 1 checks failed"]
+
+
+def test_the_last_line_says_that_all_is_well():
+    assert shown(FINE)[-1] == "All 1 checks passed"
+
+
+def test_json_has_the_level():
+    assert [each["level"] for each in check_json([FINE, SOON, BROKEN])] == [
+        "ok",
+        "warning",
+        "error",
+    ]

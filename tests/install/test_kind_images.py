@@ -1,0 +1,89 @@
+"""Images are loaded into kind clusters by the program kind, a fake one here."""
+
+import pytest
+
+from mcs.errors import NotReady
+from mcs.install.kind_images import load_image
+from mcs.install.plan import InstallOptions, objects_of, with_image
+from mcs.install.sites import Site
+
+pytestmark = pytest.mark.real_time  # these tests start processes
+
+
+class Steps:
+    def __init__(self):
+        self.lines = []
+
+    def waiting(self, subject, text):
+        pass
+
+    def done(self, text):
+        self.lines.append(text)
+
+
+@pytest.fixture
+def loaded(tmp_path, monkeypatch):
+    """The command lines that `kind` got."""
+    log = tmp_path / "log"
+    program = tmp_path / "kind"
+    program.write_text(f'#!/bin/sh\necho "$@" >> {log}\ntest "$3" != missing:1\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    return lambda: log.read_text().splitlines() if log.exists() else []
+
+
+async def test_a_local_image_is_loaded_into_a_kind_cluster(loaded):
+    steps = Steps()
+    await load_image(Site("one", "kind-c1", None), "mcs:1", steps)
+
+    assert loaded() == ["load docker-image mcs:1 --name c1"]
+    assert steps.lines == ["Loaded mcs:1 into one"]
+
+
+async def test_a_new_image_of_the_same_name_replaces_the_pods(loaded, tmp_path):
+    """Docker knows the image by its content; without this, the old code would run on."""
+    docker = tmp_path / "docker"
+    docker.write_text("#!/bin/sh\necho sha256:$(cat id)\n".replace("id", f"{tmp_path}/id"))
+    docker.chmod(0o755)
+    templates = []
+    for id in ("1", "1", "2"):
+        (tmp_path / "id").write_text(id)
+        image = await load_image(Site("one", "kind-c1", None), "mcs:1", Steps())
+        site = Site("one", "kind-c1", None)
+        options = InstallOptions(clusters=["kind-c1"], image="mcs:1")
+        objects = objects_of(site, options, url="tls://nats:4222", scheduler=True, known=["one"])
+        made = with_image(objects, image)
+        templates.append(
+            [each["spec"]["template"] for each in made if each["kind"] == "Deployment"]
+        )
+
+    assert len(templates[0]) == 3
+    assert templates[0] == templates[1]
+    assert all(old != new for old, new in zip(templates[1], templates[2], strict=True))
+
+
+async def test_an_image_that_kind_cannot_load_ends_the_installation(loaded, tmp_path):
+    """The nodes may have an older one of this name."""
+    docker = tmp_path / "docker"
+    docker.write_text("#!/bin/sh\necho sha256:1\n")
+    docker.chmod(0o755)
+
+    with pytest.raises(NotReady, match="kind cannot load missing:1 into one"):
+        await load_image(Site("one", "kind-c1", None), "missing:1", Steps())
+
+
+async def test_an_image_that_is_not_there_is_left_to_the_cluster(loaded):
+    steps = Steps()
+    await load_image(Site("one", "kind-c1", None), "missing:1", steps)
+
+    assert len(loaded()) == 1
+    assert steps.lines == []
+
+
+@pytest.mark.parametrize(
+    ("context", "image"), [("prod", "mcs:1"), ("kind-c1", "registry.example.com/mcs:1")]
+)
+async def test_other_clusters_and_images_of_a_registry_are_left_alone(loaded, context, image):
+    await load_image(Site("one", context, None), image, Steps())
+
+    assert loaded() == []

@@ -1,0 +1,92 @@
+"""What others own in a cluster is neither taken over nor deleted."""
+
+import json
+
+import pytest
+
+from mcs.adapters.process.clock import SystemClock
+from mcs.deployment.kinds import kind_of
+from mcs.errors import BadSettings, NotReady
+from mcs.install.nats import find_server, install_server
+from mcs.install.ownership import (
+    check_namespaces,
+    check_owners,
+    create_namespaces,
+    is_left_over,
+)
+from mcs.install.sites import Site
+from mcs.kubernetes.kinds import CONFIG_MAPS, NAMESPACES, SERVICES
+from mcs.testing.api_server.cluster import MemoryCluster
+
+OWNER = {"apiVersion": "apps.example.com/v1", "kind": "Platform", "name": "prod", "uid": "1"}
+
+
+def manifest(kind, name, namespace, **metadata):
+    api = "v1" if kind in {"Service", "ConfigMap"} else "apps/v1"
+    named = {"name": name, "namespace": namespace, **metadata}
+    return {"apiVersion": api, "kind": kind, "metadata": named}
+
+
+class Cluster(MemoryCluster):
+    """It also lists its kinds."""
+
+    async def fetch(self, path, *, accept):
+        assert "APIGroupDiscoveryList" in accept
+        verbs = ["get", "list"]
+        kinds = ("configmaps", "services", "events") if path == "/api" else ()
+        each = [{"resource": kind, "scope": "Namespaced", "verbs": verbs} for kind in kinds]
+        version = {"version": "v1", "resources": each}
+        return json.dumps({"items": [{"metadata": {}, "versions": [version]}]})
+
+
+@pytest.fixture
+def site():
+    return Site("c1", "kind-c1", Cluster("c1", SystemClock()))
+
+
+async def namespace(site, name):
+    return (await site.api.get(NAMESPACES, name)).metadata
+
+
+async def test_an_object_of_another_owner_stops_the_installation(site):
+    mine = manifest("ConfigMap", "settings", "default")
+    theirs = manifest("Service", "mcs-agent", "default", ownerReferences=[OWNER])
+    for each in (mine, theirs):
+        await site.api.create(kind_of(each), each, namespace="default")
+
+    await check_owners(site, [mine, manifest("ConfigMap", "new", "default")])
+    with pytest.raises(NotReady, match="Service default/mcs-agent of Platform prod"):
+        await check_owners(site, [mine, theirs])
+
+
+async def test_nats_of_the_official_chart_is_not_that_of_mcs(site):
+    await create_namespaces(site, ["mcs-nats"])
+    helm = {"app.kubernetes.io/managed-by": "Helm"}
+    made = manifest("Service", "nats", "mcs-nats", labels=helm)
+    await site.api.create(SERVICES, made, namespace="mcs-nats")
+
+    assert await find_server([site]) is None
+    with pytest.raises(BadSettings, match="has NATS in mcs-nats already, from Helm"):
+        await install_server(site, None, ["c1"], None)
+
+
+async def test_a_namespace_is_left_over_if_mcs_created_it_and_it_is_empty(site):
+    await create_namespaces(site, ["default", "ml"])
+    for name in ("default", "ml"):
+        root = manifest("ConfigMap", "kube-root-ca.crt", name)
+        await site.api.create(CONFIG_MAPS, root, namespace=name)
+
+    assert not await is_left_over(site, await namespace(site, "default"))
+    assert await is_left_over(site, await namespace(site, "ml"))
+    await site.api.create(CONFIG_MAPS, manifest("ConfigMap", "mine", "ml"), namespace="ml")
+    assert not await is_left_over(site, await namespace(site, "ml"))
+
+
+async def test_workloads_of_others_are_not_deleted_with_the_namespace_of_mcs(site):
+    await create_namespaces(site, ["mcs-system"])
+    for name in ("mcs-agent", "grafana"):
+        made = manifest("Deployment", name, "mcs-system")
+        await site.api.create(kind_of(made), made, namespace="mcs-system")
+
+    with pytest.raises(BadSettings, match="has Deployment mcs-system/grafana, which"):
+        await check_namespaces(site, ["mcs-system"])

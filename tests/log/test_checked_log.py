@@ -1,0 +1,349 @@
+"""Loss detection on the in-memory log: the log is the known one, and complete."""
+
+import asyncio
+
+import pytest
+from msgspec import structs
+
+from mcs.errors import LogLost, Unavailable
+from mcs.events import codec
+from mcs.events.decisions import SchedulerHeartbeat
+from mcs.events.event import LogPosition
+from mcs.events.frames import digest
+from mcs.log.checked_log import SECOND_LOOK_S, CheckedLog, KnownLog
+from mcs.ports import Stream
+from tests.support.clocks import HandClock, turns
+from tests.support.members import Log
+
+
+class Bench(Log):
+    def __init__(self):
+        super().__init__()
+        self.hand = HandClock()
+        self.connection = self.broker.connect()
+        self.logs = CheckedLog(self.connection, self.hand, reset="delete the Lease")
+
+    async def check(self):
+        """Compare the logs; after a loss, long enough for the second comparison."""
+        checking = asyncio.create_task(self.logs.check())
+        await self.hand.advance(SECOND_LOOK_S)
+        await checking
+
+    async def read(self, stream):
+        """Read a stream to its end."""
+        reader = await self.logs.read(stream)
+        found = await reader.next()
+        await reader.close()
+        return found[-1]
+
+
+async def test_a_new_log_becomes_the_known_one():
+    bench = Bench()
+    bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+
+    (stored,) = bench.broker.streams[Stream.DECISIONS].messages
+    assert bench.logs.known == {
+        Stream.OBSERVATIONS: KnownLog("memory-observations"),
+        Stream.DECISIONS: KnownLog(
+            "memory-decisions",
+            1,
+            digest(stored.subject, stored.data),
+            stored.time_ns,
+            stored.subject,
+        ),
+    }
+
+
+async def test_a_longer_log_is_accepted():
+    bench = Bench()
+    for _ in range(2):
+        bench.decide(SchedulerHeartbeat())
+        await bench.logs.check()
+
+    assert bench.logs.known[Stream.DECISIONS].position == 2
+
+
+@pytest.mark.parametrize("stream", list(Stream))
+async def test_another_log_is_rejected_with_a_remedy(stream):
+    bench = Bench()
+    await bench.logs.check()
+    bench.broker.replace(stream, "another")
+
+    with pytest.raises(LogLost, match=r"another stream.*delete the Lease"):
+        await bench.check()
+    with pytest.raises(LogLost, match="another stream"):
+        await bench.logs.info(stream)
+
+
+async def test_a_shorter_log_is_rejected():
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    bench.broker.lose_tail(Stream.DECISIONS, 2)
+
+    with pytest.raises(LogLost, match="ends at 2, but 3 was known"):
+        await bench.check()
+
+
+async def test_a_log_that_lost_its_end_and_grew_again_is_rejected():
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec._._", b"other")] * 5)
+
+    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+        await bench.check()
+
+
+async def test_messages_read_since_the_last_comparison_must_remain():
+    bench = Bench()
+    await bench.logs.check()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.read(Stream.DECISIONS)
+    await bench.logs.get(Stream.DECISIONS, 1)
+    bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec._._", b"other")] * 5)
+
+    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+        await bench.check()
+
+
+async def test_messages_known_before_a_pause_are_compared_too():
+    """The log loses its end while the agent is idle, and the next message arrives."""
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    bench.broker.rewrite_tail(Stream.DECISIONS, 2, [("mcs.dec._._", b"other")] * 2)
+    await bench.hand.advance(1)
+    bench.decide(SchedulerHeartbeat())
+    assert (await bench.read(Stream.DECISIONS)).sequence == 5
+
+    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+        await bench.check()
+
+
+async def test_messages_read_during_a_comparison_are_known_and_no_loss():
+    bench = Bench()
+    bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    gate, comparing = asyncio.Event(), bench.connection.get
+
+    async def slowly(stream, sequence, subject=""):
+        found = await comparing(stream, sequence, subject)
+        await gate.wait()
+        return found
+
+    bench.connection.get = slowly
+    checking = asyncio.create_task(bench.logs.check())
+    await turns()
+    bench.decide(SchedulerHeartbeat())
+    last = await bench.read(Stream.DECISIONS)
+    gate.set()
+
+    await checking
+    assert bench.logs.known[Stream.DECISIONS].position == last.sequence == 2
+
+
+async def test_messages_read_during_a_comparison_after_pauses_are_no_loss():
+    bench = Bench()
+    bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    info = bench.connection.info
+
+    async def grow(stream):
+        found = await info(stream)
+        for _ in range(2):
+            await bench.hand.advance(1)
+            bench.decide(SchedulerHeartbeat())
+            await bench.read(Stream.DECISIONS)
+        return found
+
+    bench.connection.info = grow
+    await asyncio.wait_for(bench.logs.check(), 5)  # a loss would wait for its second look
+
+
+async def test_an_equal_message_with_another_time_in_the_place_of_a_known_one_is_a_loss():
+    """All ticks have equal bytes, but decisions depend on their times."""
+    bench = Bench()
+    await bench.logs.check()
+    tick = ("mcs.obs._clock", b"tick")
+    bench.broker.store([tick])
+    await bench.read(Stream.OBSERVATIONS)
+    await asyncio.sleep(1)
+    bench.broker.rewrite_tail(Stream.OBSERVATIONS, 0, [tick])
+
+    with pytest.raises(LogLost, match="OBSERVATIONS 1 is not the message that"):
+        await bench.check()
+
+
+async def test_trimmed_messages_are_no_loss():
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    bench.decide(SchedulerHeartbeat())
+    bench.broker.trim(Stream.DECISIONS, 4)
+
+    await bench.logs.check()
+
+
+async def test_a_log_with_missing_messages_is_rejected():
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    bench.broker.damage(Stream.DECISIONS, 2)
+
+    with pytest.raises(LogLost, match="1 of these messages are missing"):
+        await bench.check()
+
+
+async def test_a_log_without_the_observations_of_its_decisions_is_rejected():
+    bench = Bench()
+    bench.decide(SchedulerHeartbeat())
+    (stored,) = bench.broker.streams[Stream.DECISIONS].messages
+    frame, _ = codec.decode_decision(stored.subject, stored.data)
+    last = LogPosition(sequence=1, digest=digest(stored.subject, stored.data))
+    later = structs.replace(frame, based_on=7, previous_on_subject=last)
+    bench.broker.store([(stored.subject, codec.encode(later))])
+
+    with pytest.raises(LogLost, match="OBSERVATIONS ends at 0, but decision 2 was based on 7"):
+        await bench.check()
+
+
+async def test_the_watch_survives_an_outage_and_finds_a_loss():
+    bench = Bench()
+    bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    watching = asyncio.create_task(bench.logs.watch(5))
+    bench.connection.cut()
+    await bench.hand.advance(11)
+    assert not watching.done()
+
+    bench.connection.mend()
+    bench.broker.lose_tail(Stream.DECISIONS, 0)
+    await bench.hand.advance(5 + SECOND_LOOK_S)
+    with pytest.raises(LogLost):
+        await watching
+
+
+async def test_appended_messages_are_known():
+    bench = Bench()
+    sequence = await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
+
+    known = bench.logs.known[Stream.OBSERVATIONS]
+    assert known.position == sequence
+    assert known.digest == digest("mcs.obs.c1.cluster", b"one")
+
+
+@pytest.mark.parametrize("stream", list(Stream))
+async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
+    """An operator may replace the log, and the message would be missing there."""
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+        await bench.logs.append([("mcs.obs.c1.cluster", b"before")])
+    await bench.logs.check()
+    bench.connection.cut()
+    bench.broker.lose_tail(stream, 2)
+    bench.connection.mend()
+    known = dict(bench.logs.known)
+
+    appending = asyncio.create_task(bench.logs.append([("mcs.obs.c1.cluster", b"after")]))
+    await bench.hand.advance(SECOND_LOOK_S)
+    with pytest.raises(LogLost, match=f"{stream} ends at 2"):
+        await appending
+    assert b"after" not in [m.data for m in bench.broker.streams[Stream.OBSERVATIONS].messages]
+    assert bench.logs.known == known
+
+
+async def test_an_append_fails_while_the_logs_cannot_be_compared():
+    bench = Bench()
+    await bench.logs.check()
+    bench.connection.cut()
+
+    with pytest.raises(Unavailable):
+        await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
+
+
+class Faltering:
+    """A connection whose every eighth read of a message gets no answer."""
+
+    def __init__(self, connection):
+        self._connection = connection
+        self._reads = 0
+
+    def __getattr__(self, name):
+        return getattr(self._connection, name)
+
+    async def get(self, stream, sequence, subject=""):
+        self._reads += 1
+        if self._reads % 8 == 0:
+            raise Unavailable("no answer")
+        return await self._connection.get(stream, sequence, subject)
+
+
+async def test_many_messages_are_compared_though_the_log_falters():
+    bench = Bench()
+    bench.logs = CheckedLog(Faltering(bench.connection), bench.hand, reset="")
+    await bench.logs.check()
+    for _ in range(30):
+        await bench.hand.advance(1)
+        bench.decide(SchedulerHeartbeat())
+        await bench.read(Stream.DECISIONS)
+
+    assert True in [await bench.logs.try_check() for _ in range(10)]
+
+
+class Restricted:
+    """A connection that may read only what concerns cluster c1."""
+
+    def __init__(self, connection):
+        self._connection = connection
+
+    def __getattr__(self, name):
+        return getattr(self._connection, name)
+
+    async def get(self, stream, sequence, subject=""):
+        assert subject in {"mcs.obs.c1.cluster", "mcs.dec._._"}
+        return await self._connection.get(stream, sequence, subject)
+
+
+async def test_a_reader_of_some_subjects_finds_the_loss_of_what_concerns_it():
+    bench = Bench()
+    bench.logs = CheckedLog(Restricted(bench.connection), bench.hand, reset="", partial=True)
+    await bench.logs.check()
+    bench.decide(SchedulerHeartbeat())
+    bench.broker.store([("mcs.dec.c2.c3", b"of others")])
+    reader = await bench.logs.read(Stream.DECISIONS, subject="mcs.dec._._")
+    await reader.next()
+    await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
+    await bench.logs.check()
+    bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec.c2.c3", b"others again")])
+    await bench.logs.check()
+
+    bench.broker.rewrite_tail(Stream.DECISIONS, 0, [("mcs.dec.c2.c3", b"others only")] * 2)
+    with pytest.raises(LogLost, match="DECISIONS 1 is not the message that"):
+        await bench.check()
+
+
+async def test_a_loss_counts_only_if_the_second_comparison_finds_it_too(caplog):
+    """A NATS server that has just become leader may not have all messages yet."""
+    bench = Bench()
+    for _ in range(3):
+        bench.decide(SchedulerHeartbeat())
+    await bench.logs.check()
+    decisions = bench.broker.streams[Stream.DECISIONS]
+    last = decisions.messages[-1]
+    bench.broker.lose_tail(Stream.DECISIONS, 2)
+    checking = asyncio.create_task(bench.logs.check())
+    await turns()
+    decisions.add(last.subject, last.data, last.time_ns)
+
+    await bench.hand.advance(SECOND_LOOK_S)
+    await checking
+    assert "comparing once more" in caplog.text

@@ -1,0 +1,94 @@
+"""The status of clusters follows from the decisions in their order."""
+
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.events.decisions import (
+    ClusterLost,
+    ClusterRecovered,
+    ClusterRemoved,
+    Policy,
+    PolicyActivated,
+    SchedulerHeartbeat,
+)
+from mcs.log.cluster_status import ClusterStatus, Removal
+from tests.support.members import Log, running
+from tools.polling import eventually
+
+
+@contextlib.asynccontextmanager
+async def read(log, set_schema=lambda _: None):
+    cluster_status = ClusterStatus(log.broker.connect())
+    async with running(cluster_status):
+        await eventually(cluster_status.caught_up.is_set)
+        cluster_status.subscribe_schema(set_schema)
+        yield cluster_status
+
+
+async def test_a_lost_cluster_is_lost_until_it_recovers():
+    log = Log()
+    log.decide(ClusterLost(cluster="c2"), ClusterLost(cluster="c3"))
+    log.decide(ClusterRecovered(cluster="c2"))
+    async with read(log) as cluster_status:
+        assert cluster_status.lost == {"c3"}
+
+
+async def test_a_removal_ends_the_loss_and_has_the_position_it_was_based_on():
+    log = Log()
+    log.decide(ClusterLost(cluster="c2"))
+    sequence = log.decide(ClusterRemoved(cluster="c2"), based_on=17)
+    async with read(log) as cluster_status:
+        assert cluster_status.lost == set()
+        assert cluster_status.removed == {"c2": Removal(sequence=sequence, based_on=17)}
+
+
+async def test_handlers_are_called_for_events_about_clusters_only():
+    log, calls = Log(), []
+    async with read(log) as cluster_status:
+        cluster_status.subscribe(calls.append)
+        log.decide(SchedulerHeartbeat())
+        log.decide(ClusterLost(cluster="c2"))
+
+        await eventually(lambda: calls)
+    assert calls == ["c2"]
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+async def test_a_newer_schema_than_the_schedulers_know_is_a_warning(when, caplog, monkeypatch):
+    monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
+    log = Log()
+    activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())
+    if when == "before":
+        log.decide(activated)
+    async with read(log) as cluster_status:
+        if when == "after":
+            log.decide(activated)
+        await eventually(lambda: "this agent those of schema 2" in caplog.text)
+        caplog.clear()
+        log.decide(msgspec.structs.replace(activated, schema=2))
+        await eventually(lambda: cluster_status.schema == 2)
+    assert "upgrade the schedulers" not in caplog.text
+
+
+async def test_the_schema_is_set_once_the_log_was_read_and_at_each_change(monkeypatch):
+    monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
+    log, schemas = Log(), []
+    activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())
+    log.decide(msgspec.structs.replace(activated, schema=2))
+    log.decide(activated)
+    async with read(log, set_schema=schemas.append):
+        log.decide(msgspec.structs.replace(activated, schema=9))
+        await eventually(lambda: len(schemas) == 2)
+
+    assert schemas == [1, 2]
+
+
+async def test_no_schema_is_set_before_a_policy_is_activated():
+    log, schemas = Log(), []
+    async with read(log, set_schema=schemas.append):
+        log.decide(SchedulerHeartbeat())
+        log.decide(ClusterLost(cluster="c2"))
+
+    assert schemas == []

@@ -1,0 +1,115 @@
+"""The order of merged streams, and inconsistent logs."""
+
+import asyncio
+
+import msgspec
+import pytest
+
+from mcs.adapters.process.clock import SystemClock
+from mcs.errors import LogLost
+from mcs.events import codec
+from mcs.log.merged_streams import MergedStreams
+from mcs.ports import Stream
+from mcs.projections.state import Skipped, State
+from mcs.testing.event_log import MemoryBroker
+from tests.log_builder import World, node, proxy
+
+
+def world():
+    made = World()
+    made.join("c1", node("n1"))
+    made.proxies("c1", proxy("u1"))
+    made.cycle()
+    made.mark()
+    return made
+
+
+def served(made, *, observations=None, change=lambda data: data):
+    """A broker with the world's log; ``change`` is applied to the last decision."""
+    broker = MemoryBroker(SystemClock())
+    for _, subject, time_ns, data in made.observations[:observations]:
+        broker.streams[Stream.OBSERVATIONS].add(subject, data, time_ns)
+    for number, (_, subject, data, _) in enumerate(made.decisions, 1):
+        last = number == len(made.decisions)
+        broker.streams[Stream.DECISIONS].add(subject, change(data) if last else data, 1)
+    return broker
+
+
+async def folded(broker, made, **options):
+    streams = MergedStreams(broker.connect(), State(), **options)
+    await streams.open()
+    async with asyncio.timeout(60):
+        while streams.state.decided.sequence < len(made.decisions):
+            await streams.follow(timeout_s=60)
+    await streams.close()
+    return streams
+
+
+async def test_cycles_are_folded_in_the_states_they_were_decided_in():
+    made = world()
+    streams = await folded(served(made), made, strict=True)
+
+    assert streams.state.digest() == made.state.digest()
+    assert streams.state.observed == made.state.observed
+
+
+async def test_a_broken_chain_is_found_without_waiting_for_observations():
+    made = world()
+    broker = served(made, observations=0)
+    messages = broker.streams[Stream.DECISIONS].messages
+    messages[0] = msgspec.structs.replace(messages[0], data=messages[0].data + b" ")
+
+    with pytest.raises(LogLost, match="chain of digests is broken"):
+        await folded(broker, made)
+
+
+async def test_a_decision_based_on_missing_observations_is_a_loss():
+    made = world()
+    broker = served(made, observations=len(made.observations) - 1)
+
+    with pytest.raises(LogLost, match=r"OBSERVATIONS ends at \d+, but DECISIONS \d+ was based on"):
+        await folded(broker, made)
+
+
+async def test_decisions_on_other_observations_are_rejected_only_in_strict_mode():
+    made = world()
+    sequence, subject, time_ns, data = made.observations[0]
+    made.observations[0] = (sequence, subject, time_ns + 1, data)
+
+    with pytest.raises(LogLost, match="was decided on other observations"):
+        await folded(served(made), made, strict=True)
+    assert (await folded(served(made), made)).state.ledger.placements
+
+
+async def test_decisions_of_a_newer_version_are_counted():
+    made = world()
+    broker = served(
+        made, change=lambda data: data.replace(b"scheduler.heartbeat", b"cycle.doubted")
+    )
+    streams = await folded(broker, made)
+
+    last = len(made.decisions)
+    assert streams.unknown == ["cycle.doubted"]
+    assert streams.state.skipped == {
+        "unreadable decision cycle.doubted": Skipped(
+            1, last, made.decisions[-1][1], {"decisions": 1}
+        )
+    }
+    assert codec.decode_decision(*made.decisions[-1][1:3])
+
+
+async def test_a_slice_is_limited_in_bytes(monkeypatch):
+    made = world()
+    made.tick(times=9)
+    streams = MergedStreams(served(made).connect(), State())
+    await streams.open()
+    monkeypatch.setattr("mcs.log.merged_streams.SLICE_BYTES", len(made.observations[-1][3]) + 1)
+    counts = [await streams.observe(timeout_s=60, limit=100)]
+    while streams.state.observed.sequence < len(made.observations):
+        counts.append(await streams.observe(timeout_s=60, limit=100))
+    await streams.close()
+
+    assert counts[-1] in {1, 2}
+    assert sum(counts) == len(made.observations)
+    assert max(counts) < 4
+    assert streams.state.observed == made.state.observed

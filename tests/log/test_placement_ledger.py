@@ -1,0 +1,92 @@
+"""An agent's ledger has only the placements of its own cluster."""
+
+import asyncio
+import contextlib
+
+from mcs.events.observations import Phase
+from mcs.events.subjects import delegate_channel
+from mcs.log import placement_ledger
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.testing.event_log import MemoryBroker
+from mcs.testing.virtual_time import VirtualClock, run_virtually
+from tests.decisions.placements import ID, observed, placed, updated, withdrawn
+from tests.support.members import Log, running
+from tools.polling import eventually
+
+
+@contextlib.asynccontextmanager
+async def read(followed):
+    async with running(followed):
+        await followed.caught_up()
+        yield followed.ledger
+
+
+def record_placements(log):
+    log.decide(placed(), target="c2", source="c1")
+    log.decide(placed(2, "c3"), target="c3", source="c1")
+    log.observe("c2", delegate_channel("c1"), observed(phase=Phase.RUNNING, node="n1"))
+    log.observe("c3", delegate_channel("c9"), observed(7))
+
+
+async def test_a_target_follows_its_own_placements():
+    log = Log()
+    record_placements(log)
+    async with read(PlacementLedger.of_target(log.broker.connect(), "c2")) as ledger:
+        assert list(ledger.placements) == [ID]
+        assert ledger.placements[ID].phase is Phase.RUNNING
+
+
+async def test_a_placement_has_the_newest_digest_of_its_pod():
+    log = Log()
+    log.decide(placed(), updated("d2"), target="c2", source="c1")
+    async with read(PlacementLedger.of_target(log.broker.connect(), "c2")) as ledger:
+        assert ledger.placements[ID].digest == "d2"
+
+
+async def test_a_source_follows_all_placements_of_its_proxies():
+    log = Log()
+    record_placements(log)
+    async with read(PlacementLedger.of_source(log.broker.connect(), "c1")) as ledger:
+        assert [placement.target for placement in ledger.placements.values()] == ["c2", "c3"]
+
+
+async def test_the_sources_of_placements_are_known_from_decisions_and_observations():
+    log = Log()
+    record_placements(log)
+    log.observe("c2", delegate_channel("c9"), observed(7))
+    ledger = PlacementLedger.of_target(log.broker.connect(), "c2")
+    async with read(ledger) as folded:
+        assert ledger.sources == {"c1", "c9"}
+        assert {each.source for each in folded.placements.values()} == {"c1", "c9"}
+
+
+async def test_handlers_are_called_after_each_event_was_folded():
+    log, calls = Log(), []
+    followed = PlacementLedger.of_target(log.broker.connect(), "c2")
+    followed.subscribe(lambda _stored, event, placement: calls.append((event, placement.decided)))
+    async with read(followed):
+        sequence = log.decide(placed(), target="c2", source="c1")
+        log.decide(withdrawn(), target="c2", source="c1")
+        await eventually(lambda: len(calls) == 2)
+
+    assert calls == [(placed(), sequence), (withdrawn(), sequence)]
+    assert followed.last.sequence == sequence + 1
+
+
+def test_observations_without_a_decision_expire_and_make_room_for_new_ones(monkeypatch):
+    monkeypatch.setattr(placement_ledger, "MAX_EARLY", 3)
+
+    async def scenario():
+        log = Log()
+        log.broker = MemoryBroker(VirtualClock())
+        followed = PlacementLedger.of_source(log.broker.connect(), "c1")
+        async with read(followed) as ledger:
+            log.observe("c2", delegate_channel("c1"), observed(7), observed(8), observed(9))
+            await asyncio.sleep(3600)
+            await followed.decisions.reached(log.decide(placed(2, "c3"), target="c3", source="c1"))
+            early = log.observe("c2", delegate_channel("c1"), observed(phase=Phase.RUNNING))
+            await followed.observations.reached(early)
+            await followed.decisions.reached(log.decide(placed(), target="c2", source="c1"))
+            return ledger.placements[ID].phase
+
+    assert run_virtually(scenario()) is Phase.RUNNING

@@ -1,0 +1,192 @@
+"""Readers for commands: both streams merged by time, and past states."""
+
+import asyncio
+from contextlib import aclosing
+
+import pytest
+
+from mcs.log.reader import Ends, TracingState, chronicle, fold, stored_at
+from mcs.ports import Stream
+from mcs.testing.event_log import MemoryBroker
+from tests.log_builder import World, node, proxy
+from tests.support.clocks import START_S, LeapingClock, turns
+
+BOUND_S = 60.0
+
+
+class Log:
+    """A log in memory whose messages are a second apart."""
+
+    def __init__(self):
+        self.clock = LeapingClock()
+        self.broker = MemoryBroker(self.clock)
+        self.connection = self.broker.connect()
+
+    def add(self, *subjects):
+        for subject in subjects:
+            self.broker.store([(subject, b"{}")])
+            self.clock.elapsed_s += 1
+
+    async def read(self, **options):
+        ends = await Ends.of(self.connection)
+        messages = chronicle(self.connection, ends, **options)
+        async with aclosing(messages):
+            return [stored.subject async for stored in messages]
+
+
+async def test_the_streams_are_merged_by_time():
+    log = Log()
+    order = ["mcs.obs.a.x", "mcs.dec._.a", "mcs.obs.a.y", "mcs.obs.a.z", "mcs.dec._.b"]
+    log.add(*order)
+
+    assert await log.read() == order
+
+
+async def test_at_the_same_time_observations_come_first():
+    log = Log()
+    log.broker.store([("mcs.dec._.a", b"{}")])
+    log.broker.store([("mcs.obs.a.x", b"{}")])
+
+    assert await log.read() == ["mcs.obs.a.x", "mcs.dec._.a"]
+
+
+async def test_an_empty_log_is_read_at_once():
+    assert await Log().read() == []
+
+
+async def test_a_read_ends_at_the_end_of_the_log_at_its_start():
+    log = Log()
+    log.add("mcs.obs.a.x")
+    ends = await Ends.of(log.connection)
+    log.add("mcs.obs.a.y", "mcs.dec._.a")
+
+    messages = chronicle(log.connection, ends)
+
+    assert [stored.subject async for stored in messages] == ["mcs.obs.a.x"]
+
+
+async def test_a_read_begins_early_enough_to_know_the_names(monkeypatch):
+    monkeypatch.setattr("mcs.log.reader._LEARN_FROM", 2)
+    log = Log()
+    log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
+
+    since_ns = int((START_S + 7) * 1e9)
+
+    assert await log.read(since_ns=since_ns) == [f"mcs.obs.a.{n}" for n in (5, 6, 7, 8, 9)]
+
+
+@pytest.mark.parametrize("second", [0, 3, 9, 100])
+async def test_a_read_since_a_time_has_all_later_messages(second, monkeypatch):
+    monkeypatch.setattr("mcs.log.reader._LEARN_FROM", 0)
+    log = Log()
+    log.add(*[f"mcs.obs.a.{number}" for number in range(10)])
+    log.broker.trim(Stream.OBSERVATIONS, 3)
+
+    found = await log.read(since_ns=int((START_S + second) * 1e9))
+
+    assert found == [f"mcs.obs.a.{number}" for number in range(max(2, second), 10)]
+
+
+async def test_a_read_that_follows_the_log_has_no_gap():
+    log = Log()
+    log.add("mcs.obs.a.1", "mcs.dec._.a")
+    ends = await Ends.of(log.connection)
+    log.add("mcs.obs.a.2")  # between the request for the end and the read
+    found = []
+    async with asyncio.timeout(BOUND_S):
+        async with aclosing(chronicle(log.connection, ends, follow=True)) as messages:
+            async for stored in messages:
+                found.append(stored.subject)
+                if len(found) == 3:
+                    log.add("mcs.dec._.b")
+                if len(found) == 4:
+                    break
+
+    assert found == ["mcs.obs.a.1", "mcs.dec._.a", "mcs.obs.a.2", "mcs.dec._.b"]
+
+
+async def test_a_read_that_follows_the_log_has_observations_before_what_was_decided_after_them():
+    log = Log()
+
+    async def read():
+        async with aclosing(chronicle(log.connection, Ends(0, 0), follow=True)) as messages:
+            return [(await anext(messages)).subject for _ in range(3)]
+
+    reading = asyncio.create_task(read())
+    await turns()
+    log.add("mcs.obs.a.1")
+    await turns()
+    log.add("mcs.obs.a.2", "mcs.dec._.a")
+
+    async with asyncio.timeout(BOUND_S):
+        assert await reading == ["mcs.obs.a.1", "mcs.obs.a.2", "mcs.dec._.a"]
+
+
+def world():
+    made = World()
+    made.join("c1", node("n1", cpu=300))
+    made.proxies("c1", proxy("u1"), proxy("u2"))
+    made.cycle()
+    made.tick(1, 3)
+    return made
+
+
+def stored(made):
+    log = Log()
+    for _, subject, time_ns, data in made.observations:
+        log.clock.elapsed_s = time_ns / 1e9 - START_S
+        log.broker.store([(subject, data)])
+    for _, subject, data, _ in made.decisions:
+        log.broker.store([(subject, data)])
+    return log
+
+
+async def test_a_fold_reaches_the_end_of_both_logs():
+    made = world()
+    log = stored(made)
+    state = TracingState()
+
+    await fold(log.connection, state, await Ends.of(log.connection))
+
+    assert state.observed.sequence == len(made.observations)
+    assert state.decided == made.state.decided
+    assert list(state.backlog.proxies) == ["u1", "u2"]
+
+
+async def test_a_fold_ends_at_the_given_position():
+    made = world()
+    made.proxies("c1", proxy("u3", cpu=1))
+    made.cycle()
+    log, state, reports = stored(made), TracingState(), []
+
+    await fold(
+        log.connection,
+        state,
+        Ends(2, 6),
+        progress=lambda done, whole: reports.append((done, whole)),
+    )
+
+    assert (state.decided.sequence, state.observed.sequence) == (2, 6)
+    assert len(made.decisions) == 4
+    assert reports[-1] == (8, 8)
+
+
+async def test_a_tracing_state_shows_each_cycle_before_it_is_folded():
+    made = world()
+    log = stored(made)
+    seen = []
+    state = TracingState(
+        lambda state, frame: seen.append((frame.cycle, len(state.backlog.queue.waiting)))
+    )
+
+    await fold(log.connection, state, await Ends.of(log.connection))
+
+    assert seen == [(1, 0), (2, 2)]
+
+
+async def test_messages_have_the_servers_time():
+    log = Log()
+    log.add("mcs.obs.a.x")
+
+    assert await stored_at(log.connection, Stream.OBSERVATIONS, 1) == int(START_S * 1e9)
+    assert await stored_at(log.connection, Stream.OBSERVATIONS, 9) == 0

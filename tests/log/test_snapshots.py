@@ -1,0 +1,418 @@
+"""Snapshots: saved at cycle boundaries, used only if they match the log."""
+
+import logging
+
+import msgspec
+import pytest
+
+from mcs.errors import BadSnapshot, LogLost, NewerFormat, Unavailable
+from mcs.log import snapshot_format
+from mcs.log.snapshot_format import Head, pack, unpack
+from mcs.log.snapshots import Snapshotter, newest
+from mcs.ports import Stream
+from mcs.projections.state import RULES, State
+from mcs.settings import SchedulerSettings
+from mcs.testing.event_log import MemoryBroker
+from mcs.testing.fork import InlineFork
+from mcs.testing.snapshots import MemorySnapshots
+from tests.random_histories import RandomWorld, fold_tail
+from tests.support.clocks import LeapingClock
+from tools.polling import eventually
+
+STREAMS = (Stream.DECISIONS, Stream.OBSERVATIONS)
+
+
+class Saved:
+    """A log, in a broker, and a snapshot of each of its cycles."""
+
+    def __init__(self, seed=1, steps=40, identity="memory"):
+        self.clock = LeapingClock()
+        self.broker = MemoryBroker(self.clock, identity=identity)
+        self.packed = []
+        self.world = RandomWorld(seed, self._before_cycle).run(steps)
+        for _, subject, time_ns, data in self.world.observations:
+            self.broker.streams[Stream.OBSERVATIONS].add(subject, data, time_ns)
+        for _, subject, data, _ in self.world.decisions:
+            self.broker.streams[Stream.DECISIONS].add(subject, data, 1)
+        self.log = self.broker.connect()
+        self.bucket = {}
+
+    def _before_cycle(self, state, _):
+        streams = {name: _Info(stream.identity) for name, stream in self.broker.streams.items()}
+        self.packed.append(pack(state, streams, self.clock.now()))
+
+    async def start(self):
+        infos = {stream: await self.log.info(stream) for stream in STREAMS}
+        return await newest(MemorySnapshots(self.bucket), self.log, self.clock, infos)
+
+
+class _Info:
+    def __init__(self, identity):
+        self.identity = identity
+
+
+def forged(packed, **changes):
+    """The same snapshot with another head, and a checksum that is right."""
+    line, _, body = packed.partition(b" ")[2].partition(b"\n")
+    head = msgspec.structs.replace(msgspec.json.decode(line, type=Head), **changes)
+    rest = msgspec.json.encode(head) + b"\n" + body
+    return snapshot_format._checksum(rest) + b" " + rest
+
+
+# -- start from a snapshot -------------------------------------------------------------------------
+
+
+async def test_every_snapshot_and_later_messages_give_the_state_of_the_whole_log_i3():
+    saved = Saved()
+    whole = fold_tail(State(), saved.world)
+    for packed in saved.packed[1:]:
+        saved.bucket = {"a": packed}
+        start = await saved.start()
+
+        assert start.state.decided.sequence > 0
+        assert fold_tail(start.state, saved.world).digest() == whole.digest()
+
+
+async def test_the_origin_of_a_start_names_the_snapshot_and_its_age():
+    saved = Saved()
+    saved.bucket = {"a": saved.packed[-1]}
+    await saved.clock.sleep(120)
+    head, _ = unpack(saved.packed[-1])
+    tail = len(saved.world.decisions) + len(saved.world.observations)
+    tail -= head.decided.sequence + head.observed.sequence
+
+    origin = (await saved.start()).origin
+
+    assert origin.startswith(
+        f"starting from snapshot at decision {head.decided.sequence} (2 min old"
+    )
+    assert origin.endswith(f"KiB) + {tail} messages")
+
+
+async def test_without_a_snapshot_the_log_is_folded_from_its_head(caplog):
+    saved = Saved()
+    start = await saved.start()
+
+    assert start.origin.startswith("no snapshot: from the log's head")
+    assert start.state.position == 0
+    assert caplog.messages == []
+
+
+async def test_the_newest_valid_snapshot_is_used_with_a_warning_for_each_invalid_one(caplog):
+    saved = Saved()
+    good = saved.packed[len(saved.packed) // 2]
+    saved.bucket = {
+        "oldest": saved.packed[1],
+        "good": good,
+        "damaged": saved.packed[-2][:-9],
+        "future": forged(saved.packed[-1], format=99),
+    }
+    start = await saved.start()
+
+    assert start.state.decided == unpack(good)[0].decided
+    assert [message.split(":")[0] for message in caplog.messages] == [
+        "snapshot future is skipped",
+        "snapshot damaged is skipped",
+    ]
+
+
+class Dumb(MemorySnapshots):
+    """A store whose calls named in ``fails`` do."""
+
+    def __init__(self, bucket, *fails):
+        super().__init__(bucket)
+        self.fails = set(fails)
+
+    async def names(self):
+        return await self._or_fail("names", super().names())
+
+    async def load(self, name):
+        return await self._or_fail("load", super().load(name))
+
+    async def save(self, name, data):
+        await self._or_fail("save", super().save(name, data))
+
+    async def _or_fail(self, what, call):
+        result = await call
+        if what in self.fails:
+            raise Unavailable(f"no {what}")
+        return result
+
+
+@pytest.mark.parametrize("fails", ["names", "load"])
+async def test_a_scheduler_starts_without_an_answer_from_the_snapshot_store(fails, caplog):
+    saved = Saved()
+    infos = {stream: await saved.log.info(stream) for stream in STREAMS}
+    store = Dumb({"a": saved.packed[-1]}, fails)
+
+    start = await newest(store, saved.log, saved.clock, infos)
+
+    assert start.state.position == 0
+    assert f"no {fails}" in caplog.text
+
+
+# -- skipped snapshots ----------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("at", [0, 5, 40, 90, 400, -400, -1])
+@pytest.mark.parametrize("how", ["changed", "cut", "inserted"])
+def test_a_damaged_snapshot_is_rejected(at, how):
+    packed = Saved().packed[-1]
+    at %= len(packed)
+    other = bytes([packed[at] ^ 1])
+    damaged = {
+        "changed": packed[:at] + other + packed[at + 1 :],
+        "cut": packed[:at],
+        "inserted": packed[:at] + b"7" + packed[at:],
+    }[how]
+
+    with pytest.raises(BadSnapshot):
+        unpack(damaged)
+
+
+@pytest.mark.parametrize("field", ["format", "schema", "rules"])
+def test_a_snapshot_of_a_newer_version_is_rejected(field):
+    packed = Saved().packed[-1]
+    number = getattr(unpack(packed)[0], field) + 1
+
+    with pytest.raises(NewerFormat, match=r"written by a newer mcs: format .*; use mcs 9.9 or"):
+        unpack(forged(packed, version="9.9", **{field: number}))
+
+
+def test_a_newer_format_is_recognised_by_its_version_alone():
+    head = b'{"format":2,"schema":1,"rules":1,"version":"9.9","shape":[1]}\n\x00\x01'
+    with pytest.raises(NewerFormat, match="written by a newer mcs: format 2"):
+        unpack(b"sum " + head)
+
+
+@pytest.mark.parametrize("by", [1, 2, 10])
+@pytest.mark.parametrize("number", ["SCHEMA", "RULES"])
+def test_snapshots_of_all_earlier_versions_are_loaded(number, by, monkeypatch):
+    packed = Saved().packed[-1]
+    monkeypatch.setattr(snapshot_format, number, getattr(snapshot_format, number) + by)
+
+    assert unpack(packed)[1].position > 0
+
+
+def test_a_snapshot_with_a_wrong_state_digest_is_rejected():
+    with pytest.raises(BadSnapshot, match="has the digest"):
+        unpack(forged(Saved().packed[-1], state="0" * 32))
+
+
+def test_a_snapshot_with_a_wrong_position_is_rejected():
+    saved = Saved()
+    other = unpack(saved.packed[-2])[0].decided
+    with pytest.raises(BadSnapshot, match="not the one that its head names"):
+        unpack(forged(saved.packed[-1], decided=other))
+
+
+async def is_skipped(saved, caplog):
+    start = await saved.start()
+    assert start.state.position == 0
+    return caplog.text
+
+
+async def test_a_snapshot_of_another_stream_is_skipped(caplog):
+    saved = Saved(identity="this")
+    saved.bucket = {"a": Saved(identity="other").packed[-1]}
+
+    assert "it is of another DECISIONS" in await is_skipped(saved, caplog)
+
+
+@pytest.mark.parametrize("stream", STREAMS)
+async def test_a_snapshot_beyond_the_end_of_the_log_is_skipped(stream, caplog):
+    saved = Saved()
+    saved.bucket = {"a": saved.packed[-1]}
+    head, _ = unpack(saved.packed[-1])
+    ends = {
+        Stream.DECISIONS: head.decided.sequence,  # without the decision that confirms it
+        Stream.OBSERVATIONS: head.observed.sequence - 1,
+    }
+    saved.broker.lose_tail(stream, ends[stream])
+
+    warning = await is_skipped(saved, caplog)
+
+    assert f"ahead of {stream}, which ends at {ends[stream]}: was the log's end lost?" in warning
+
+
+async def test_a_trimmed_log_without_its_snapshot_is_not_folded():
+    saved = Saved()
+    saved.bucket = {"a": saved.packed[3]}
+    head, _ = unpack(saved.packed[3])
+    saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 2)
+
+    with pytest.raises(LogLost, match="a: OBSERVATIONS was trimmed beyond it, to "):
+        await saved.start()
+
+
+async def test_a_snapshot_that_reaches_the_head_of_the_log_is_used():
+    saved = Saved()
+    saved.bucket = {"a": saved.packed[3]}
+    head, _ = unpack(saved.packed[3])
+    saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
+
+    assert (await saved.start()).state.observed == head.observed
+
+
+async def test_a_snapshot_of_older_rules_is_skipped_if_the_log_is_complete_i3(caplog):
+    """Older rules may have folded another state, which no replay by these rules gives."""
+    saved = Saved()
+    saved.bucket = {"a": forged(saved.packed[-1], rules=RULES - 1)}
+
+    warning = await is_skipped(saved, caplog)
+
+    assert f"rules {RULES - 1} folded it, and rules {RULES} can fold the whole log" in warning
+
+
+async def test_a_snapshot_of_older_rules_is_used_if_the_log_was_trimmed():
+    saved = Saved()
+    saved.bucket = {"a": forged(saved.packed[3], rules=RULES - 1)}
+    head, _ = unpack(saved.packed[3])
+    saved.broker.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
+
+    assert (await saved.start()).state.observed == head.observed
+
+
+async def test_a_snapshot_of_other_decisions_in_the_same_log_is_skipped(caplog):
+    """Like a log restored from a backup: the same identity, other decisions since."""
+    saved, other = Saved(seed=1), Saved(seed=2)
+    saved.bucket = {"a": other.packed[5]}
+
+    assert "the log is another one" in await is_skipped(saved, caplog)
+
+
+async def test_a_snapshot_of_another_state_than_the_next_decision_names_is_skipped(caplog):
+    saved = Saved()
+    state = unpack(saved.packed[-1])[1]
+    state.elapsed_ms += 1
+    infos = {stream: await saved.log.info(stream) for stream in STREAMS}
+    saved.bucket = {"a": pack(state, infos, 0.0)}
+
+    assert "was made in state" in await is_skipped(saved, caplog)
+
+
+async def test_a_snapshot_before_an_unreadable_decision_is_skipped(caplog):
+    saved = Saved()
+    saved.bucket = {"a": saved.packed[-1]}
+    at = unpack(saved.packed[-1])[0].decided.sequence
+    stream = saved.broker.streams[Stream.DECISIONS]
+    stream.messages[at] = msgspec.structs.replace(stream.messages[at], data=b"{")
+
+    assert "cannot be read" in await is_skipped(saved, caplog)
+
+
+# -- save snapshots -------------------------------------------------------------------------------
+
+
+class Kept:
+    """A snapshotter, and the states that it may save."""
+
+    def __init__(self, store=None, **settings):
+        self.clock = LeapingClock()
+        self.store = store if store is not None else MemorySnapshots()
+        settings = {"snapshot_every_s": 100.0, "snapshot_messages": 50, **settings}
+        self.snapshotter = Snapshotter(
+            self.store, InlineFork(), self.clock, SchedulerSettings(**settings)
+        )
+        self.snapshotter.begin(State(), {})
+        self.states = [unpack(packed)[1] for packed in Saved(steps=120).packed]
+
+    async def show(self, state):
+        self.snapshotter.consider(state)
+        await eventually(lambda: not self.snapshotter._saving)
+        return list(self.store.bucket)
+
+
+def name(state):
+    return f"decision-{state.decided.sequence:012d}"
+
+
+async def test_a_snapshot_is_saved_after_the_configured_number_of_messages():
+    kept = Kept()
+    early = [state for state in kept.states if state.position < 50]
+    late = next(state for state in kept.states if state.position >= 50)
+    for state in early:
+        assert await kept.show(state) == []
+
+    assert await kept.show(late) == [name(late)]
+    assert unpack(kept.store.bucket[name(late)])[1].digest() == late.digest()
+
+
+async def test_a_snapshot_is_saved_after_the_configured_time():
+    kept = Kept(snapshot_messages=10**9)
+    await kept.clock.sleep(99)
+    assert await kept.show(kept.states[-2]) == []
+    await kept.clock.sleep(1)
+
+    assert await kept.show(kept.states[-1]) == [name(kept.states[-1])]
+
+
+async def test_no_snapshot_is_saved_with_an_interval_of_0():
+    kept = Kept(snapshot_every_s=0.0, snapshot_messages=1)
+
+    assert await kept.show(kept.states[-1]) == []
+
+
+async def test_only_the_newest_snapshots_are_kept():
+    kept = Kept(snapshot_messages=1, snapshots_kept=2)
+    for state in kept.states[1:6]:
+        await kept.show(state)
+
+    assert list(kept.store.bucket) == [name(state) for state in kept.states[4:6]]
+
+
+async def test_only_one_snapshot_is_saved_at_a_time():
+    kept = Kept(snapshot_messages=1)
+    kept.snapshotter.consider(kept.states[1])
+    kept.snapshotter.consider(kept.states[2])
+
+    assert await kept.show(kept.states[3]) == [name(kept.states[1])]
+
+
+async def test_a_snapshot_has_the_state_at_the_time_of_the_fork():
+    """The scheduler continues to fold while the store is slow."""
+    kept = Kept(snapshot_messages=1)
+    state = kept.states[-1]
+    before, key = state.digest(), name(state)
+    kept.snapshotter.consider(state)
+    state.membership.members.clear()
+    state.elapsed_ms += 1
+    await eventually(lambda: not kept.snapshotter._saving)
+
+    assert unpack(kept.store.bucket[key])[1].digest() == before
+
+
+class Forgetful(MemorySnapshots):
+    """Stores each snapshot without its last byte."""
+
+    async def save(self, name, data):
+        await super().save(name, data[:-1])
+
+
+@pytest.mark.parametrize(
+    ("store", "warning"),
+    [
+        (Dumb({}, "save"), "no save"),
+        (Dumb({}, "load"), "no load"),
+        (Dumb({}, "names"), "no names"),
+        (Forgetful(), "what was stored is not what was saved"),
+    ],
+)
+async def test_a_failed_save_is_a_warning_and_is_retried_later(store, warning, caplog):
+    caplog.set_level(logging.WARNING)
+    kept = Kept(store)
+    await kept.show(kept.states[-2])
+    await kept.show(kept.states[-1])
+
+    assert caplog.text.count(warning) == 1
+    await kept.clock.sleep(100)
+    await kept.show(kept.states[-1])
+    assert caplog.text.count(warning) == 2
+
+
+async def test_old_snapshots_are_kept_if_the_new_one_cannot_be_read_back():
+    store = Forgetful({f"old-{number}": b"" for number in range(3)})
+    kept = Kept(store)
+    await kept.show(kept.states[-1])
+
+    assert len(store.bucket) == 4

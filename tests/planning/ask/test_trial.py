@@ -1,0 +1,239 @@
+"""Would these pods start now? Answered by the scheduler's own cycle."""
+
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+from mcs.errors import BadSettings
+from mcs.events.decisions import Incomplete, Policy
+from mcs.events.observations import NodeObserved, NodePoolObserved, ObjectObserved
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.kubernetes.pods.templates import pod_templates
+from mcs.names import Keys
+from mcs.planning.ask.trial import create_accounts, source_of, try_pods
+from mcs.planning.ask.trial_view import answer_data
+from mcs.planning.federation import Federation
+from mcs.planning.workload import Cluster
+from mcs.quantities import parse_all
+from tests.log_builder import pod
+
+KEYS = Keys()
+PAGE = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
+PRICES = {"aws": 4, "gcp": 9, "onprem": 3}
+ROOM = {"aws": 4, "gcp": 64, "onprem": 2}
+POOL = NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 8000, "pods": 110})
+
+
+def node(name, **amounts):
+    """A node with cpu, memory or gpu."""
+    named = {"gpu": "nvidia.com/gpu"}
+    stated = {named.get(key, key): str(value) for key, value in amounts.items()}
+    return NodeObserved(
+        name=name, allocatable=parse_all({"memory": "64Gi", "pods": "110", **stated})
+    )
+
+
+def federation(**clusters):
+    """The state of clusters with these nodes."""
+    joined = [Cluster(name=name, nodes=tuple(nodes)) for name, nodes in clusters.items()]
+    return Federation(joined, Policy()).state
+
+
+def job(pods=1, annotations=None, **requests):
+    """The templates of a Job; the first request by name."""
+    named = {"gpu": "nvidia.com/gpu"}
+    asked = {named.get(key, key): value for key, value in requests.items()}
+    main = {"name": "main", "resources": {"requests": asked}}
+    template = {"metadata": {"annotations": annotations or {}}, "spec": {"containers": [main]}}
+    spec = {"parallelism": pods, "template": template}
+    made = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": spec}
+    return pod_templates([made], "default")
+
+
+def ask(state, templates, source="a"):
+    """The only answer."""
+    (answer,) = try_pods(state, templates, source, KEYS)
+    return answer
+
+
+def test_pods_that_fit_would_start_and_each_is_booked():
+    state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=3)])
+    answer = ask(state, job(5, cpu=1))
+    assert answer.starts == {"a": 2, "b": 3}
+    assert not answer.waiting
+
+
+def test_what_does_not_fit_would_wait_and_smaller_requests_would_not():
+    state = federation(a=[node("n", cpu=8, gpu=2)], b=[node("n", cpu=8, gpu=4)])
+    answer = ask(state, job(1, cpu=1, gpu=8))
+    assert (answer.waiting, answer.ever) == (1, False)
+    assert answer.smaller == {"cpu": 1000, "nvidia.com/gpu": 4}
+    again = ask(state, job(1, cpu=1, gpu=4))
+    assert again.starts == {"b": 1}
+
+
+def test_the_suggestion_counts_all_pods_that_would_wait():
+    state = federation(a=[node("n", cpu=64, gpu=8)])
+    answer = ask(state, job(4, cpu=1, gpu=8))
+    assert (dict(answer.starts), answer.waiting, answer.ever) == ({"a": 1}, 3, True)
+    assert answer.smaller == {"cpu": 1000, "nvidia.com/gpu": 2}
+
+
+def test_a_pinned_pod_asks_one_cluster():
+    state = federation(a=[node("n", cpu=1)], b=[node("n", cpu=9)])
+    pinned = {KEYS.elect: "", KEYS.clustername: "a"}
+    answer = ask(state, job(1, pinned, cpu=2))
+    assert answer.waiting
+    assert not answer.ever
+    texts = {row.cluster: row.verdict for row in answer.verdicts}
+    assert texts["b"].reason == "pinned-elsewhere"
+
+
+def test_a_group_starts_whole_or_not_at_all():
+    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2)])
+    answer = ask(state, job(3, group, cpu=1))
+    assert (answer.starts, answer.waiting) == ({}, 3)
+    assert answer.smaller == {"cpu": 600}
+
+
+def test_smaller_members_do_not_complete_a_group():
+    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    answer = ask(federation(a=[node("n", cpu=9)]), job(2, group, cpu=3))
+    assert (answer.waiting, answer.group, answer.smaller) == (2, Incomplete(size=3), None)
+
+
+def test_members_beyond_the_size_of_a_group_start_too():
+    group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
+    answer = ask(federation(a=[node("n", cpu=9)]), job(5, group, cpu=1))
+    assert (answer.starts, answer.waiting) == ({"a": 5}, 0)
+
+
+def test_an_urgent_pod_starts_where_others_would_leave():
+    urgent = ObjectObserved(kind="PriorityClass", name="urgent", value="1000")
+    busy = [pod(f"p{n}", "n", 1000, priority=n) for n in range(4)]
+    state = federation(a=[node("n", cpu=4), urgent, *busy], b=[node("n", cpu=1), urgent])
+    (template,) = job(3, cpu=1)
+    template = template._replace(spec={**template.spec, "priorityClassName": "urgent"})
+
+    answer = ask(state, [template])
+
+    assert (answer.starts, answer.preempts, answer.waiting) == ({"a": 2, "b": 1}, {"a": 2}, 0)
+    (data,) = answer_data([answer], "a", KEYS)
+    assert data["preempts"] == {"a": 2}
+    assert data["text"].startswith(
+        "would start now: 2 in a, 1 in b; would preempt less important pods: 2 in a\n"
+    )
+
+
+def test_pods_that_wait_already_come_first():
+    state = federation(a=[node("n", cpu=2)])
+    assert ask(state, job(1, cpu=2)).starts == {"a": 1}
+    assert ask(state, job(2, cpu=1)).waiting == 2
+
+
+def test_the_answer_is_that_of_the_scheduler_for_thousands():
+    state = federation(a=[node(f"n{i}", cpu=64, pods=100) for i in range(60)])
+    assert ask(state, job(5000, cpu="100m")).starts == {"a": 5000}
+
+
+def test_a_wrong_cluster_is_refused():
+    state = federation(a=[node("n", cpu=1)])
+    assert source_of(state, "") == "a"
+    with pytest.raises(BadSettings, match="but in a"):
+        source_of(state, "x")
+
+
+def test_a_cluster_that_can_add_a_node_is_no_start():
+    state = federation(a=[node("n", cpu=1), POOL])
+
+    answer = ask(state, job(2, cpu=3))
+
+    assert (answer.starts, answer.grows, answer.waiting) == ({}, {("a", "big"): 2}, 2)
+    assert not answer.verdicts
+
+
+def test_objects_with_the_same_name_are_different_pods():
+    state = federation(a=[node("n", cpu=3)])
+    first, second = (job(2, cpu=1)[0]._replace(metadata={"namespace": "default"}) for _ in "ab")
+
+    answers = try_pods(state, [first, second], "a", KEYS)
+
+    assert [answer.starts for answer in answers] == [{"a": 2}, {"a": 1}]
+
+
+def test_a_pool_that_is_asked_later_or_is_full_could_run_it():
+    joined = [Cluster(name="a", nodes=(POOL,))]
+    later = Federation(joined, Policy(grow_after_s=60)).state
+    answer = ask(later, job(1, cpu=3))
+    assert (answer.waiting, answer.grows, answer.ever) == (1, {}, True)
+
+    answer = ask(federation(a=[POOL]), job(5, cpu=3))
+    assert (answer.waiting, answer.grows, answer.ever) == (5, {("a", "big"): 2}, True)
+    assert not ask(federation(a=[POOL]), job(1, cpu=9)).ever
+
+
+def test_a_service_account_of_the_same_files_is_there_when_the_pods_are():
+    account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "build"}}
+    template = job(1, cpu=1)[0]
+    template = template._replace(spec={**template.spec, "serviceAccountName": "build"})
+    assert not ask(federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)]), [template]).ever
+
+    for documents in [account], [None, {"items": 3}, {"kind": "List", "items": ["", account]}]:
+        state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)])
+        create_accounts(state, documents, "a", "default")
+        assert ask(state, [template]).starts == {"a": 1}
+
+
+def test_devices_are_counted_by_the_claim_templates_of_the_same_files():
+    name = "deviceclass.resource.kubernetes.io/gpu"
+    request = {"name": "r", "exactly": {"deviceClassName": "gpu"}}
+    claims = {
+        "kind": "ResourceClaimTemplate",
+        "metadata": {"name": "one-gpu"},
+        "spec": {"spec": {"devices": {"requests": [request]}}},
+    }
+    spec = {
+        "containers": [{"name": "c", "image": "i"}],
+        "resourceClaims": [{"name": "g", "resourceClaimTemplateName": "one-gpu"}],
+    }
+    pods = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "p"}, "spec": spec}
+    state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2, **{name: 1})])
+
+    answer = ask(state, pod_templates([pods, claims], "default"))
+
+    assert answer.starts == {"b": 1}
+
+
+def priced(policy=None):
+    """Clusters with these prices and cores, labelled as agents label them."""
+    clusters = []
+    for name, price in PRICES.items():
+        machine = node("n", cpu=ROOM[name])
+        machine.labels.update({CLUSTER_LABEL: name, "price": str(price)})
+        clusters.append(Cluster(name=name, nodes=(machine,)))
+    return Federation(clusters, policy or Policy()).state
+
+
+def section(heading):
+    """A section's text."""
+    return PAGE.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
+def test_the_example_of_rules_prefers_a_cluster_and_limits_the_price():
+    (rules,) = re.findall(r"```yaml\n(.*?)```", section("Rules for clusters"), re.DOTALL)
+    (template,) = job(7, cpu=1)
+    chosen = template._replace(spec={**template.spec, **yaml.safe_load(rules)})
+
+    assert ask(priced(), [template], "gcp").starts == {"gcp": 7}
+    answer = ask(priced(), [chosen], "gcp")
+    assert (answer.starts, answer.waiting) == ({"onprem": 2, "aws": 4}, 1)
+
+
+def test_the_cheapest_cluster_with_room_is_next():
+    assert "| `cheapest` | the cluster with the lowest `price`" in section("Policies")
+
+    found = ask(priced(Policy(score="cheapest")), job(7, cpu=1), "gcp").starts
+    assert found == {"onprem": 2, "aws": 4, "gcp": 1}

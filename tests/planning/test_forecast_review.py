@@ -1,0 +1,62 @@
+"""Forecasts that a log would have given, beside what happened."""
+
+import json
+
+import pytest
+
+from mcs import cli
+from mcs.events.forecasts import Forecast
+from mcs.log.reader import Ends, fold
+from mcs.planning.forecast_review import Review, Reviewing, Score, score
+from tests.log_builder import node
+from tests.planning.histories import Working
+from tests.stored_log import StoredLog, exported
+
+
+@pytest.fixture(scope="module")
+def world():
+    """A node for one pod; each runs for a minute, and every third one comes too early."""
+    made = Working()
+    made.join("c1", node("n1", cpu=1000))
+    for number in range(36):
+        made.submit("c1", (str(number), 60, 1000))
+        made.wait(90 if number % 3 == 1 else 40 if number % 3 == 0 else 80)
+    return made
+
+
+async def test_each_forecast_stands_beside_what_happened(world):
+    log, state = StoredLog.of(world), Reviewing(every_s=0)
+    await fold(log, state, await Ends.of(log))
+    reviews = state.reviews
+    assert len(reviews) > 6
+    assert all(each.placed and 19 < each.waited_s < 61 for each in reviews)
+    known = [each for each in reviews if each.forecast.likely_s is not None]
+    assert score(reviews, "within_s") == Score(held=len(known), of=len(known))
+
+
+def test_who_still_waits_counts_once_the_time_is_over():
+    def review(waited_s, *, placed):
+        made = Forecast(likely_s=60)
+        pod = {"source": "c1", "namespace": "default", "name": "p", "made_ns": 0}
+        return Review(**pod, forecast=made, waited_s=waited_s, placed=placed)
+
+    cases = [(50, True), (70, True), (50, False), (70, False)]
+    found = [review(waited_s, placed=placed) for waited_s, placed in cases]
+    assert [each.held(60) for each in found] == [True, False, None, False]
+    assert score(found, "likely_s") == Score(held=1, of=3)
+    assert score(found, "within_s") == Score(held=0, of=0)
+
+
+def test_status_prints_how_often_they_held(world, tmp_path, capsys):
+    log = exported(world, tmp_path / "log")
+    for options in ([], ["--json"]):
+        with pytest.raises(SystemExit) as end:
+            cli.main(["status", "--forecasts", "--log", log, *options])
+        assert not end.value.code
+        text = capsys.readouterr().out
+        if options:
+            found = json.loads(text)
+            assert found["within"]["held"] == found["within"]["of"] > 3
+            assert found["forecasts"][-1]["forecast"]["likely_s"] > 0
+        else:
+            assert "held (100%)" in text

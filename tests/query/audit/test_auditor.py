@@ -1,0 +1,74 @@
+"""The auditor takes one message at a time and reports its position."""
+
+import pytest
+
+from mcs.events.checkpoints import Checkpoint
+from mcs.ports import Stored
+from mcs.query.audit.auditor import Auditor, VerificationFailed
+from mcs.query.audit.findings import Flaw
+from tests.log_builder import World, node
+
+
+def world():
+    made = World()
+    made.join("c1", node("n1"))
+    made.mark()
+    return made
+
+
+def audited(made):
+    """An auditor after all but the last decision."""
+    auditor = Auditor(end=len(made.observations))
+    *before, last = [
+        Stored(sequence, subject, 0, data) for sequence, subject, data, _ in made.decisions
+    ]
+    for stored in before:
+        auditor.decide(stored, auditor.open(stored))
+    for message in made.observations:
+        auditor.observe(Stored(*message))
+    return auditor, last
+
+
+def test_the_checkpoint_covers_the_log_so_far():
+    made = world()
+    auditor, stored = audited(made)
+    auditor.decide(stored, auditor.open(stored))
+
+    assert auditor.checkpoint == Checkpoint(made.state.decided, made.state.observed)
+    assert auditor.settle().checkpoint == auditor.checkpoint
+
+
+def test_a_cycle_counts_after_it_was_verified():
+    auditor, stored = audited(world())
+    assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 0)
+
+    auditor.decide(stored, auditor.open(stored))
+
+    assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 1)
+
+
+def test_a_cycle_with_more_observations_than_it_was_based_on_differs():
+    made = world()
+    auditor, stored = audited(made)
+    message = (len(made.observations) + 1, "mcs.obs._clock", made.now_ns, b"{}")
+    auditor.observe(Stored(*message))
+
+    with pytest.raises(VerificationFailed) as caught:
+        auditor.decide(stored, auditor.open(stored))
+
+    assert caught.value.difference.flaw is Flaw.DECISION
+
+
+def test_only_the_first_differences_are_listed_and_the_rest_counted():
+    made = world()
+    _, subject, _, data = made.observations[-1]
+    for number in range(30):
+        made.store(subject, data.replace(b'"events"', b'"at":"%d","events"' % number))
+    auditor = Auditor(end=len(made.observations))
+    for message in made.observations:
+        auditor.observe(Stored(*message))
+
+    found = auditor.settle()
+
+    assert len(found.differences) == 20
+    assert found.more == 10

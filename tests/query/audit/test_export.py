@@ -1,0 +1,206 @@
+"""Exports: refusals leave the folder unchanged; progress; both streams fit together."""
+
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.adapters.archive.format import MANIFEST
+from mcs.adapters.archive.reader import open_folder
+from mcs.adapters.archive.writer import open_archive
+from mcs.adapters.process.clock import SystemClock
+from mcs.errors import BadSnapshot, LogLost, Unavailable
+from mcs.log.reader import Ends, fold
+from mcs.projections.state import State
+from mcs.query.audit.export import export
+from mcs.query.audit.verify import verify
+from mcs.testing.snapshots import MemorySnapshots
+from tests.adapters.archive.exports import DEC, OBS, broker, export_of, fill, read_all, stored
+from tests.log_builder import World, node, proxy
+from tests.stored_log import StoredLog
+
+pytestmark = pytest.mark.real_time  # exports are compressed and written in threads
+
+
+async def refused(made, folder):
+    """The error of a refused export; checks that the folder is unchanged."""
+    before = {path.name: path.read_bytes() for path in folder.iterdir()}
+    with pytest.raises(LogLost) as error:
+        await export_of(made, folder)
+    assert {path.name: path.read_bytes() for path in folder.iterdir()} == before
+    assert str(folder) in str(error.value)
+    return str(error.value)
+
+
+async def test_an_export_into_the_folder_of_another_log_is_rejected(tmp_path):
+    await export_of(broker(3, 3), tmp_path)
+
+    why = await refused(broker(9, 9, identity="other"), tmp_path)
+    assert "another log" in why and "test-observations" in why and "other-observations" in why
+
+
+async def test_an_export_of_a_log_that_lost_its_end_is_rejected(tmp_path):
+    made = broker(9, 9)
+    await export_of(made, tmp_path)
+    made.lose_tail(OBS, 7)
+
+    why = await refused(made, tmp_path)
+    assert "OBSERVATIONS ends at 7" in why and "messages 8 to 9 (the newest of 20" in why
+
+
+async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_path):
+    made = broker(9, 9)
+    await export_of(made, tmp_path)
+    made.lose_tail(DEC, 4)
+    made.store([("mcs.dec.c1.c1", b"another history") for _ in range(6)])
+
+    why = await refused(made, tmp_path)
+    assert "DECISIONS differs from the export" in why
+    assert "message 6, or earlier, after 3" in why
+
+
+async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp_path):
+    made = broker(9)
+    await export_of(made, tmp_path)
+    fill(made, 5)
+    made.trim(OBS, 12)
+
+    assert "messages 10 to 11 were trimmed" in await refused(made, tmp_path)
+
+
+async def test_a_trim_of_exported_messages_is_no_loss(tmp_path):
+    made = broker(9, 1)
+    await export_of(made, tmp_path)
+    whole = stored(made)[OBS]
+    made.trim(OBS, 8)
+    fill(made, 2)
+    await export_of(made, tmp_path)
+    assert (await read_all(tmp_path))[OBS] == whole + stored(made)[OBS][-2:]
+
+    made.trim(OBS, 12)
+    await export_of(made, tmp_path)
+    assert len((await read_all(tmp_path))[OBS]) == 11
+
+
+async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
+    made = broker(9, 2)
+    log = made.connect()
+    with open_archive(tmp_path, SystemClock(), segment_messages=3) as archive:
+
+        def cut(copied):
+            fill(made, 1)
+            log.closed = True
+            for reader in log.readers:
+                reader.fail(Unavailable("gone"))
+            log.cut()
+
+        with pytest.raises(Unavailable):
+            await export(log, archive, cut)
+    assert len((await read_all(tmp_path))[OBS]) == 9
+    await export_of(made, tmp_path)
+    assert await read_all(tmp_path) == stored(made)
+
+
+async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path):
+    made = broker(2500, 3)
+    reports = []
+    log = made.connect()
+    with open_archive(tmp_path, SystemClock()) as archive:
+        copied = await export(log, archive, reports.append)
+
+    steps = [(each.stream, each.messages, each.total, each.last) for each in reports]
+    assert steps == [
+        (OBS, 1000, 2500, 1000),
+        (OBS, 2000, 2500, 2000),
+        (OBS, 2500, 2500, 2500),
+        (DEC, 3, 3, 3),
+    ]
+    assert [each.bytes for each in copied] == [
+        sum(len(each.data) for each in made.streams[stream].messages) for stream in (OBS, DEC)
+    ]
+
+
+async def test_messages_stored_during_an_export_are_left_to_the_next_one(tmp_path):
+    made = broker(5, 3)
+    log = made.connect()
+    with open_archive(tmp_path, SystemClock()) as archive:
+        await export(log, archive, lambda _: fill(made, 3, 3))
+        assert [archive.archived(stream).info.last for stream in (OBS, DEC)] == [5, 3]
+    await export_of(made, tmp_path)
+    assert await read_all(tmp_path) == stored(made)
+
+
+class Growing(StoredLog):
+    """A log that stores its last decision just after the first request for its end."""
+
+    asked = False
+
+    async def info(self, stream):
+        found = await super().info(stream)
+        if stream is DEC and not self.asked:
+            self.asked = True
+            return msgspec.structs.replace(found, last=found.last - 1)
+        return found
+
+
+async def test_a_decision_named_by_an_exported_heartbeat_is_exported_too(tmp_path):
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.mark()
+    world.heartbeat("c1", decision=world.state.decided)
+    with open_archive(tmp_path, SystemClock()) as archive:
+        await export(Growing.of(world), archive)
+
+    found = await verify(open_folder(tmp_path), now_s=0)
+
+    assert found.clean, found.differences
+
+
+async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    world.cycle()
+    made = broker()
+    for _, subject, _, data in world.observations:
+        made.store([(subject, data)])
+    for _, subject, data, _ in world.decisions:
+        made.store([(subject, data)])
+    await export_of(made, tmp_path)
+    live, read = State(), State()
+    log = made.connect()
+    await fold(log, live, await Ends.of(log))
+    folder = open_folder(tmp_path)
+    await fold(folder, read, await Ends.of(folder))
+
+    assert read.digest() == live.digest()
+    assert (tmp_path / MANIFEST).exists()
+
+
+class Killed(BaseException):
+    """Stands for the end of the process."""
+
+
+@pytest.mark.parametrize("problem", [Unavailable("no answer"), BadSnapshot("none"), Killed()])
+async def test_a_second_run_adds_the_base_that_the_first_one_did_not_get(tmp_path, caplog, problem):
+    made = broker(9, 9)
+    made.trim(DEC, 5)
+    bucket = {"base-000000000004": b"the state there"}
+
+    class Failing(MemorySnapshots):
+        async def load(self, name):
+            raise problem
+
+    async def run(snapshots):
+        with open_archive(tmp_path, SystemClock()) as archive:
+            await export(made.connect(), archive, snapshots=snapshots)
+
+    with contextlib.suppress(Killed):
+        await run(Failing(bucket))
+        assert "begins with decision 5, and lacks the state there" in caplog.text
+    await run(MemorySnapshots(bucket))
+
+    log = open_folder(tmp_path)
+    assert await log.snapshots.load("base-000000000004") == b"the state there"
+    assert log.manifest.missing == 0
+    assert len((await read_all(tmp_path))[DEC]) == 5

@@ -1,0 +1,97 @@
+"""The chains of DECISIONS are verified without a state, also after a trimmed head."""
+
+import msgspec
+import pytest
+
+from mcs.events.event import LogPosition
+from mcs.ports import Stored
+from mcs.query.audit.findings import Flaw
+from mcs.query.audit.frame_chain import FrameChain, FrameError
+from tests.log_builder import World, node, proxy
+
+
+def frames():
+    """A claim, a cycle of two frames, a mark."""
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    world.cycle()
+    world.mark()
+    return [
+        (Stored(sequence, subject, 0, data), frame)
+        for sequence, subject, data, frame in world.decisions
+    ]
+
+
+GOOD = frames()
+END = GOOD[-1][1].based_on
+
+
+def chain_after(count, head=1):
+    chain = FrameChain(head)
+    for stored, frame in GOOD[head - 1 : count]:
+        chain.check(stored, frame, end=END)
+        chain.add(stored, frame)
+    return chain
+
+
+def broken(count, **fields):
+    """The finding for the frame after ``count`` good ones, with fields changed."""
+    stored, frame = GOOD[count]
+    with pytest.raises(FrameError) as caught:
+        chain_after(count).check(stored, msgspec.structs.replace(frame, **fields), end=END)
+    return caught.value
+
+
+def test_an_unchanged_chain_is_valid():
+    chain = chain_after(len(GOOD))
+
+    assert chain.decided.sequence == len(GOOD) == 4
+    assert (chain.cycle, chain.based_on, chain.whole()) == (3, END, "")
+
+
+def test_a_chain_is_valid_from_any_head():
+    for head in range(1, len(GOOD) + 1):
+        assert chain_after(len(GOOD), head).decided.sequence == len(GOOD)
+
+
+def test_an_incomplete_cycle_is_reported():
+    assert chain_after(2).unfinished
+    assert chain_after(2).whole() == "cycle 2 has 1 of its 2 frames"
+
+
+@pytest.mark.parametrize(
+    ("count", "fields", "flaw", "words"),
+    [
+        (
+            1,
+            {"previous": "x"},
+            Flaw.CHAIN,
+            "has x as the digest of the frame before it, which is",
+        ),
+        (0, {"previous": "x"}, Flaw.CHAIN, "which is none"),
+        (
+            3,
+            {"previous_on_subject": LogPosition()},
+            Flaw.SUBJECT,
+            "before it on mcs.dec._._: it names none, the log has 1 (",
+        ),
+        (1, {"cycle": 3}, Flaw.CYCLE, "cycle 3 of term 1 is in the place of cycle 2 of term 1"),
+        (1, {"term": 2}, Flaw.CYCLE, "cycle 2 of term 2 is in the place of cycle 2 of term 1"),
+        (1, {"index": 1}, Flaw.CYCLE, "follows cycle 1, but does not continue it"),
+        (2, {"index": 0}, Flaw.INCOMPLETE, "cycle 2 has 1 of its 2 frames, then cycle 2 begins"),
+        (2, {"state_digest": "x"}, Flaw.CYCLE, "(index 1 of 2) follows cycle 2"),
+        (3, {"based_on": 1}, Flaw.BASED_ON, f"the cycle before it on the later {END}"),
+        (3, {"based_on": 99}, Flaw.BASED_ON, f"but OBSERVATIONS ends at {END}: its end is missing"),
+    ],
+)
+def test_each_break_of_the_chain_has_its_flaw(count, fields, flaw, words):
+    found = broken(count, **fields)
+
+    assert found.flaw is flaw
+    assert words in found.words
+
+
+def test_a_finding_has_the_expected_frame():
+    assert broken(1, previous="x").expected == GOOD[1][0].data
+    assert broken(2, state_digest="x").expected == GOOD[2][0].data

@@ -1,0 +1,66 @@
+"""Two frames are shown by the fields in which they differ, and no others."""
+
+import json
+
+from mcs.query.audit.frame_diff import Field, differing
+
+
+def of(left, right):
+    return differing(json.dumps(left).encode(), json.dumps(right).encode())
+
+
+def test_equal_frames_do_not_differ():
+    assert of({"a": 1}, {"a": 1}) == ()
+
+
+def test_a_frame_without_a_counterpart_has_no_differences():
+    assert differing(None, b"{}") == ()
+
+
+def test_only_differing_fields_are_shown_with_their_paths():
+    left = {"cycle": 3, "last": {"sequence": 1}, "events": [{"type": "a"}, {"uid": "u1"}]}
+    right = {"cycle": 3, "last": {"sequence": 2}, "events": [{"type": "a"}, {"uid": "u2"}]}
+
+    assert of(left, right) == (
+        Field("last.sequence", "1", "2"),
+        Field("events[1].uid", '"u1"', '"u2"'),
+    )
+
+
+def test_a_field_on_one_side_only_is_empty_on_the_other():
+    assert of({"events": [1]}, {"events": [1, 2], "more": True}) == (
+        Field("events[1]", "", "2"),
+        Field("more", "", "true"),
+    )
+
+
+def test_true_differs_from_1():
+    assert of({"a": 1}, {"a": True}) == (Field("a", "1", "true"),)
+
+
+def test_long_texts_are_shortened_around_their_difference():
+    (field,) = of({"a": "x" * 500 + "1" + "y" * 500}, {"a": "x" * 500 + "2" + "y" * 500})
+
+    assert len(field.expected) < 80
+    assert field.expected.startswith("…xxx")
+    assert "x1y" in field.expected
+    assert "x2y" in field.found
+
+
+def test_equal_data_in_different_bytes_is_shown_as_bytes():
+    (field,) = differing(b'{"a":1}', b'{"a": 1}')
+
+    assert field == Field("(bytes)", '{"a":1}', '{"a": 1}')
+
+
+def test_invalid_json_is_shown_as_bytes():
+    (field,) = differing(b'{"a":1}', b"\xff{")
+
+    assert (field.path, field.found) == ("(bytes)", "\\xff{")
+
+
+def test_a_long_list_of_fields_is_shortened():
+    fields = of({str(n): 0 for n in range(100)}, {str(n): 1 for n in range(100)})
+
+    assert len(fields) == 41
+    assert fields[-1].path == "… and 60 more"

@@ -1,0 +1,120 @@
+"""The report of ``mcs verify``: what was checked, each difference, and its meaning."""
+
+import io
+
+import msgspec
+import pytest
+from rich.console import Console
+
+from mcs.events.checkpoints import Checkpoint
+from mcs.ports import Stream
+from mcs.query.audit.findings import CheckpointCheck, Counts, Difference, Findings, Flaw
+from mcs.query.audit.report import EXIT_CODES, Verdict, report, verdict_of, verdict_view
+
+DIFFERENCE = Difference(
+    flaw=Flaw.DECISION,
+    stream=Stream.DECISIONS,
+    sequence=7,
+    subject="mcs.dec._._",
+    cycle=4,
+    words="cycle 4 has other decisions than those derived from the log",
+    expected=b'{"cycle":4,"events":[{"type":"scheduler.heartbeat"}]}',
+    found=b'{"cycle":4,"events":[{"type":"cluster.lost"}]}',
+)
+
+
+def findings(**fields):
+    counts = Counts(observations=900, decision_frames=100, decisions=120, cycles=80, derived=79)
+    fields.setdefault("counts", counts)
+    return Findings(cycle=80, newest_s=1.0, **fields)
+
+
+def shown(found, **options):
+    console = Console(file=io.StringIO(), width=100, color_system=None)
+    led = [()] * len(found.differences)
+    console.print(verdict_view(found, led, seconds=2.0, **options))
+    return console.file.getvalue()
+
+
+def test_the_report_of_a_clean_log():
+    text = shown(findings())
+
+    assert verdict_of(findings()) is Verdict.CLEAN
+    assert "Clean: no gap up to cycle 80, and every decision was derived again." in text
+    assert "500 messages/s in 2.0s" in text
+    assert "The live scheduler's state at cycle 80 equals the replayed state." in text
+    assert "--expect" in text
+
+
+@pytest.mark.parametrize(
+    ("counts", "words"),
+    [
+        ({"other_rules": {9: 3}}, "of rules 9"),
+        ({"chain_only": 5}, "their observations were trimmed"),
+    ],
+)
+def test_a_log_with_cycles_that_cannot_be_derived_is_partly_verified(counts, words):
+    found = findings(counts=Counts(cycles=80, **counts))
+    text = shown(found)
+
+    assert verdict_of(found) is Verdict.PARTIAL
+    assert words in text
+    assert "Partial: no gap up to cycle 80, but not every decision was derived again." in text
+    assert "could not be compared" in text
+
+
+def test_a_difference_is_shown_with_both_versions():
+    text = shown(findings(differences=[DIFFERENCE], more=2))
+
+    assert "✗ cycle 4 has other decisions than those derived from the log" in text
+    assert 'events[0].type   "scheduler.heartbeat"   "cluster.lost"' in text
+    assert "and 2 more differences" in text
+    assert "Differs at DECISIONS 7, after cycle 80." in text
+
+
+@pytest.mark.parametrize(
+    ("held", "words"),
+    [
+        (CheckpointCheck.AGREES, "The log contains the expected checkpoint."),
+        (CheckpointCheck.DIFFERS, "The log does not contain the expected checkpoint."),
+        (CheckpointCheck.MANIFEST, "The log contains its manifest's checkpoint."),
+        (
+            CheckpointCheck.NOT_REACHED,
+            "The expected checkpoint is after the difference: not compared.",
+        ),
+        (CheckpointCheck.OUT_OF_REACH, "older than the log's head"),
+    ],
+)
+def test_the_result_for_the_expected_checkpoint_is_printed(held, words):
+    assert words in shown(findings(checkpoint_check=held))
+
+
+@pytest.mark.parametrize(
+    ("newest_s", "exported", "words"),
+    [
+        (None, False, "No scheduler has written to this log yet."),
+        (90.0, False, "No scheduler is active: the newest cycle is 1m 30s old."),
+        (90.0, True, "An exported log has no live scheduler to compare with."),
+    ],
+)
+def test_a_missing_live_scheduler_is_reported(newest_s, exported, words):
+    found = findings()
+    found.newest_s = newest_s
+
+    assert words in shown(found, exported=exported)
+
+
+def test_each_verdict_has_its_own_exit_code():
+    assert {EXIT_CODES[verdict] for verdict in Verdict} == {0, 7, 8}
+
+
+def test_a_report_can_be_encoded_as_json():
+    made = report(findings(differences=[DIFFERENCE]), [()], seconds=2.0)
+    found = msgspec.json.decode(msgspec.json.encode(made))
+
+    assert found["verdict"] == "differs"
+    assert found["differences"][0]["fields"] == [
+        {"path": "events[0].type", "expected": '"scheduler.heartbeat"', "found": '"cluster.lost"'}
+    ]
+    assert found["decisions_rate"] == 60
+    assert found["checkpoint"] == str(Checkpoint())

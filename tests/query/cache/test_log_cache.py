@@ -1,0 +1,230 @@
+"""The past of a log: each moment is the state that the scheduler had, however the log was read."""
+
+import asyncio
+
+import msgspec
+import pytest
+
+from mcs.errors import LogLost
+from mcs.events.observations import Phase
+from mcs.log.moments import Moment
+from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.snapshot_format import pack
+from mcs.log.snapshots import name_of
+from mcs.ports import Stream
+from mcs.projections.state import State
+from mcs.projections.usage import hours, plus
+from mcs.query.cache import log_cache as module
+from mcs.query.cache.log_cache import Past
+from mcs.testing.fork import InlineFork
+from mcs.testing.snapshots import MemorySnapshots
+from tests.log_builder import World, delegate, node, proxy
+from tests.support.logs import WorldLog
+
+
+@pytest.fixture(autouse=True)
+def small(monkeypatch):
+    monkeypatch.setattr(module, "_FOLDED", 10)
+    monkeypatch.setattr(module, "_LOOK_S", 0.01)
+
+
+def history():
+    world = World()
+    world.join("c1", node("n1"))
+    for number in range(30):
+        world.proxies("c1", proxy(f"u{number}"))
+        world.tick(60)
+        world.cycle()
+        if number < 4:
+            running = delegate(f"u{number}.1", node="n1", phase=Phase.RUNNING, started=True)
+            world.delegates("c1", "c1", running)
+    world.mark()
+    return world
+
+
+async def cycles_of(log):
+    """The position at which each cycle was decided."""
+    found = []
+    state = TracingState(lambda state, _: found.append(Ends.in_state(state)))
+    await fold(log, state, await Ends.of(log))
+    return found
+
+
+async def snapshots_at(log, *positions):
+    """Snapshots as a scheduler stored them at these positions, oldest first."""
+    snapshots = MemorySnapshots()
+    infos = {stream: await log.info(stream) for stream in Stream}
+    for ends in positions:
+        state = State()
+        await fold(log, state, ends)
+        name = name_of(ends.decisions, base=False)
+        await snapshots.save(name, pack(state, infos, 0.0))
+    return snapshots
+
+
+async def check_moments(log, past):
+    cycles = await cycles_of(log)
+    for ends in [*cycles[::-3], *cycles[::3]]:
+        expected = State()
+        await fold(log, expected, ends)
+        assert (await past.at(ends)).digest() == expected.digest()
+
+
+async def test_each_moment_is_the_state_that_the_scheduler_had():
+    log = WorldLog(history()).connection
+    past = Past(log, None, InlineFork())
+    await past.follow(live=False)
+    assert len(past._stretches[0].kept) > 3
+    await check_moments(log, past)
+
+
+async def test_the_present_comes_first_and_the_past_behind_it_newest_first():
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    past = Past(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
+    seen = []
+    following = asyncio.create_task(past.follow(live=True))
+    while past.read < 1.0:
+        await past.changed.wait()
+        if past.current:
+            assert past.state.position == (await Ends.of(log)).total
+            seen.append(past._stretches[0].begin.decisions)
+    assert list(dict.fromkeys(seen)) == [cycles[20].decisions, cycles[8].decisions, 0]
+
+    await check_moments(log, past)
+    whole = Past(log, None, InlineFork())
+    await whole.follow(live=False)
+    times, expected = ([each[0] for each in decoded(one)] for one in (past, whole))
+    assert set(times) >= set(expected)
+    assert times == sorted(times)
+    assert past.line().marks == whole.line().marks
+    assert past.line().begins_ms == whole.line().begins_ms == 1_700_000_000_000
+    following.cancel()
+    await asyncio.wait([following])
+
+
+def decoded(past, *span):
+    return msgspec.json.decode(msgspec.json.encode(past.line(*span).samples))
+
+
+async def test_a_moment_that_is_not_read_yet_is_awaited():
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    past = Past(log, await snapshots_at(log, cycles[20]), InlineFork())
+    asked = asyncio.create_task(past.at(cycles[3]))
+    await past.follow(live=False)
+    assert (await asked).position == cycles[3].total
+
+
+async def test_the_time_line_has_what_ran_what_waited_and_what_happened_to_clusters():
+    past = Past(WorldLog(history()).connection, None, InlineFork())
+    await past.follow(live=False)
+
+    assert [(each.cluster, each.what) for each in past.line().marks] == [("c1", "joined")]
+    samples = decoded(past)
+    assert samples[-1][1:] == [24, {"c1": 5}]  # the newest has just come
+    part = decoded(past, samples[4][0], samples[9][0])
+    assert part == samples[4:10]
+
+
+async def test_what_is_remembered_has_a_limited_size(monkeypatch):
+    monkeypatch.setattr(module, "KEPT_BYTES", 10_000)
+    monkeypatch.setattr(module, "SAMPLED_BYTES", 300)
+    monkeypatch.setattr(module, "INDEXED", 20)
+    log = WorldLog(history()).connection
+    past = Past(log, None, InlineFork())
+    await past.follow(live=False)
+    (stretch,) = past._stretches
+    assert sum(len(each.data) for each in stretch.kept) <= 10_000
+    assert stretch.samples.size <= 300
+    assert len(stretch.index) <= 20
+    await check_moments(log, past)
+
+
+async def test_it_goes_on_with_another_connection():
+    world = history()
+    half = WorldLog(world)
+    log = half.connection
+    past = Past(log, None, InlineFork())
+    await past.follow(live=False)
+    before = past.state.position
+    await log.append([log_frame(world)])
+    past.reopen(half.broker.connect(), None)
+    await past.follow(live=False)
+    assert past.state.position == before + 1
+    assert len(past._stretches) == 1
+
+
+def log_frame(world):
+    world.tick()
+    _, subject, _, data = world.observations[-1]
+    return subject, data
+
+
+async def test_another_log_in_its_place_is_noticed():
+    past = Past(WorldLog(history()).connection, None, InlineFork())
+    await past.follow(live=False)
+    world = World()
+    world.mark()
+    past.reopen(WorldLog(world).connection, None)
+    with pytest.raises(LogLost, match="replaced, or has lost its end"):
+        await past.follow(live=False)
+
+
+async def test_what_was_trimmed_is_forgotten():
+    world = WorldLog(history())
+    log = world.connection
+    cycles = await cycles_of(log)
+    snapshots = await snapshots_at(log, cycles[20])
+    past = Past(log, snapshots, InlineFork())
+    await past.follow(live=False)
+    await log.trim(Stream.DECISIONS, cycles[20].decisions + 1)
+    await log.trim(Stream.OBSERVATIONS, cycles[20].observations + 1)
+
+    await check_late_moments(past, cycles)
+    assert all(kept.ends.decisions >= cycles[20].decisions for kept in kept_of(past))
+    assert decoded(past)[0][0] >= past.line().begins_ms > 1_700_000_000_000
+
+
+def kept_of(past):
+    return [kept for each in past._stretches for kept in each.kept]
+
+
+async def check_late_moments(past, cycles):
+    for ends in cycles[21::3]:
+        assert (await past.at(ends)).position == ends.total
+
+
+async def test_a_clock_that_goes_back_loses_nothing():
+    world = history()
+    world.tick(-3600)
+    for number in range(30, 40):
+        world.proxies("c1", proxy(f"u{number}"))
+        world.tick(60)
+        world.cycle()
+    log = WorldLog(world).connection
+    past = Past(log, None, InlineFork())
+    await past.follow(live=False)
+    await check_moments(log, past)
+    times = [each[0] for each in decoded(past)]
+    assert times == sorted(times)
+    assert past.state.backlog.proxies["u39"].deferred
+
+
+async def test_what_was_held_is_known_before_all_is_read():
+    log = WorldLog(history()).connection
+    cycles = await cycles_of(log)
+    snapshots = await snapshots_at(log, cycles[8], cycles[20])
+    whole, past = Past(log, None, InlineFork()), Past(log, snapshots, InlineFork())
+    await whole.follow(live=False)
+
+    async def held(past, begin, end):
+        moments = [Moment(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)]
+        before, after = [await past.used(each) for each in moments]
+        return hours(plus(after, before, -1))
+
+    spans = [(21, 28), (10, 25), (2, 28), (2, 5)]
+    asked = [asyncio.create_task(held(past, *span)) for span in spans]
+    await past.follow(live=False)
+    for span, answer in zip(spans, asked, strict=True):
+        assert await answer == await held(whole, *span) != []

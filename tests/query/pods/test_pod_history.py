@@ -1,0 +1,141 @@
+"""The history of a pod: steps, times between them, stages and attempts."""
+
+import pytest
+
+from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
+from mcs.query.pods.pod_history import Stage, history_of
+from tests.log_builder import delegate, node, proxy
+from tests.support.pod_lives import BORN_NS, NAMED, born, lines_in_time, whole_life
+
+
+def history(world, uid="u1", later_s=0):
+    lines, names = lines_in_time(world)
+    return history_of(uid, names.proxies[uid], lines, world.now_ns + later_s * 1_000_000_000)
+
+
+def seconds(found):
+    return {str(stage): round(each, 1) for stage, each in found.stages.items()}
+
+
+def test_a_history_goes_from_creation_to_end():
+    found = history(whole_life())
+
+    assert [str(step.stage) for step in found.steps] == [
+        *("waiting", "waiting", "placing", "starting", "running", "ending", "ended"),
+        *("ending", "ending", "ending", "ending", "over"),
+    ]
+    assert found.steps[0].line is None
+    assert found.steps[0].time_ns == BORN_NS
+    assert found.over
+
+
+def test_times_between_steps_add_up_to_the_whole():
+    found = history(whole_life(), later_s=1000)
+
+    assert [round(step.after_s, 1) for step in found.steps] == [
+        *(0.0, 2.0, 1.0, 1.0, 3.0, 10.0, 0.0, 60.0, 0.0, 4.0, 0.0, 0.0)
+    ]
+    assert sum(step.after_s for step in found.steps) == pytest.approx(found.total_s)
+
+
+def test_each_stage_has_its_time():
+    assert seconds(history(whole_life())) == {
+        "waiting": 3.0,
+        "placing": 1.0,
+        "starting": 3.0,
+        "running": 10.0,
+        "ending": 4.0,
+        "ended": 60.0,
+    }
+
+
+def test_the_last_stage_lasts_until_the_requested_time():
+    found = history(born(), later_s=100)
+
+    assert not found.over
+    assert seconds(found) == {"waiting": 102.0}
+
+
+def test_a_gated_pod_does_not_wait_yet():
+    world = born(proxy("u1", gates=("g",)))
+    world.tick(5)
+    world.proxies("c1", proxy("u1"))
+    world.tick(1)
+    world.cycle()
+
+    assert seconds(history(world)) == {"gated": 5.0, "waiting": 3.0, "placing": 0.0}
+
+
+def test_attempts_are_numbered():
+    world = born()
+    world.join("c2", node("n1", cpu=900))
+    world.cycle()
+    refused = DelegateRejected(placement="u1.1", reason="Forbidden", message="quota", **NAMED)
+    world.tick(2)
+    world.delegates("c1", "c1", refused)
+    world.tick(3)
+    world.cycle()
+
+    found = history(world)
+
+    assert [(step.attempt, str(step.stage)) for step in found.steps[2:]] == [
+        (1, "placing"),
+        (1, "waiting"),
+        (2, "placing"),
+    ]
+    assert found.attempts == 2
+    assert seconds(found)["placing"] == 2.0
+    assert seconds(found)["waiting"] == 5.0
+
+
+def test_a_withdrawal_before_another_attempt_is_no_end():
+    world = born()
+    world.join("c2", node("n1", cpu=500))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", problem="no room"))
+    world.tick(5, 8)
+    for name in ("c1", "c2"):
+        world.heartbeat(name)
+    (withdrawn, *_) = world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", deleting=True))
+    world.tick(1)
+    world.delegates("c1", "c1", DelegateGone(placement="u1.1", end=End.DELETED, **NAMED))
+
+    found = history(world)
+
+    assert withdrawn.unstarted_only
+    assert [str(step.stage) for step in found.steps[-3:]] == ["starting", "starting", "waiting"]
+
+
+def test_a_pod_that_vanishes_unobserved_ends():
+    world = born()
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
+    world.delegates("c1", "c1", DelegateGone(placement="u1.1", **NAMED))
+
+    assert history(world).steps[-1].stage is Stage.ENDING
+
+
+def test_pods_with_the_same_name_have_separate_histories():
+    world = whole_life()
+    world.proxies("c1", proxy("u2", name="pod-u1", created="2026-01-01T00:01:20Z"))
+
+    first, second = history(world, "u1"), history(world, "u2")
+
+    assert first.over
+    assert [step.line.sequence for step in second.steps if step.line] == [len(world.observations)]
+
+
+def test_a_clock_that_is_ahead_is_reported():
+    found = history(born(later_s=-30))
+
+    assert found.skew_s == pytest.approx(30, abs=0.1)
+    assert found.steps[1].after_s == 0.0
+
+
+@pytest.mark.parametrize("created", ["", "yesterday"])
+def test_without_a_creation_time_a_history_begins_with_the_first_observation(created):
+    found = history(born(proxy("u1", created=created)))
+
+    assert len(found.steps) == 1
+    assert found.steps[0].line is not None

@@ -1,0 +1,96 @@
+"""Scenes fit any terminal: rows that do not fit are summarised."""
+
+import io
+
+import pytest
+from rich.console import Console
+
+from mcs.query.status.live_panels import draw
+from mcs.query.status.live_scene import Gauge, Pair, Place, Scene
+from mcs.text.phrases import phrase
+
+
+def scene(clusters=2, nodes=3, pairs=5, **more):
+    def gauge(number):
+        return Gauge(node=f"n{number}", whole=1000, others=250, ours=250, booked=250, count=2)
+
+    places = [
+        Place(cluster=f"c{number}", gauges=tuple(gauge(each) for each in range(1, nodes + 1)))
+        for number in range(1, clusters + 1)
+    ]
+    each = Pair(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
+    return Scene(
+        title=phrase("the title"),
+        heading=phrase("the heading"),
+        places=tuple(places),
+        pairs=tuple([each] * pairs),
+        tail=tuple(phrase(f"event {number}") for number in range(100)),
+        tail_title="events: 100",
+        **more,
+    )
+
+
+def drawn(what, width=100, height=34):
+    console = Console(file=io.StringIO(), width=width, height=height, color_system=None)
+    console.print(draw(what, width, height))
+    return [line.rstrip() for line in console.file.getvalue().splitlines()]
+
+
+def test_a_bar_shows_use_by_others_by_delegates_bookings_and_free_cpu():
+    bar = next(line for line in drawn(scene()) if " n1 " in line).split()[2]
+
+    assert bar == "█" * 12 + "▒" * 5 + "░" * 6
+
+
+def test_proxies_are_shown_beside_their_delegates_below_the_clusters():
+    text = "\n".join(drawn(scene()))
+
+    assert text.index("the title") < text.index("the heading") < text.index(" c1 ")
+    assert "p       Running     →   c1            n1     Running" in text
+    assert "250m free 2 pods" in text
+    assert "event 99" in text
+
+
+@pytest.mark.parametrize("height", [20, 24, 34, 60])
+@pytest.mark.parametrize("width", [60, 80, 120, 200])
+@pytest.mark.parametrize(("clusters", "nodes", "pairs"), [(2, 3, 10), (1, 40, 500), (3, 9, 40)])
+def test_the_view_fits_the_terminal(clusters, nodes, pairs, width, height):
+    lines = drawn(scene(clusters, nodes, pairs), width, height)
+
+    spare = 0 if clusters == 1 or width >= 120 else 8  # at least two lines for each row of clusters
+    assert len(lines) <= height + spare
+    assert max(len(line) for line in lines) <= width
+    assert "event 99" in "\n".join(lines)
+
+
+def test_nodes_that_do_not_fit_are_summarised():
+    text = "\n".join(drawn(scene(clusters=1, nodes=40), height=24))
+
+    assert "free" in text
+    rest = next(line for line in text.splitlines() if "+" in line)
+    count = int(rest.split("+")[1].split()[0])
+    assert f"{count * 250}m free" in rest
+    assert f"{count * 2} pods" in rest
+
+
+def test_pods_that_do_not_fit_are_counted():
+    lines = drawn(scene(pairs=50), height=24)
+
+    shown = sum("→" in line for line in lines)
+    assert any(f"and {50 - shown} more: {50 - shown} Running" in line for line in lines)
+
+
+def test_the_note_about_a_cluster_is_on_its_border():
+    places = (Place(cluster="c1", gauges=(), note="lost"),)
+
+    assert any(" c1 lost " in line for line in drawn(scene_with(places)))
+
+
+def scene_with(places):
+    return Scene(
+        title=(), heading=(), places=places, pairs=(), tail=(), tail_title="events: 0", rows=3
+    )
+
+
+def test_a_scene_without_clusters_can_be_drawn():
+    assert any("events: 0" in line for line in drawn(scene_with(())))

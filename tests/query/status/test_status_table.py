@@ -1,0 +1,120 @@
+"""``mcs status`` as tables, at the width of a common terminal."""
+
+import io
+import re
+
+from rich.console import Console
+
+from mcs.events.observations import Phase, Verb
+from mcs.query.status.overview import overview
+from mcs.query.status.status_table import checkpoint_line, status_view
+from tests.log_builder import World, delegate, deleted, node, proxy
+
+
+def shown(world, width=80, **fields):
+    fields.setdefault("now_s", world.now_ns / 1e9)
+    console = Console(file=io.StringIO(), width=width, color_system=None)
+    console.print(status_view(overview(world.state, **fields)), crop=False)
+    return console.file.getvalue()
+
+
+def lost(c1="c1", c2="c2", name="pod-"):
+    """Cluster ``c2`` is lost: one pod runs there and is deleted, another waits."""
+    world = World()
+    world.join(c1, node("n1", cpu=100))
+    world.join(c2, node("n1", cpu=300))
+    world.proxies(c1, *[proxy(uid, name=name + uid) for uid in ("u1", "u2")])
+    world.cycle()
+    world.delegates(c2, c1, delegate("u1.1", node="n1", phase=Phase.RUNNING))
+    for _ in range(60):
+        world.tick(1)
+        world.heartbeat(c1)
+    world.proxies(c1, deleted("u1"))
+    world.cycle()
+    world.cycle()
+    return world
+
+
+def test_the_tables_show_clusters_waiting_stuck_and_running_pods():
+    text = shown(lost())
+
+    for part in (
+        "c2        lost",
+        "100m / 300m",
+        "c1 default/pod-u2",
+        "c1: not enough cpu",
+        "deletion of",
+        "mcs release c1/default/pod-u1",
+        "would run twice",
+        "mcs cluster remove c2\n",
+        "c1       →   c2          1   1 Running",
+    ):
+        assert part in text, text
+
+
+def test_no_line_is_wider_than_the_terminal():
+    assert max(map(len, shown(lost()).splitlines())) <= 80
+
+
+def test_long_names_leave_every_word_readable():
+    source, target = "production-europe-west-1", "research-gpu-cluster-frankfurt-2"
+    pod = "nightly-training-of-the-large-model-7f9c4d8b6d-"
+
+    text = shown(lost(source, target, pod))
+
+    assert "…" not in text.rpartition("State ")[0]
+    for part in ("lost", "16Gi / 16Gi", "last seen", "200m cpu", "only eligible node"):
+        assert part in text, text
+    # Commands are on one line each, to be copied.
+    assert f"mcs release {source}/default/{pod}u1\n" in text
+    assert f"mcs cluster remove {target}\n" in text
+
+
+def test_the_status_of_an_empty_federation_names_the_next_step():
+    world = World()
+
+    text = shown(world, decided_ns=world.now_ns)
+
+    assert "No cluster has joined yet" in text
+    assert "Scheduler active" in text
+
+
+def test_a_scheduler_without_heartbeats_is_shown_as_not_active():
+    world = World()
+
+    text = shown(world, decided_ns=world.now_ns - 60 * 10**9)
+
+    assert "Scheduler not active for 1m" in text
+
+
+def test_a_long_list_of_waiting_pods_is_shortened():
+    world = World()
+    world.join("c1", node("n1", cpu=100))
+    world.proxies("c1", *[proxy(f"u{number:02}") for number in range(30)])
+    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+
+    text = shown(world)
+
+    assert "Waiting (30)" in text
+    assert "… and 10 more" in text
+
+
+def test_the_checkpoint_is_printed_on_one_line():
+    world = lost()
+    console = Console(file=io.StringIO(), width=40, color_system=None)
+    view = overview(world.state, now_s=0)
+
+    console.print(checkpoint_line(view), soft_wrap=True)
+
+    assert console.file.getvalue() == f"Checkpoint {view.checkpoint}\n"
+
+
+def test_skipped_frames_are_shown_with_their_number_and_last_position():
+    world = World()
+    world.store("mcs.obs.c1.proxy", b"garbage")
+    world.store("mcs.obs.c2.proxy", b"garbage")
+
+    text = shown(world)
+
+    assert re.search(r"2\s+unreadable frame\s+c1, c2", text)
+    assert re.search(r"obs 2\s+mcs.obs.c2.proxy", text)

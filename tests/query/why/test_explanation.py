@@ -1,0 +1,193 @@
+"""The explanation of one proxy, and its state."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from mcs.events.constraints import Dependency
+from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
+from mcs.log.reader import TracingState
+from mcs.ports import Stored
+from mcs.query.why.explanation import ExplanationBuilder, explain, standing
+from mcs.query.why.fact_sources import FactSources, Position, facts_of
+from mcs.text.log_lines import LogFormatter
+from mcs.text.phrases import plain
+from tests.log_builder import World, delegate, deleted, node, proxy
+
+
+def stands(world, uid="u1"):
+    return plain(standing(world.state, uid))
+
+
+def test_a_pod_that_cannot_be_created_stands_with_the_reason():
+    world = world_with(proxy("u1"))
+    world.cycle()
+    said = {"namespace": "default", "name": "d", "message": "etcd is full"}
+    world.delegates("c1", "c1", DelegateDelayed(placement="u1.1", **said))
+
+    assert "but does not exist yet: etcd is full" in stands(world)
+
+
+def world_with(*proxies, cpu=1000):
+    world = World()
+    world.join("c1", node("n1", cpu=cpu))
+    world.proxies("c1", *proxies)
+    return world
+
+
+def lines_of(world, formatter):
+    """Every line of a log, observations first."""
+    for message in world.observations:
+        yield from formatter.lines(Stored(*message))
+    for sequence, subject, data, _ in world.decisions:
+        yield from formatter.lines(Stored(sequence, subject, 0, data))
+
+
+def explanation_of(world, uid):
+    """The explanation of a proxy, as ``mcs why`` builds it from a log."""
+    formatter, sources = LogFormatter(), FactSources()
+    lines = list(lines_of(world, formatter))
+    for line in lines:
+        sources.note(line)
+    explanation = ExplanationBuilder.of(uid, *_named(uid, formatter, lines))
+    state = TracingState(explanation.look)
+    for sequence, subject, data, frame in world.decisions:
+        while state.observed.sequence < frame.based_on:
+            state.observe(*world.observations[state.observed.sequence])
+        state.decide(sequence, subject, data, frame)
+    while state.observed.sequence < len(world.observations):
+        state.observe(*world.observations[state.observed.sequence])
+    return explain(explanation, state, world.now_ns, sources)
+
+
+def _named(uid, formatter, lines):
+    return formatter.names.proxies[uid], lines
+
+
+def behind(world, explanation):
+    """The events that the verdicts are based on, as ``mcs why`` finds them."""
+    lines, sources = list(lines_of(world, LogFormatter())), FactSources()
+    for line in lines:
+        sources.note(line)
+    found = {}
+    for moment in filter(None, (explanation.moment, explanation.now)):
+        for fact in (fact for row in moment.verdicts for fact in row.basis.facts):
+            place = sources.behind(fact, moment.position)
+            for line in lines:
+                if (line.stream, line.sequence) == place and fact in facts_of(line):
+                    found[fact, moment.position] = line
+    return found
+
+
+def test_the_verdicts_are_those_at_the_time_of_the_decision():
+    world = world_with(proxy("u1"), proxy("u2"), cpu=450)
+    world.cycle()
+    world.join("c2", node("n1", cpu=900))  # after the decision
+
+    found = explanation_of(world, "u2")
+
+    assert [(row.cluster, row.score) for row in found.moment.verdicts] == [("c1", 1)]
+    assert "placed default/pod-u2" in plain(found.moment.line.words)
+    assert found.moment.position == Position(1, 6)
+    assert found.now.verdicts == ()
+
+
+def test_a_waiting_pod_also_has_current_verdicts():
+    world = world_with(proxy("u1"), cpu=100)
+    world.cycle()
+    world.join("c2", node("n1", cpu=900))
+
+    found = explanation_of(world, "u1")
+
+    assert [row.cluster for row in found.moment.verdicts] == ["c1"]
+    assert [(row.cluster, row.chosen) for row in found.now.verdicts] == [
+        ("c1", False),
+        ("c2", True),
+    ]
+
+
+def test_an_explanation_has_only_lines_about_its_pod():
+    world = world_with(proxy("u1"), proxy("u2"))
+    world.cycle()
+
+    texts = [plain(line.words) for line in explanation_of(world, "u1").lines]
+
+    assert len(texts) == 2
+    assert all("pod-u1" in text for text in texts)
+
+
+def test_a_pod_waits_behind_others():
+    world = world_with(proxy("u1"), proxy("u2"), cpu=100)
+
+    assert stands(world, "u2") == "it waits to be placed, behind 1 other"
+
+
+def test_a_pod_is_gated():
+    assert stands(world_with(proxy("u1", gates=("g",)))) == "it is gated by g"
+
+
+@pytest.mark.parametrize(
+    ("seen", "words"),
+    [
+        (
+            None,
+            "it is placed in c1 as default/c1-default-pod-u1 (booked on n1), but does not exist",
+        ),
+        ({"node": "n1", "phase": Phase.RUNNING}, "it runs in c1 as default/c1-default-pod-u1 on"),
+        ({"node": ""}, "it is Pending in c1 as default/c1-default-pod-u1, without a node yet"),
+        ({"node": "n1", "phase": Phase.SUCCEEDED}, "it has ended: Succeeded in c1 on n1"),
+    ],
+)
+def test_a_pod_is_placed(seen, words):
+    world = world_with(proxy("u1"))
+    world.cycle()
+    if seen is not None:
+        world.delegates("c1", "c1", delegate("u1.1", **seen))
+
+    assert stands(world).startswith(words)
+
+
+def test_a_pod_waits_for_a_new_node():
+    world = world_with(proxy("u1", requests={"gpu": 1}))
+    pool = NodePoolObserved(name="a100", nodes=2, limit=8, allocatable={"gpu": 8})
+    world.capacity("c1", pool)
+    world.cycle()
+    assert "(booked on a new node of pool a100), but does not exist yet" in stands(world)
+    world.delegates("c1", "c1", delegate("u1.1", problem="0/1 nodes are available"))
+    world.tick(1, times=40)
+
+    assert stands(world) == "it waits for a new node in c1 (pool a100, 2 of 8 nodes), for 40s"
+
+
+def test_a_pod_is_being_deleted():
+    world = world_with(proxy("u1"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1"))
+    world.proxies("c1", deleted("u1"))
+    world.cycle()
+
+    assert stands(world).startswith("it is being deleted, with its delegate in c1")
+
+
+def test_a_pod_is_gone():
+    assert "no delegate is left" in stands(world_with(proxy("u1")), "unknown")
+
+
+def test_the_stories_of_both_pods_say_who_makes_room():
+    """With the words of ``docs/placement.md``."""
+    page = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
+    (said,) = re.findall(r"^placed .*to make room: .*", page, re.MULTILINE)
+    world = World()
+    world.join("c1", roles=("source",))
+    urgent = {"kind": "PriorityClass", "name": "urgent"}
+    world.join("c2", node("gpu-0", cpu=4000), ObjectObserved(value="1000", **urgent))
+    world.proxies("c1", proxy("batch", cpu=3000))
+    world.cycle()
+    needs = (Dependency(**urgent),)
+    world.proxies("c1", proxy("report", cpu=3000, dependencies=needs))
+    world.cycle()
+
+    for uid in ("batch", "report"):
+        lines = [plain(line.words) for line in explanation_of(world, uid).lines]
+        assert said.replace("ml/", "default/pod-") in lines

@@ -1,0 +1,83 @@
+"""``mcs why`` as text: events, verdicts, what they are based on, and the proxy's state."""
+
+import io
+
+from rich.console import Console
+
+from mcs.query.why.why_table import why_view
+from tests.log_builder import World, delegate, node, pod, pods, proxy
+from tests.query.why.test_explanation import behind, explanation_of
+
+WIDTH = 130
+
+
+def shown(world, uid):
+    console = Console(file=io.StringIO(), width=WIDTH, color_system=None)
+    explanation = explanation_of(world, uid)
+    console.print(why_view(explanation, behind(world, explanation)))
+    return "\n".join(line.rstrip() for line in console.file.getvalue().splitlines())
+
+
+def test_a_proxy_is_explained_up_to_its_end():
+    world = World()
+    world.join("c1", node("n1", cpu=100))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+
+    text = shown(world, "u1")
+
+    assert text.startswith("default/pod-u1 of c1  (uid u1)")
+    assert "When it was last deferred, by decision 2" in text
+    assert "Now it waits to be placed." in text
+    assert text.count("not enough cpu: asks 200m cpu, the only eligible node (n1) has 100m") == 2
+
+
+def busy():
+    """u1 and u2 were placed by one cycle, into a tie; only u1 was seen bound when u3 came."""
+    world = World()
+    world.join("c1", node("n1", cpu=940), pod("dns", "n1", 260))
+    world.join("c2", node("n9", cpu=600))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1"))
+    world.proxies("c1", proxy("u3", cpu=300))
+    world.cycle()
+    return world
+
+
+def test_a_verdict_names_its_events_and_the_bookings_that_counted():
+    text = shown(busy(), "u3")
+
+    assert "c1            1   fits: there is room for 1 of its kind   ← chosen: tie with c2" in text
+    assert "tie with c1" in text
+    rest = text.partition("Based on:\n")[2].partition("\n\n")[0]
+    assert rest.splitlines() == [
+        "c1  obs 3   node n1 has 940m cpu, 16Gi memory, ready",
+        "c1  obs 3   pod default/dns uses 260m cpu on n1",
+        "c1  obs 14  delegate of default/pod-u1 is Pending on n1",
+        "c2  obs 8   node n9 has 600m cpu, 16Gi memory, ready",
+        "c2  dec 3   booked for default/pod-u2 on n9: 200m cpu, not bound yet",
+    ]
+
+
+def test_bookings_of_the_same_cycle_count_too_and_name_their_decision():
+    assert "c1  dec 2  booked for default/pod-u1 on n1: 200m cpu, by the same cycle" in shown(
+        busy(), "u2"
+    )
+
+
+def test_pods_ahead_in_the_queue_are_listed_with_node_and_requests():
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+
+    assert "c1  queue  default/pod-u1 goes first, on n1: 200m cpu" in shown(world, "u2")
+
+
+def test_an_event_about_several_pods_is_listed_once():
+    world = World()
+    world.join("c1", node("n1", cpu=1000), pods(("a", "n1", 300), ("b", "n1", 600)))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+
+    assert shown(world, "u1").count("2 pods use capacity") == 2  # for the decision, and for now

@@ -1,0 +1,129 @@
+"""Devices of nodes and pods, as kube-scheduler allocates them, in what the observer publishes."""
+
+import pytest
+
+from mcs.errors import Forbidden, NotFound
+from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved, PodsObserved
+from mcs.kubernetes.objects.devices import DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_SLICES
+from mcs.runtime.informers.devices import ABSENT_S, PAUSE_S
+from tests.agent.observer.test_observer import TO_C1, Target, placed
+
+GPU = "deviceclass.resource.kubernetes.io/gpu"
+
+
+async def publish_devices(cluster, *names, node="n1"):
+    """A driver offers devices of the class ``gpu`` on a node."""
+    await cluster.create(DEVICE_CLASSES, {"metadata": {"name": "gpu"}, "spec": {}})
+    devices = [{"name": name} for name in names]
+    spec = {"driver": "d", "pool": {"name": node}, "nodeName": node, "devices": devices}
+    await cluster.create(RESOURCE_SLICES, {"metadata": {"name": f"{node}-d"}, "spec": spec})
+
+
+async def allocate(cluster, pod, *names, node="n1"):
+    """kube-scheduler gives devices to a pod."""
+    results = [{"request": "r", "driver": "d", "pool": node, "device": name} for name in names]
+    status = {
+        "allocation": {"devices": {"results": results}},
+        "reservedFor": [{"resource": "pods", "name": pod.metadata.name, "uid": pod.metadata.uid}],
+    }
+    claim = {"metadata": {"name": f"{pod.metadata.name}-gpu"}, "status": status}
+    await cluster.create(RESOURCE_CLAIMS, claim, namespace="default")
+
+
+async def test_nodes_have_their_devices_from_the_first_moment():
+    target = Target()
+    await target.node("n1")
+    await publish_devices(target.cluster, "a", "b")
+    async with target.running():
+        pass
+
+    (node,) = target.published("capacity", NodeObserved)
+    assert node.allocatable == {"cpu": 940, GPU: 2, "pods": 110}
+
+
+async def test_devices_that_a_pod_has_are_not_free():
+    target = Target()
+    await target.node("n1")
+    await publish_devices(target.cluster, "a", "b")
+    first = await target.pod("first", nodeName="n1")
+    await allocate(target.cluster, first, "a")
+    async with target.running():
+        second = await target.pod("second", nodeName="n1")
+        await target.settled()
+        await allocate(target.cluster, second, "b")
+        await target.clock.advance(PAUSE_S)
+        await target.settled()
+
+        assert target.observer.summary().free[GPU] == 0
+
+    (listed,) = target.published("capacity", PodsObserved)
+    assert listed.requests == ({"cpu": 200, GPU: 1},)
+    seen = [event.requests for event in target.published("capacity", PodObserved)]
+    assert seen == [{"cpu": 200}, {"cpu": 200, GPU: 1}]
+
+
+async def test_a_device_that_its_driver_withdraws_is_neither_there_nor_used():
+    target = Target()
+    await target.node("n1")
+    await publish_devices(target.cluster, "a", "b")
+    await allocate(target.cluster, await target.pod("first", nodeName="n1"), "a")
+    async with target.running():
+        change = {"spec": {"devices": [{"name": "b"}]}}
+        await target.cluster.patch(RESOURCE_SLICES, "n1-d", change)
+        await target.clock.advance(PAUSE_S)
+        await target.settled()
+
+        assert target.observer.summary().free[GPU] == 1
+
+
+async def test_a_delegate_has_devices_before_its_claim_was_read():
+    target = Target()
+    await target.node("n1")
+    await publish_devices(target.cluster, "a", "b")
+    placed(target.log, "u1", requests={"cpu": 200, GPU: 1})
+    async with target.running():
+        pod = await target.delegate("delegate", "u1", nodeName="n1")
+        await target.settled()
+        await allocate(target.cluster, pod, "a", "b")
+        await target.clock.advance(PAUSE_S)
+        await target.settled()
+
+    seen = [event.requests[GPU] for event in target.published(TO_C1, DelegateObserved)]
+    assert seen == [1, 2]
+
+
+async def test_a_driver_that_comes_later_is_noticed():
+    target = Target()
+    await target.node("n1")
+    async with target.running():
+        await publish_devices(target.cluster, "a")
+        await target.clock.advance(PAUSE_S)
+        await target.settled()
+        await target.cluster.delete(RESOURCE_SLICES, "n1-d")
+        await target.clock.advance(PAUSE_S)
+        await target.settled()
+
+    seen = [event.allocatable.get(GPU) for event in target.published("capacity", NodeObserved)]
+    assert seen == [None, 1, None]
+
+
+@pytest.mark.parametrize("refusal", [NotFound("no such kind"), Forbidden("no right")])
+async def test_a_cluster_without_the_api_or_the_right_goes_on_as_before(refusal):
+    target, refused = Target(), True
+
+    async def answer(request):
+        if refused and request.kind.group == "resource.k8s.io":
+            raise refusal
+
+    await target.node("n1")
+    await publish_devices(target.cluster, "a")
+    target.cluster.before = answer
+    async with target.running():
+        assert target.pods.devices is None
+        refused = False
+        await target.clock.advance(ABSENT_S + PAUSE_S)
+        await target.settled()
+
+    before, after = target.published("capacity", NodeObserved)
+    assert GPU not in before.allocatable
+    assert after.allocatable[GPU] == 1

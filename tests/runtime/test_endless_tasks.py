@@ -1,0 +1,38 @@
+"""A loop that ends by itself ends its group."""
+
+import asyncio
+
+import pytest
+
+from mcs.runtime.endless_tasks import EndlessTasks
+
+
+async def forever():
+    await asyncio.Event().wait()
+
+
+async def returns():
+    await asyncio.sleep(0)
+
+
+async def loses_what_it_awaits():
+    future = asyncio.get_running_loop().create_future()
+    future.cancel()
+    await future
+
+
+@pytest.mark.parametrize("broken", [returns, loses_what_it_awaits])
+async def test_a_loop_that_ends_by_itself_ends_the_others(broken):
+    with pytest.RaisesGroup(pytest.RaisesExc(RuntimeError, match=f"{broken.__name__} ended")):
+        async with EndlessTasks() as tasks:
+            tasks.create_task(forever())
+            tasks.create_task(broken())
+
+
+async def test_cancelled_loops_are_no_error():
+    async with EndlessTasks() as tasks:
+        begun, not_begun = tasks.create_task(forever()), None
+        await asyncio.sleep(0)
+        not_begun = tasks.create_task(forever())
+        begun.cancel()
+        not_begun.cancel()

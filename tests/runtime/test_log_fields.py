@@ -1,0 +1,31 @@
+"""Log lines about a pod have the same fields in its cluster, in its target and at schedulers."""
+
+import pytest
+
+from mcs.events.decisions import ClusterLost
+from mcs.kubernetes.kinds import Metadata, Pod
+from mcs.runtime.log_fields import decision_fields, placement_fields, proxy_fields
+from tests.log_builder import World, node, proxy
+
+
+@pytest.fixture
+def world():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1"))
+    return world
+
+
+def test_a_proxy_a_placement_and_its_decision_have_the_same_fields(world):
+    (placed,) = world.cycle()
+    metadata = Metadata(name="pod-u1", namespace="default", uid="u1")
+
+    of_proxy = proxy_fields(Pod(metadata=metadata))
+
+    assert of_proxy == {"pod": "default/pod-u1", "uid": "u1"}
+    assert decision_fields(placed) == {**of_proxy, "placement": "u1.1"}
+    assert placement_fields(world.state.ledger.placements["u1.1"]) == decision_fields(placed)
+
+
+def test_a_decision_about_a_cluster_has_none():
+    assert decision_fields(ClusterLost(cluster="c1")) == {}

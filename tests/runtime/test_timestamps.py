@@ -1,0 +1,15 @@
+"""Kubernetes' two forms of timestamps."""
+
+from mcs.runtime.timestamps import meta_time, timestamp
+
+
+def test_a_timestamp_has_the_format_of_micro_time():
+    assert timestamp(1_750_000_000.25) == "2025-06-15T15:06:40.250000Z"
+
+
+def test_a_whole_second_has_six_digits_too():
+    assert timestamp(0) == "1970-01-01T00:00:00.000000Z"
+
+
+def test_a_timestamp_in_metadata_has_whole_seconds():
+    assert meta_time(1_750_000_000.75) == "2025-06-15T15:06:40Z"

@@ -1,0 +1,63 @@
+"""Another policy is rehearsed on the log, and leaves no trace."""
+
+import asyncio
+import logging
+
+import pytest
+
+from mcs.ports import Stream
+from mcs.scheduler.rehearsal import REPORT_S, Rehearsing, rehearse
+from tests.log_builder import node
+from tests.planning.histories import Working
+from tests.random_histories import RandomWorld, fold_tail
+from tests.support.clocks import LeapingClock
+from tests.support.logs import WorldLog
+from tools.polling import eventually
+
+
+def two_sizes():
+    """Three pods, all placed where most is free."""
+    world = Working()
+    world.join("large", node("n1", cpu=8000))
+    world.join("small", node("n1", cpu=1000))
+    for uid in ("u1", "u2", "u3"):
+        world.submit("large", (uid, 9999, 500))
+    return world
+
+
+def test_it_knows_where_the_other_policy_would_have_placed_pods():
+    state = fold_tail(Rehearsing("binpack"), two_sizes())
+    assert state.choices == {("large", "small"): 3}
+    assert state.report() == (
+        "binpack would have placed 0 of 3 pods where they are; elsewhere: 3 large → small"
+    )
+    same = fold_tail(Rehearsing("most-replicas"), two_sizes())
+    assert same.report() == "most-replicas would have placed 3 of 3 pods where they are"
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_state_stays_that_of_the_log(seed):
+    world = RandomWorld(seed).run(200)
+    fold_tail(Rehearsing("spread"), world)  # compares the digest before each cycle
+
+
+class HourlyClock(LeapingClock):
+    """Each look at it takes an hour."""
+
+    def monotonic(self):
+        self.elapsed_s += REPORT_S
+        return self.elapsed_s
+
+
+async def test_it_reports_each_hour_and_at_its_end_and_appends_nothing(caplog):
+    caplog.set_level(logging.INFO)
+    log = WorldLog(two_sizes()).connection
+    before = [(await log.info(stream)).last for stream in Stream]
+    running = asyncio.create_task(rehearse(log, None, HourlyClock(), "binpack"))
+    await eventually(lambda: "3 large → small" in caplog.text)
+    caplog.clear()
+    running.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await running
+    assert "3 large → small" in caplog.text
+    assert [(await log.info(stream)).last for stream in Stream] == before

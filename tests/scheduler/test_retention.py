@@ -1,0 +1,178 @@
+"""The active scheduler trims the log, and nothing that is needed is lost."""
+
+import asyncio
+import logging
+
+import pytest
+
+from mcs.errors import NewerFormat
+from mcs.events.decisions import (
+    CompactionCompleted,
+    CompactionStarted,
+    PlacementRestated,
+    Policy,
+)
+from mcs.events.observations import Phase, Verb
+from mcs.log.placement_ledger import PlacementLedger
+from mcs.ports import Stream
+from mcs.projections.state import RULES
+from mcs.query.audit.verify import earliest, verify
+from mcs.testing.snapshots import MemorySnapshots
+from tests.histories.later_versions import raise_number
+from tests.log.test_snapshots import forged
+from tests.log_builder import delegate, node, proxy
+from tests.scheduler.terms import Terms
+from tools.polling import eventually
+
+BRIEF = {
+    "policy": Policy(compact_every_s=30),
+    "keep_s": 60.0,
+    "trim_every_s": 5.0,
+    "snapshot_every_s": 20.0,
+}
+
+
+def first(terms, stream):
+    return terms.broker.streams[stream].first
+
+
+async def long_history(terms):
+    """An active scheduler, a pod that runs from the beginning on, and a trimmed log."""
+    scheduler = terms.start("s1")
+    await eventually(lambda: scheduler.active)
+    terms.agents.join("c1", node(cpu=100_000))
+    terms.agents.proxies("c1", proxy("old"))
+    await eventually(lambda: terms.placements == ["old.1"])
+    running = delegate("old.1", node="n1", phase=Phase.RUNNING)
+    terms.agents.delegates("c1", "c1", running)
+    await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1, timeout_s=120)
+    return scheduler
+
+
+async def test_the_log_is_trimmed_and_a_new_scheduler_starts_from_what_is_left(caplog):
+    caplog.set_level(logging.INFO)
+    async with Terms(**BRIEF) as terms:
+        first_one = await long_history(terms)
+        assert "trimmed the log: it begins at decision" in caplog.text
+        assert first(terms, Stream.DECISIONS) > 1
+        first_one.kill()
+        second = terms.start("s2")
+        await eventually(lambda: second.active)
+        terms.agents.proxies("c1", proxy("new"))
+        await eventually(lambda: "new.1" in terms.placements)
+        assert second.scheduler.state.ledger.placements["old.1"].started
+        assert [name for name in terms.bucket if name.startswith("base-")]
+
+
+@pytest.mark.parametrize(("name", "by"), [("RULES", 2), ("SCHEMA", 2)])
+async def test_a_scheduler_that_skipped_versions_starts_from_a_trimmed_log(name, by, monkeypatch):
+    async with Terms(**BRIEF) as terms:
+        (await long_history(terms)).kill()
+        raise_number(monkeypatch, name, by)
+        second = terms.start("s2")
+        await eventually(lambda: second.active)
+        terms.agents.proxies("c1", proxy("new"))
+        await eventually(lambda: "new.1" in terms.placements)
+        assert second.scheduler.state.ledger.placements["old.1"].started
+
+
+async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
+    async with Terms(**BRIEF) as terms:
+        (await long_history(terms)).kill()
+        for name, packed in terms.bucket.items():
+            terms.bucket[name] = forged(packed, rules=RULES + 1, version="9.9")
+        second = terms.start("s2")
+        await eventually(second.task.done)
+
+        with pytest.raises(NewerFormat) as refused:
+            await second.task
+        assert "written by a newer mcs: format 1" in str(refused.value)
+        assert "use mcs 9.9 or later" in str(refused.value)
+        assert "damaged" not in str(refused.value)
+        assert "lost" not in str(refused.value)
+
+
+async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
+    async with Terms(**BRIEF) as terms:
+        (await long_history(terms)).kill()
+        second = terms.start("s2")
+        second.snapshots.cut()
+        await asyncio.sleep(30)
+        assert not second.active
+        assert "the log was trimmed" in caplog.text
+        second.snapshots.mend()
+        await eventually(lambda: second.active)
+
+
+async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
+    async with Terms(**BRIEF) as terms:
+        scheduler = terms.start("s1")
+        await eventually(lambda: scheduler.active)
+        terms.agents.join("c1", node(cpu=100_000))
+        await eventually(lambda: any(name.startswith("base-") for name in terms.bucket))
+        (name,) = (name for name in terms.bucket if name.startswith("base-"))
+        terms.bucket[name] = forged(terms.bucket[name], format=99)
+        await eventually(
+            lambda: "not trimmed now: written by a newer mcs" in caplog.text, timeout_s=120
+        )
+
+        assert name in terms.bucket
+
+
+async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
+    async with Terms(**BRIEF) as terms:
+        await long_history(terms)
+        assert terms.decided(CompactionCompleted)
+        assert {each.placement for each in terms.decided(PlacementRestated)} == {"old.1"}
+        for ledger in (PlacementLedger.of_target, PlacementLedger.of_source):
+            placements = ledger(terms.broker.connect(), "c1")
+            reading = asyncio.create_task(placements.run())
+            await placements.caught_up()
+            reading.cancel()
+            old = placements.ledger.placements["old.1"]
+            assert (old.started, old.live, old.decided) == (True, True, 2)
+            assert old.seen.phase is Phase.RUNNING
+
+
+async def test_an_operator_has_the_past_erased():
+    async with Terms(keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0) as terms:
+        scheduler = terms.start("s1")
+        await eventually(lambda: scheduler.active)
+        terms.agents.join("c1", node(cpu=100_000))
+        terms.agents.proxies("c1", proxy("old"))
+        await eventually(lambda: terms.placements == ["old.1"])
+        await eventually(lambda: terms.bucket)
+        stale = set(terms.bucket)
+        commanded = terms.agents.command(id="1", verb=Verb.ERASE, by="ann")
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1)
+        assert first(terms, Stream.OBSERVATIONS) > commanded
+        assert terms.decided(CompactionStarted)[0].erased_by == "ann"
+        await eventually(lambda: not stale & set(terms.bucket))
+
+        findings = await verified(terms)
+        assert (findings.whole, findings.erased_by) == (True, "ann")
+        begins = first(terms, Stream.DECISIONS)
+        await asyncio.sleep(300)
+        assert first(terms, Stream.DECISIONS) == begins  # each command counts once
+
+
+async def verified(terms):
+    log = terms.broker.connect()
+    start = await earliest(MemorySnapshots(terms.bucket), log)
+    return await verify(log, now_s=0.0, start=start)
+
+
+async def test_a_full_log_is_trimmed_early_and_decisions_go_on():
+    async with Terms(
+        policy=Policy(compact_every_s=30), keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0
+    ) as terms:
+        scheduler = terms.start("s1")
+        await eventually(lambda: scheduler.active)
+        terms.agents.join("c1", node(cpu=100_000))
+        await eventually(lambda: terms.decided(CompactionCompleted), timeout_s=120)
+        stored = sum(len(each.messages) for each in terms.broker.streams.values())
+        terms.broker.max_messages = stored + 20
+        await eventually(lambda: first(terms, Stream.OBSERVATIONS) > 1, timeout_s=120)
+
+        terms.agents.proxies("c1", proxy("new"))
+        await eventually(lambda: "new.1" in terms.placements)

@@ -1,0 +1,338 @@
+"""The scheduler on the in-memory log: claims, decisions, unanswered appends, lost leadership."""
+
+import asyncio
+import contextlib
+
+import msgspec
+import pytest
+
+from mcs.adapters.process.clock import SystemClock
+from mcs.errors import LogLost
+from mcs.events import codec, subjects
+from mcs.events.decisions import PodPlaced, Policy, SchedulerClaimed, SchedulerHeartbeat
+from mcs.events.event import LogPosition
+from mcs.events.frames import ObservationFrame, digest
+from mcs.events.observations import Ticked
+from mcs.ports import Stream
+from mcs.scheduler.scheduler import Scheduler
+from mcs.settings import SchedulerSettings
+from mcs.testing.event_log import Fate, MemoryBroker
+from tests.log_builder import World, node, proxy
+from tools.polling import eventually
+
+# Long enough that a short pause of the machine does not cause a claim.
+SLOW = SchedulerSettings(silence_s=1.5, mark_s=0.02, rest_s=0.02, retry_s=0.01)
+QUICK = SchedulerSettings(silence_s=0.05, mark_s=0.02, rest_s=0.02, retry_s=0.01)
+
+
+class Agents(World):
+    """Writes observations into a broker instead of a list of its own."""
+
+    def __init__(self, broker):
+        self.broker = broker
+        super().__init__()
+
+    def _append(self, events):
+        pass  # schedulers under test decide
+
+    def store(self, subject, data):
+        return self.broker.store([(subject, data)])
+
+
+def scheduler(broker, name="s1", settings=QUICK):
+    connection = broker.connect()
+    ids = iter(f"{name}-{i}" for i in range(100))
+    return Scheduler(
+        connection, connection, SystemClock(), settings, draw_id=lambda: next(ids)
+    ), connection
+
+
+@contextlib.asynccontextmanager
+async def running(*schedulers):
+    tasks = [asyncio.create_task(s.run()) for s in schedulers]
+    try:
+        yield tasks
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def tick(broker, decision):
+    """Store a tick of a scheduler that had appended this decision."""
+    frame = ObservationFrame(cluster="_clock", channel="", events=(Ticked(decision=decision),))
+    broker.store([(subjects.TICKS, codec.encode(frame))])
+
+
+def decided(broker):
+    """Every decision stored, with its sequence."""
+    frames = [
+        (m.sequence, codec.decode_decision(m.subject, m.data)[0])
+        for m in broker.streams[Stream.DECISIONS].messages
+    ]
+    return [(sequence, event) for sequence, frame in frames for event in frame.events]
+
+
+def of(broker, kind):
+    return [event for _, event in decided(broker) if isinstance(event, kind)]
+
+
+async def test_a_scheduler_claims_an_idle_log_and_sends_heartbeats():
+    broker = MemoryBroker(SystemClock())
+    subject, _ = scheduler(broker)
+    async with running(subject):
+        await eventually(lambda: len(of(broker, SchedulerHeartbeat)) > 2)
+
+    assert [c.term for c in of(broker, SchedulerClaimed)] == [1]
+
+
+async def test_an_observation_becomes_a_decision(caplog):
+    caplog.set_level("DEBUG", "mcs.scheduler")
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    subject, _ = scheduler(broker)
+    async with running(subject):
+        await eventually(lambda: subject.active)
+        agents.join("c1", node())
+        agents.proxies("c1", proxy())
+        await eventually(lambda: of(broker, PodPlaced))
+
+    assert [(p.name, p.target) for p in of(broker, PodPlaced)] == [("pod-u1", "c1")]
+    assert "decided: pod.placed source=c1 namespace=default name=pod-u1 target=c1" in caplog.text
+
+
+async def test_decisions_beyond_one_cycle_follow_in_the_next_at_once():
+    broker = MemoryBroker(SystemClock())
+    patient = SchedulerSettings(
+        silence_s=0.05, mark_s=600, retry_s=0.01, policy=Policy(cycle_bytes=2000)
+    )
+    subject, _ = scheduler(broker, settings=patient)
+    world = Agents(broker)
+    world.join("c1", node(cpu=9000))
+    world.proxies("c1", *[proxy(f"u{number}") for number in range(20)])
+    async with running(subject):
+        await eventually(lambda: len(of(broker, PodPlaced)) == 20)
+    cycles = len(broker.streams[Stream.DECISIONS].messages)
+    assert cycles > 3
+    assert not of(broker, SchedulerHeartbeat)
+
+
+async def test_of_two_schedulers_one_is_active_and_the_other_takes_over():
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    first, connection = scheduler(broker, "s1")
+    second, _ = scheduler(broker, "s2", SLOW)
+    async with running(first, second):
+        await eventually(lambda: first.active)
+        agents.join("c1", node())
+        agents.proxies("c1", proxy("u1"))
+        await eventually(lambda: of(broker, PodPlaced))
+        assert not second.active
+
+        connection.cut()
+        await eventually(lambda: second.active)
+        agents.proxies("c1", proxy("u2"))
+        await eventually(lambda: len(of(broker, PodPlaced)) == 2)
+        connection.mend()
+        await eventually(lambda: not first.active)
+
+    assert [c.term for c in of(broker, SchedulerClaimed)][:2] == [1, 2]
+    placements = [p.placement for p in of(broker, PodPlaced)]
+    assert sorted(placements) == ["u1.1", "u2.1"], "I1"
+
+
+async def test_a_scheduler_that_loses_leadership_drops_its_caches():
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    first, connection = scheduler(broker)
+    async with running(first):
+        await eventually(lambda: first.active)
+        agents.join("c1", node())
+        agents.proxies("c1", proxy("u1"))
+        await eventually(lambda: of(broker, PodPlaced))
+        led = first.state
+        assert led.inventory.cache is not None
+        connection.cut()
+        second, _ = scheduler(broker, "s2")
+        async with running(second):
+            await eventually(lambda: second.active)
+            connection.mend()
+            await eventually(lambda: first.state is not led)
+
+    assert led.inventory.cache is None
+
+
+@pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
+async def test_an_append_without_an_answer_is_resolved_before_the_next_cycle(fate):
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    subject, connection = scheduler(broker)
+    async with running(subject):
+        await eventually(lambda: subject.active)
+        agents.join("c1", node())
+        fates = [fate, fate]
+        connection.fate = lambda _: fates.pop() if fates else Fate.DELIVERED
+        agents.proxies("c1", proxy("u1"))
+        await eventually(lambda: of(broker, PodPlaced))
+        agents.proxies("c1", proxy("u2"))
+        await eventually(lambda: len(of(broker, PodPlaced)) == 2)
+
+    assert [p.placement for p in of(broker, PodPlaced)] == ["u1.1", "u2.1"], "I6"
+    assert len(of(broker, SchedulerClaimed)) == 1
+
+
+@pytest.mark.parametrize("stream", list(Stream))
+async def test_an_active_scheduler_finds_damage_from_an_outage_of_nats(stream, caplog):
+    broker = MemoryBroker(SystemClock())
+    subject, connection = scheduler(broker)
+    decisions = broker.streams[Stream.DECISIONS]
+    async with running(subject) as (task,):
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        connection.cut()
+        end = decisions.last
+        broker.damage(stream, 1)
+        await eventually(lambda: "append after" in caplog.text)
+        connection.mend()
+        await eventually(task.done)
+        with pytest.raises(LogLost, match=str(stream)):
+            await task
+    assert decisions.last == end
+
+
+@pytest.mark.parametrize("stream", list(Stream))
+async def test_after_a_reconnect_nothing_is_appended_before_the_logs_were_compared(stream):
+    """Not even where NATS came back so soon that nothing failed: what a damaged log takes would be
+    missing in the one that people put in its place.
+    """
+    broker = MemoryBroker(SystemClock())
+    subject, connection = scheduler(broker)
+    async with running(subject) as (task,):
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        connection.cut()
+        broker.damage(stream, 1)
+        connection.mend()
+        ends = [each.last for each in broker.streams.values()]
+        await eventually(task.done)
+        with pytest.raises(LogLost, match=str(stream)):
+            await task
+    assert [each.last for each in broker.streams.values()] == ends
+
+
+async def ticking_unread(subject, connection):
+    """Let a scheduler tick without reading; returns the last observation that it has read."""
+    observations = connection.broker.streams[Stream.OBSERVATIONS]
+    await eventually(lambda: subject.active and observations.last > 2)
+    for reader in connection.readers:
+        reader.connected = False
+    read = observations.last
+    await eventually(lambda: subject.state.observed.sequence == read < observations.last - 2)
+    return read
+
+
+async def test_a_stored_tick_is_known_before_it_is_read():
+    broker = MemoryBroker(SystemClock())
+    subject, connection = scheduler(broker)
+    observations = broker.streams[Stream.OBSERVATIONS]
+    async with running(subject) as (task,):
+        read = await ticking_unread(subject, connection)
+        connection.cut()
+        broker.lose_tail(Stream.OBSERVATIONS, read)
+        connection.mend()
+        await eventually(task.done)
+        with pytest.raises(LogLost, match=f"OBSERVATIONS ends at {read}, but"):
+            await task
+    assert observations.last == read
+
+
+async def test_another_message_in_the_place_of_a_tick_is_a_loss():
+    """Between two comparisons the log may have grown to its old length."""
+    broker = MemoryBroker(SystemClock())
+    subject, connection = scheduler(broker)
+    observations = broker.streams[Stream.OBSERVATIONS]
+    async with running(subject) as (task,):
+        read = await ticking_unread(subject, connection)
+        end = observations.last
+        connection.cut()
+        others = [("mcs.obs.c1.cluster", b"another")] * (end - read + 1)
+        broker.rewrite_tail(Stream.OBSERVATIONS, read, others)
+        connection.mend()
+        await eventually(task.done)
+        with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not the message that was known"):
+            await task
+
+
+async def test_damage_is_found_without_a_failed_append():
+    broker = MemoryBroker(SystemClock())
+    often = msgspec.structs.replace(QUICK, compare_s=0.1)
+    subject, _ = scheduler(broker, settings=often)
+    async with running(subject) as (task,):
+        await eventually(lambda: subject.active and len(of(broker, SchedulerHeartbeat)) > 2)
+        broker.damage(Stream.DECISIONS, 1)
+        await eventually(task.done)
+        with pytest.raises(LogLost, match="DECISIONS has sequences 1 to"):
+            await task
+
+
+async def test_a_standby_does_not_claim_after_a_loss_of_observations():
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    first, _ = scheduler(broker, "s1")
+    second, connection = scheduler(broker, "s2", SLOW)
+    decisions, observations = (broker.streams[each] for each in reversed(Stream))
+    async with running(second) as (task,):
+        async with running(first):
+            await eventually(lambda: first.active)
+            agents.join("c1", node())
+            await eventually(lambda: second.state.observed.sequence > 2)
+        connection.cut()
+        end, folded = decisions.last, second.state.observed.sequence
+        tail = [(each.subject, each.data) for each in observations.messages[folded - 2 :]]
+        # The log lost its end, and has grown to its old length.
+        broker.rewrite_tail(Stream.OBSERVATIONS, folded - 2, [*tail[1:], *tail])
+        connection.mend()
+        await eventually(task.done)
+        with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not"):
+            await task
+    assert decisions.last == end
+
+
+async def test_a_scheduler_does_not_claim_after_a_loss_of_decisions():
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    subject, _ = scheduler(broker)
+    decisions = broker.streams[Stream.DECISIONS]
+    async with running(subject):
+        await eventually(lambda: subject.active)
+        agents.join("c1", node())
+        agents.proxies("c1", proxy("u1"))
+        await eventually(lambda: of(broker, PodPlaced))
+        last = decisions.messages[-1]
+        known = LogPosition(sequence=last.sequence, digest=digest(last.subject, last.data))
+    tick(broker, known)
+    broker.lose_tail(Stream.DECISIONS, known.sequence - 1)
+
+    for name in "s2", "s3":  # at each start
+        again, _ = scheduler(broker, name)
+        async with running(again) as (task,):
+            await eventually(task.done)
+            with pytest.raises(
+                LogLost, match=f"a scheduler had appended decision {known.sequence} "
+            ):
+                await task
+    assert decisions.last == known.sequence - 1
+
+
+async def test_a_decision_based_on_missing_observations_stops_the_scheduler():
+    broker = MemoryBroker(SystemClock())
+    agents = Agents(broker)
+    subject, _ = scheduler(broker)
+    async with running(subject):
+        await eventually(lambda: subject.active)
+        agents.join("c1", node())
+        agents.proxies("c1", proxy())
+        await eventually(lambda: of(broker, PodPlaced))
+    broker.lose_tail(Stream.OBSERVATIONS, 1)
+    again, _ = scheduler(broker, "s2")
+
+    with pytest.raises(LogLost, match="OBSERVATIONS ends at 1, but"):
+        await again.run()

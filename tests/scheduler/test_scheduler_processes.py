@@ -1,0 +1,214 @@
+"""Three real schedulers on a real nats-server: one is killed, one is paused and resumed."""
+
+import re
+import signal
+import sys
+import time
+
+import pytest
+
+from mcs.adapters.nats.event_log import connect
+from mcs.adapters.nats.object_store import JetStreamSnapshots
+from mcs.adapters.nats.streams import apply_streams
+from mcs.events import codec
+from mcs.events.decisions import PodPlaced, SchedulerClaimed
+from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.snapshot_format import unpack
+from mcs.ports import Stream
+from tests.log_builder import World, node, proxy
+from tools.polling import eventually
+from tools.process.processes import Process
+from tools.servers.nats import NatsServer
+
+pytestmark = pytest.mark.live
+
+
+class Live(World):
+    """Writes observations to a real log, like an agent."""
+
+    def __init__(self, log):
+        self.log = log
+        self.number = 0
+        self.queued = []
+        super().__init__()
+
+    def _append(self, events):
+        pass  # the schedulers decide
+
+    def store(self, subject, data):
+        self.queued.append((subject, data))
+        self.number += 1
+        return self.number
+
+    async def send(self):
+        """Append the queued frames. Ticks take sequences in between, see ``joins``."""
+        for message in self.queued:
+            await self.log.append([message])
+        self.queued.clear()
+
+    async def joins(self, cluster, *nodes):
+        """Like ``join``, from the sequence that the log has reached."""
+        self.number = (await self.log.info(Stream.OBSERVATIONS)).last
+        self.join(cluster, *nodes)
+        await self.send()
+        assert (await self.log.info(Stream.OBSERVATIONS)).last == self.number
+
+
+class Schedulers:
+    """Several processes of ``mcs scheduler``."""
+
+    def __init__(self, folder, url, *flags):
+        self.folder, self.url, self.flags = folder, url, flags
+        self.processes = {}
+
+    def spawn(self, name):
+        log = self.folder / f"{name}.log"
+        command = [sys.executable, "-m", "mcs", "scheduler", "--nats", self.url, *self.flags]
+        process = Process(name, command, log=log, ready=lambda: "folded " in log.read_text())
+        process.spawn()
+        self.processes[name] = process
+        return process
+
+    async def active(self):
+        """The active scheduler; None during a takeover."""
+        found = [process for process in self.processes.values() if is_active(process)]
+        return found[0] if len(found) == 1 else None
+
+    def close(self):
+        for process in self.processes.values():
+            process.kill()
+
+
+async def decided(log, kind):
+    last = (await log.info(Stream.DECISIONS)).last
+    reader = await log.read(Stream.DECISIONS)
+    found, at = [], 0
+    while at < last:
+        for m in await reader.next():
+            at = m.sequence
+            frame, _ = codec.decode_decision(m.subject, m.data)
+            found += [(m, event) for event in frame.events if isinstance(event, kind)]
+    await reader.close()
+    return found
+
+
+async def verified(log):
+    """Fold the whole log: each cycle was decided in the state it names (I3), each pod once (I1)."""
+    cycles = []
+
+    def before_cycle(state, frame):
+        assert (frame.state_digest, frame.observations_digest) == (
+            state.digest(),
+            state.observed.digest,
+        )
+        cycles.append(frame.cycle)
+
+    state = TracingState(before_cycle)
+    await fold(log, state, await Ends.of(log))
+    placements = [event.placement for _, event in await decided(log, PodPlaced)]
+    assert len(placements) == len(set(placements))
+    assert len(cycles) > 3
+    return state
+
+
+async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_path, capsys):
+    server = NatsServer(tmp_path / "nats")
+    schedulers = Schedulers(tmp_path, server.url, "--snapshot-every", "1")
+    try:
+        await server.start()
+        log = await connect(server.url)
+        await apply_streams(log)
+        agents = Live(log)
+        await agents.joins("c1", node(cpu=1_000_000))
+        first = schedulers.spawn("s1")
+
+        async def terms():
+            return [event.term for _, event in await decided(log, SchedulerClaimed)]
+
+        async def placed(count):
+            names = [event.name for _, event in await decided(log, PodPlaced)]
+            return len(names) == count
+
+        await eventually(terms)
+        for name in ("s2", "s3"):
+            process = schedulers.spawn(name)
+            await process.wait_ready()
+        agents.proxies("c1", proxy("u1"))
+        await agents.send()
+        await eventually(lambda: placed(1))
+
+        began = time.monotonic()
+        first.kill()
+        agents.proxies("c1", proxy("u2"))
+        await agents.send()
+        await eventually(lambda: placed(2))
+        took_s = time.monotonic() - began
+        claims = await decided(log, SchedulerClaimed)
+        gap_s = await silence(log, claims[1][0].sequence)
+        with capsys.disabled():
+            sys.stdout.write(
+                f"\n  kill -9 to the next decision: {took_s:.2f} s ({gap_s:.2f} s of silence)\n"
+            )
+        # On a busy machine an active scheduler may pause for two seconds without this test.
+        assert one_after_the_other(await terms(), at_least=2)
+
+        second = await eventually(schedulers.active)
+        second.pause()
+        agents.proxies("c1", proxy("u3"))
+        await agents.send()
+        await eventually(lambda: placed(3))
+        second.resume()
+        await eventually(lambda: deposed(second))
+        third = await eventually(schedulers.active)
+        assert one_after_the_other(await terms(), at_least=3)
+
+        third.kill()  # the former leader has rebuilt its state, and takes over again
+        agents.proxies("c1", proxy("u4"))
+        await agents.send()
+        await eventually(lambda: placed(4))
+
+        assert one_after_the_other(await terms(), at_least=4)
+        assert second.log.read_text().count("active: term") >= 2
+        state = await verified(log)
+        assert len(state.ledger.placements) == 4
+        await last_snapshot_fits(log)
+        await log.close()
+    finally:
+        for process in schedulers.processes.values():
+            if process.running:
+                process._child.send_signal(signal.SIGCONT)
+        schedulers.close()
+        server.close()
+
+
+def one_after_the_other(terms, *, at_least):
+    return terms == list(range(1, len(terms) + 1)) and len(terms) >= at_least
+
+
+async def silence(log, sequence):
+    """Seconds between a decision and the one before it, by the server's clock."""
+    after, before = [await log.get(Stream.DECISIONS, sequence - back) for back in (0, 1)]
+    return (after.time_ns - before.time_ns) / 1e9
+
+
+def is_active(process):
+    """Whether a scheduler runs, and its log has no lost leadership after the last claim."""
+    changes = re.findall(r"active: term|leadership lost:", process.log.read_text())
+    return bool(changes) and process.running and changes[-1] != "leadership lost:"
+
+
+async def deposed(process):
+    text = process.log.read_text()
+    return "leadership lost:" in text and "folded" in text.rpartition("leadership lost:")[2]
+
+
+async def last_snapshot_fits(log):
+    store = JetStreamSnapshots(log.connection)
+    names = await eventually(store.names)
+    head, state = unpack(await store.load(names[0]))
+    stored = await log.get(Stream.DECISIONS, head.decided.sequence + 1)
+    frame, _ = codec.decode_decision(stored.subject, stored.data)
+    assert (frame.state_digest, frame.observations_digest) == (
+        state.digest(),
+        state.observed.digest,
+    )

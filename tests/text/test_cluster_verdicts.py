@@ -1,0 +1,102 @@
+"""Why a pod waits: each cluster's verdict, with the numbers behind it."""
+
+from mcs.events.constraints import Constraints, Preference, Requirement, Term
+from mcs.events.observations import Verb
+from mcs.text.cluster_verdicts import verdicts_of
+from mcs.text.phrases import plain
+from tests.log_builder import World, node, pod, proxy
+
+
+def verdicts(world, uid="u1"):
+    return {row.cluster: plain(row.words) for row in verdicts_of(world.state, uid)}
+
+
+def test_a_scarce_resource_is_explained_with_the_node_that_has_most_of_it():
+    world = World()
+    world.join("c1", node("n1", cpu=940), node("n2", cpu=940), pod("a", "n1", 800))
+    world.capacity("c1", pod("b", "n2", 820))
+    world.join("c2", node("n9", cpu=100))
+    world.proxies("c1", proxy("u1", cpu=200))
+
+    assert verdicts(world) == {
+        "c1": "not enough cpu: asks 200m cpu, the freest of 2 nodes (n1) has 140m",
+        "c2": "not enough cpu: asks 200m cpu, the only eligible node (n9) has 100m",
+    }
+
+
+def test_the_verdict_of_the_chosen_cluster_has_its_free_replicas():
+    world = World()
+    world.join("c1", node("n1", cpu=450))
+    world.join("c2", node("n1", cpu=900))
+    world.proxies("c1", proxy("u1", cpu=200))
+
+    rows = verdicts_of(world.state, "u1")
+
+    assert verdicts(world)["c2"] == "fits: there is room for 4 of its kind"
+    assert [(row.cluster, row.score, row.chosen) for row in rows] == [
+        ("c1", 2, False),
+        ("c2", 4, True),
+    ]
+
+
+def test_a_preference_is_shown_with_its_weight():
+    near = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
+    preferred = Constraints(preferred=(Preference(weight=80, term=near),))
+    world = World()
+    world.join("c1", node("n1", cpu=400, labels={"zone": "a"}))
+    world.join("c2", node("n1", cpu=400))
+    world.proxies("c1", proxy("u1", cpu=200, constraints=preferred))
+
+    assert verdicts(world) == {
+        "c1": "fits: there is room for 2 of its kind, preferred with weight 80",
+        "c2": "fits: there is room for 2 of its kind",
+    }
+
+
+def test_pods_ahead_in_the_queue_are_placed_first():
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.proxies("c1", proxy("u1", cpu=200), proxy("u2", cpu=200))
+
+    assert verdicts(world, "u1")["c1"].startswith("fits")
+    assert verdicts(world, "u2")["c1"] == (
+        "not enough cpu: asks 200m cpu, the only eligible node (n1) has 100m"
+    )
+
+
+def test_a_node_can_lack_room_for_pods():
+    world = World()
+    world.join("c1", node("n1", cpu=4000, pods=1), pod("a", "n1", 100))
+    world.proxies("c1", proxy("u1"))
+
+    assert verdicts(world)["c1"] == "not enough pods: the only eligible node (n1) takes 0 more pods"
+
+
+def test_a_pin_and_a_cordon_are_reasons():
+    world = World()
+    world.join("c1", node("n1"))
+    world.join("c2", node("n1"))
+    world.proxies("c1", proxy("u1", pinned_to="c2"))
+    world.command(id="1", verb=Verb.CORDON, cluster="c2")
+
+    assert verdicts(world) == {"c1": "pinned elsewhere (c2)", "c2": "cluster cordoned"}
+
+
+def test_the_verdicts_are_those_that_the_scheduler_decides_by():
+    world = World()
+    world.join("c1", node("n1", cpu=100))
+    world.proxies("c1", proxy("u1"))
+    before = {row.cluster: row.verdict for row in verdicts_of(world.state, "u1")}
+
+    (deferred,) = world.cycle()
+
+    assert deferred.reasons == before
+
+
+def test_a_pod_that_does_not_wait_has_no_verdicts():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+
+    assert verdicts_of(world.state, "u1") == ()

@@ -1,0 +1,130 @@
+"""The log as lines: one for each event, with its position and its clusters."""
+
+import json
+
+from mcs.events import codec
+from mcs.events.frames import DecisionFrame
+from mcs.events.observations import DelegateReported, KubernetesEvent, Verb
+from mcs.ports import Stored
+from mcs.text.log_lines import LogFormatter, as_json, columns, sentence
+from mcs.text.phrases import plain
+from mcs.text.styles import paint
+from tests.log_builder import World, delegate, node, proxy
+from tests.support.events import DECIDED
+
+
+def lines_of(world):
+    """Every line of a world's log, observations first."""
+    formatter = LogFormatter()
+    stored = [Stored(*message) for message in world.observations]
+    stored += [Stored(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
+    return [line for message in stored for line in formatter.lines(message)]
+
+
+def busy():
+    world = World()
+    world.join("c1", node("n1", cpu=300))
+    world.join("c2", node("n1", cpu=100))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1", node="n1"))
+    world.heartbeat("c1")
+    world.mark()
+    return world
+
+
+def test_each_event_is_one_line_with_its_position():
+    lines = lines_of(busy())
+    texts = [plain(sentence(line))[14:] for line in lines]
+
+    assert "obs 11    c1                   proxy default/pod-u1 requests 200m cpu" in texts
+    (placed,) = [text for text in texts if "placed" in text]
+    assert placed.startswith("dec 3     c1 → c1              placed default/pod-u1 on c1 node n1")
+    (waits,) = [text for text in texts if "waits" in text]
+    assert waits.startswith("dec 2     c1                   default/pod-u2 waits: c1: not enough")
+
+
+def test_what_others_wrote_stays_on_its_line():
+    forged = "x\n12:00:00.000  dec 9  placed ml/other"
+    world = busy()
+    report = KubernetesEvent(reason="Failed", message=forged)
+    world.delegates("c1", "c1", DelegateReported(placement="u1.1", events=(report,)))
+    world.command(id="a", verb=Verb.CORDON, cluster="c1", by=forged)
+
+    found = [line for line in lines_of(world) if "ml/other" in plain(sentence(line))]
+
+    assert len(found) == 2
+    assert all("x␤12:00:00" in paint(sentence(line)).plain for line in found)
+    assert "\n" not in "".join(json.loads(as_json(line))["text"] for line in found)
+    assert all(
+        forged in json.dumps(json.loads(as_json(line))).replace("\\n", "\n") for line in found
+    )
+
+
+def test_regular_events_are_quiet():
+    quiet = {type(line.event).__name__ for line in lines_of(busy()) if line.quiet}
+
+    assert quiet == {"ClusterHeartbeat", "SchedulerHeartbeat", "ResyncStarted", "ResyncCompleted"}
+
+
+def test_a_delegate_is_named_after_its_proxy():
+    line = next(line for line in lines_of(busy()) if "delegate of" in plain(line.words))
+
+    assert line.uid == "u1"
+    assert (line.proxy.cluster, line.proxy.name) == ("c1", "pod-u1")
+    assert line.clusters == ("c1", "c1")
+
+
+def test_json_holds_the_whole_event():
+    placed = DECIDED["placed default/step-3 on c1 node n2 (attempt 1), asking 200m cpu"]
+    frame = DecisionFrame(
+        term=1,
+        cycle=1,
+        based_on=0,
+        previous="",
+        observations_digest="",
+        state_digest="",
+        events=(placed,),
+    )
+    (line,) = LogFormatter().lines(Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame)))
+
+    found = json.loads(as_json(line))
+
+    assert found["event"]["digest"] == "SECRET"
+    assert (found["stream"], found["sequence"]) == ("DECISIONS", 9)
+    assert found["time"] == "1970-01-01T00:00:01.000000001Z"
+    assert found["clusters"] == ["c2", "c1"]
+    assert "SECRET" not in found["text"]
+
+
+def test_an_unreadable_message_is_a_line_too():
+    formatter = LogFormatter()
+    (garbage,) = formatter.lines(Stored(1, "mcs.obs.c1.proxy", 0, b"{"))
+    strange = b'{"schema":9,"cluster":"c1","channel":"proxy","events":[{"type":"new.thing"}]}'
+    (unknown,) = formatter.lines(Stored(2, "mcs.obs.c1.proxy", 0, strange))
+    (decision,) = formatter.lines(Stored(1, "mcs.dec.c2.c1", 0, b"{"))
+
+    assert plain(garbage.words).startswith("unreadable: ")
+    assert plain(unknown.words) == "unknown event new.thing"
+    assert garbage.event is unknown.event is None
+    assert garbage.clusters == unknown.clusters == ("c1",)
+    assert decision.clusters == ("c1", "c2")
+
+
+def test_a_frame_on_an_unknown_subject_has_no_cluster():
+    for subject in ("mcs.dec._._", "mcs.obs._clock", "mcs.obs.C\x1b[31m.proxy"):
+        (line,) = LogFormatter().lines(Stored(1, subject, 0, b"{"))
+        assert line.clusters == ()
+
+
+def test_the_columns_together_have_the_text_of_the_line():
+    line = lines_of(busy())[0]
+
+    parts = [plain(column) for column in columns(line)]
+
+    assert "".join(parts).replace(" ", "") == plain(sentence(line)).replace(" ", "")
+
+
+def test_colours_do_not_change_the_text():
+    for line in lines_of(busy()):
+        assert paint(sentence(line)).plain == plain(sentence(line))

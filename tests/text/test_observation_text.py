@@ -1,0 +1,64 @@
+"""Each observation is one readable sentence."""
+
+from typing import get_args
+
+import msgspec
+import pytest
+
+from mcs.events.decisions import PodPlaced
+from mcs.events.observations import Observation, Phase
+from mcs.text.observation_text import observed, phase_word
+from mcs.text.phrases import bad, good, plain, wait
+from mcs.text.pod_names import Names
+from tests.support.events import OBSERVED
+
+
+@pytest.fixture(scope="module")
+def names():
+    learned = Names()
+    for event in OBSERVED.values():
+        learned.learn(event, "c1")
+    return learned
+
+
+@pytest.mark.parametrize("sentence", OBSERVED)
+def test_an_observation_is_a_sentence(sentence, names):
+    # encoded and decoded, as a reader gets it
+    event = msgspec.convert(msgspec.to_builtins(OBSERVED[sentence]), Observation)
+
+    assert plain(observed(event, "c1", "delegate.c2", names)) == sentence
+
+
+def test_the_examples_have_every_type_of_observation():
+    assert {type(event) for event in OBSERVED.values()} == set(get_args(Observation))
+
+
+def test_no_manifest_is_shown(names):
+    sentences = [plain(observed(event, "c1", "proxy", names)) for event in OBSERVED.values()]
+
+    assert not any("SECRET" in sentence for sentence in sentences)
+
+
+def test_an_unknown_proxy_is_shown_by_a_part_of_its_uid():
+    event = OBSERVED["delegate of default/step-3 is Running on n2"]
+
+    assert "proxy u1…" in plain(observed(event, "c1", "delegate.c2", Names()))
+
+
+def test_a_pod_that_runs_at_home_is_nobodys_delegate(names):
+    where = {"uid": "u9", "source": "c1", "namespace": "default", "name": "step-9"}
+    placed = PodPlaced(
+        placement="u9.1", target="c1", delegate="step-9", digest="", node="n", **where
+    )
+    names.learn(placed, "c1")
+    event = msgspec.structs.replace(
+        OBSERVED["delegate of default/step-3 is Running on n2"], placement="u9.1"
+    )
+
+    assert plain(observed(event, "c1", "delegate.c1", names)) == "default/step-9 is Running on n2"
+
+
+def test_a_failed_phase_is_bad():
+    assert phase_word(Phase.FAILED) == bad("Failed")
+    assert phase_word(Phase.SUCCEEDED) == good("Succeeded")
+    assert phase_word(Phase.PENDING) == wait("Pending")

@@ -1,0 +1,101 @@
+"""Machines: real containers, partitions, and nothing left behind."""
+
+import asyncio
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tools.cluster.controlplane import ControlPlane, NodeOptions
+from tools.cluster.machine import Machine
+from tools.polling import eventually
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.soak, pytest.mark.needs("containerd")]
+
+POD = """
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  containers:
+  - name: web
+    image: example.com/some/server:1.29
+    readinessProbe: {httpGet: {port: 80}, periodSeconds: 1}
+"""
+KILLED = """
+import asyncio, os, signal, sys
+from tools.cluster.controlplane import ControlPlane, NodeOptions
+async def main():
+    async with ControlPlane("killed", node=NodeOptions()) as plane:
+        await plane.apply(sys.argv[1])
+        await plane.api.wait_pod("web", "Running")
+        print(plane.folder, plane.machine.cgroup, flush=True)
+        os.kill(os.getpid(), signal.SIGKILL)
+asyncio.run(main())
+"""
+CLEANING_S = 30.0
+
+
+def reaches(machine, address):
+    """Whether a TCP packet from the machine is answered there, be it by a refusal."""
+    command = [*machine.enter_network, "busybox", "nc", "-w", "1", address, "9"]
+    answer = subprocess.run(
+        command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
+    return "refused" in answer.stderr
+
+
+async def test_any_image_starts_in_a_real_container():
+    async with ControlPlane("machine", node=NodeOptions()) as plane:
+        await plane.apply(POD)
+        pod = await plane.api.wait_pod("web", "Running")
+        assert pod["spec"]["nodeName"] == "machine-node"
+        assert "it works" in await plane.kubectl("exec", "web", "--", "cat", "/index.html")
+
+
+def test_a_partitioned_machine_is_still_reached_by_tests():
+    machine = Machine("cut")
+    asyncio.run(machine.start())
+    try:
+        assert reaches(machine, machine.host)
+        machine.cut()
+        assert not reaches(machine, machine.host)
+        command = ["busybox", "nc", "-w", "1", machine.address, "9"]
+        answer = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert "refused" in answer.stderr
+        machine.heal()
+        assert reaches(machine, machine.host)
+    finally:
+        machine.close()
+
+
+def test_a_killed_test_leaves_no_process_link_cgroup_or_file_of_its_cluster():
+    output = subprocess.run(
+        [sys.executable, "-c", KILLED, POD], capture_output=True, text=True, check=False
+    )
+    assert output.returncode == -signal.SIGKILL, output.stderr
+    folder, name = output.stdout.split()
+    asyncio.run(
+        eventually(lambda: traces(folder, name), accept=lambda left: not left, timeout_s=CLEANING_S)
+    )
+
+
+def traces(folder, name):
+    """What is left of a machine on this host."""
+    processes = [
+        path.parent.name
+        for path in Path("/proc").glob("[0-9]*/cmdline")
+        if folder.encode() in content(path)
+    ]
+    links = [path.name for path in Path("/sys/class/net").iterdir() if path.name.startswith(name)]
+    groups = [str(path) for path in Path("/sys/fs/cgroup").glob(f"**/{name}")]
+    return [*processes, *links, *groups, *([folder] if Path(folder).exists() else [])]
+
+
+def content(path):
+    try:
+        return path.read_bytes()
+    except (FileNotFoundError, ProcessLookupError):
+        return b""

@@ -1,0 +1,20 @@
+"""Scripts outside of this repository import some modules of `tools` by a short name."""
+
+import importlib
+
+import pytest
+
+import tools
+
+
+@pytest.mark.parametrize(("alias", "name"), tools._ALIASES.items())
+def test_an_alias_and_the_full_name_import_the_same_module(alias, name):
+    module = importlib.import_module(alias)
+
+    assert module is importlib.import_module(name)
+    assert module is getattr(tools, alias.removeprefix("tools."))
+
+
+def test_an_unknown_module_is_still_an_import_error():
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module("tools.unknown")

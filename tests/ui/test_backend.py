@@ -1,0 +1,179 @@
+"""What `mcs ui` answers on real logs: while NATS is away, after a purge, if asked wrongly."""
+
+import asyncio
+import contextlib
+import json
+import re
+import sys
+from datetime import UTC, datetime
+
+import aiohttp
+import pytest
+
+from mcs.adapters.archive.writer import open_archive
+from mcs.adapters.nats.event_log import connect
+from mcs.adapters.nats.streams import apply_streams
+from mcs.adapters.process.clock import SystemClock
+from mcs.events.subjects import TICKS
+from mcs.ports import Stream
+from mcs.query.audit.export import export
+from mcs.testing.nats_server import NatsServer
+from tests.log_builder import World, node, proxy
+from tests.support.logs import WorldLog
+
+pytestmark = pytest.mark.live
+
+
+def history():
+    world = World()
+    world.join("c1", node("n1"))
+    world.proxies("c1", proxy("u1", cpu=500, user="ann"), proxy("u2", cpu=700))
+    world.cycle()
+    world.tick(3600)
+    world.mark()
+    return world
+
+
+@contextlib.asynccontextmanager
+async def served(*source):
+    """A client of a running `mcs ui`."""
+    command = ["-m", "mcs", "ui", *source, "--listen", "127.0.0.1:0"]
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, *command, stdout=asyncio.subprocess.PIPE
+    )
+    try:
+        address = re.search(r"http://\S+", (await process.stdout.readline()).decode())[0]
+        async with aiohttp.ClientSession(address) as client:
+            yield client
+    finally:
+        process.terminate()
+        await process.wait()
+
+
+async def ask(client, what, **parameters):
+    async with client.get(f"/api/{what}", params=parameters) as answer:
+        return answer.status, await answer.json()
+
+
+async def read_matching_news(client, holds):
+    """Follow the news until they are as expected; returns them."""
+    async with asyncio.timeout(60), client.get("/api/live") as answer:
+        async for line in answer.content:
+            if line.startswith(b"data: ") and holds(news := json.loads(line[6:])):
+                return news
+    raise AssertionError("the news ended")
+
+
+async def test_an_exported_log_tells_who_held_what_and_is_not_live(tmp_path):
+    with open_archive(tmp_path / "log", SystemClock()) as archive:
+        await export(WorldLog(history()).connection, archive)
+    async with served("--log", str(tmp_path / "log")) as client:
+        news = await read_matching_news(client, lambda news: news["read"] == 1)
+        assert (news["live"], news["missing"]) == (False, "")
+
+        status, usage = await ask(client, "usage", **{"from": "2023-11-14T22:33:20Z"})
+        assert status == 200
+        (row,) = usage["rows"]
+        assert (row["source"], row["user"], row["target"]) == ("c1", "ann", "c1")
+        hours = (usage["to_ms"] - usage["from_ms"]) / 3_600_000
+        assert row["pod_hours"] == pytest.approx(hours)
+        assert row["core_hours"] == pytest.approx(hours / 2)
+
+        _, first = await ask(client, "next", at="obs:6", namespace="c1/default")
+        assert first["text"].startswith("default/pod-u2 waits")
+        _, last = await ask(client, "next", cluster="c1", back="1")
+        assert last["text"].startswith("placed default/pod-u1 on c1")
+        at = datetime.fromtimestamp(last["time_ms"] / 1000 + 0.0009, UTC).isoformat()
+        assert (await ask(client, "next", at=at, cluster="c1")) == (200, None)
+        assert (await ask(client, "next", cluster="c2", back="1")) == (200, None)
+
+        for what, parameters, message in (
+            ("usage", {"from": "obs:5", "to": "obs:2"}, "ends before it begins"),
+            ("moment", {"at": "yesterday"}, "yesterday"),
+            ("moment", {"at": "obs:999"}, "no observation 999"),
+            ("pod", {"pod": "u1"}, "is not a pod"),
+            ("pod", {"pod": "default/pod-u3"}, "similar: default/pod-u2"),
+        ):
+            status, answer = await ask(client, what, **parameters)
+            assert status == 400
+            assert message in answer["error"]
+
+
+async def test_it_answers_questions_about_an_exported_log(tmp_path):
+    with open_archive(tmp_path / "log", SystemClock()) as archive:
+        await export(WorldLog(history()).connection, archive)
+    job = b"{kind: Pod, apiVersion: v1, metadata: {name: p}, spec: {containers: [{name: c}]}}"
+    async with served("--log", str(tmp_path / "log")) as client:
+        for question, body, holds in (
+            ("ask?cluster=c1", job, lambda answer: answer[0]["starts"] == {"c1": 1}),
+            ("what-if?without=c1", b"", lambda answer: answer["outcomes"][2]["line"][0][2] == {}),
+        ):
+            async with client.post(f"/api/{question}", data=body) as answer:
+                lines = (await answer.read()).splitlines()
+            assert holds(json.loads(lines[-1])["answer"])
+        status, forecast = await ask(client, "forecast", uid="u2")
+        assert (status, forecast["pods"]["u2"]) == (200, "")
+        assert "too few earlier runs" in forecast["unknown"]
+        assert "binpack" in (await ask(client, "policies"))[1]
+
+
+async def store(server, world):
+    """The log of a world in this server."""
+    log = await connect(server.url)
+    await apply_streams(log)
+    for _, subject, _, data in world.observations:
+        await log.append([(subject, data)])
+    for _, subject, data, _ in world.decisions:
+        await log.append([(subject, data)])
+    return log
+
+
+async def test_it_goes_on_after_nats_was_away_and_after_a_purge(tmp_path):
+    server = NatsServer(store=tmp_path)
+    await server.start()
+    log = await store(server, history())
+    try:
+        async with served("--nats", server.url) as client:
+            await read_matching_news(client, lambda news: news["read"] == 1)
+            # A log is live only while its newest message is recent, and the start may be slow.
+            await log.append([(TICKS, b"{}")])
+            news = await read_matching_news(client, lambda news: news["live"])
+            assert news["missing"] == ""
+            await server.stop()
+            news = await read_matching_news(client, lambda news: news["missing"])
+            assert not news["live"]
+            await server.start()
+            await read_matching_news(client, lambda news: not news["missing"])
+            assert (await ask(client, "moment", at="obs:5"))[0] == 200
+
+            ends = [(await log.info(stream)).last for stream in Stream]
+            for stream, last in zip(Stream, ends, strict=True):
+                await log.trim(stream, last + 1)
+            status, answer = await ask(client, "moment", at="obs:5")
+            assert (status, answer["error"]) == (400, "the log has no observation 5: it has none")
+            await read_matching_news(client, lambda news: news["picture"]["observation"] == ends[0])
+    finally:
+        await log.close()
+        await server.stop()
+
+
+async def test_another_log_in_its_place_is_shown(tmp_path):
+    server = NatsServer(store=tmp_path / "one")
+    await server.start()
+    log = await store(server, history())
+    await log.close()
+    try:
+        async with served("--nats", server.url) as client:
+            await read_matching_news(client, lambda news: news["read"] == 1)
+            await server.stop()
+            server = NatsServer(store=tmp_path / "two", port=server.port)
+            await server.start()
+            world = World()
+            world.join("other", node("n1"))
+            world.mark()
+            log = await store(server, world)
+            await log.close()
+            await read_matching_news(client, lambda news: news["picture"].get("names") == ["other"])
+            assert (await ask(client, "moment", at="obs:2"))[0] == 200
+    finally:
+        await server.stop()

@@ -1,0 +1,124 @@
+"""The page's server: its own files, JSON, events; and no answer for other hosts' pages."""
+
+import asyncio
+import io
+
+import aiohttp
+import pytest
+
+from mcs.errors import BadSettings, NoSuchMoment
+from mcs.ui.server import page_server
+
+
+async def moment(asked):
+    if asked.get("at") == "never":
+        raise NoSuchMoment("the log has no <b>never</b>")
+    return b'{"at":"%b"}' % asked.get("at", "").encode()
+
+
+async def news():
+    yield b"{}"
+
+
+async def test_it_serves_its_files_data_and_events():
+    async with (
+        page_server("127.0.0.1", 0, {"moment": moment}, news) as port,
+        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+    ):
+        page = await client.get("/")
+        assert page.content_type == "text/html"
+        assert "default-src 'none'" in page.headers["Content-Security-Policy"]
+        assert (await client.get("/page.js")).content_type == "text/javascript"
+        assert await (await client.get("/api/moment?at=10m")).json() == {"at": "10m"}
+        refused = await client.get("/api/moment?at=never")
+        assert (refused.status, refused.content_type) == (400, "application/json")
+        assert await refused.json() == {"error": "the log has no <b>never</b>"}
+        live = await client.get("/api/live")
+        assert await live.content.read() == b"event: now\ndata: {}\n\n"
+
+
+async def test_on_loopback_it_answers_for_no_other_name():
+    """Else any page that somebody has open could read the log, by a name that leads here."""
+    async with (
+        page_server("127.0.0.1", 0, {"moment": moment}, news) as port,
+        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+    ):
+        for host, status in (
+            ("localhost:1", 200),
+            ("evil.example", 403),
+            (f"evil.example:{port}", 403),
+        ):
+            answer = await client.get("/api/moment", headers={"Host": host})
+            assert answer.status == status, host
+
+
+async def echo(asked, body):
+    yield b'{"progress":"1 of 2"}'
+    if not body:
+        raise BadSettings("<b>nothing</b> was asked")
+    yield b'{"answer":"%b%b"}' % (asked["at"].encode(), body)
+
+
+async def test_questions_are_answered_in_lines_with_their_progress():
+    async with (
+        page_server("127.0.0.1", 0, {}, news, {"echo": echo}) as port,
+        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+    ):
+        answer = await client.post("/api/echo?at=10m", data=b"!")
+        assert await answer.read() == b'{"progress":"1 of 2"}\n{"answer":"10m!"}\n'
+        refused = await (await client.post("/api/echo")).read()
+        assert refused.endswith(b'\n{"error":"<b>nothing</b> was asked"}\n')
+        large = io.BytesIO(b"x" * (3 * 2**20 + 1))
+        assert (await client.post("/api/echo", data=large)).status == 413
+        assert (await client.get("/api/echo")).status == 405
+
+
+async def test_a_question_is_closed_when_its_page_went_away():
+    closed = asyncio.Event()
+
+    async def endless(_asked, _body):
+        try:
+            while True:
+                yield b"{}"
+                await asyncio.sleep(0)
+        finally:
+            closed.set()
+
+    async with (
+        page_server("127.0.0.1", 0, {}, news, {"endless": endless}) as port,
+        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+    ):
+        answer = await client.post("/api/endless")
+        await answer.content.readline()
+        answer.close()
+        async with asyncio.timeout(60):
+            await closed.wait()
+
+
+async def test_only_its_own_page_may_ask():
+    """Any other in the same browser could not read the answers, but keep the machine busy."""
+    async with (
+        page_server("127.0.0.1", 0, {"moment": moment}, news, {"echo": echo}) as port,
+        aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client,
+    ):
+        for headers, status in (
+            ({"Sec-Fetch-Site": "same-origin", "Origin": "https://rewritten.example"}, 200),
+            ({"Sec-Fetch-Site": "none"}, 200),
+            ({"Sec-Fetch-Site": "cross-site"}, 403),
+            ({"Sec-Fetch-Site": "same-site"}, 403),  # another port of this machine
+            ({"Origin": f"http://127.0.0.1:{port}"}, 200),
+            ({"Origin": "http://127.0.0.1:1"}, 403),
+            ({"Origin": "null"}, 403),
+        ):
+            asked = await client.post("/api/echo?at=1", data=b"!", headers=headers)
+            assert asked.status == status, headers
+            assert (await client.get("/api/moment", headers=headers)).status == status, headers
+        followed = await client.get("/", headers={"Sec-Fetch-Site": "cross-site"})
+        assert followed.status == 200  # a link from a chat
+
+
+async def test_a_port_in_use_is_named_with_the_option():
+    async with page_server("127.0.0.1", 0, {}, news) as port:
+        with pytest.raises(BadSettings, match=rf"127.0.0.1:{port}: .*--listen"):
+            async with page_server("127.0.0.1", port, {}, news):
+                pass

@@ -1,0 +1,1 @@
+"""Runs real Kubernetes clusters: control planes, kubelets and add-ons."""

@@ -1,0 +1,1 @@
+"""Runs the demos that use real control planes."""

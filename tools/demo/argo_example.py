@@ -1,0 +1,242 @@
+"""Runs the example workflows of `examples/argo` on two real control planes, with Argo in the first.
+
+System pods leave room for three steps of 200m CPU in cluster1, and for four in cluster2. With
+``containers`` each cluster has a real node, and steps run with Argo's executor. Otherwise it has
+three nodes of KWOK, on which nothing runs.
+
+    async with ArgoExample() as example:
+        ran = await example.run("multi-cluster-parallel")
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+from mcs.demo.clusters import NODE, SYSTEM_PODS
+from mcs.demo.scenarios import Capacity, capacity
+from mcs.kubernetes.pods.proxy import is_proxy
+from mcs.log.reader import Ends, fold
+from mcs.names import Keys
+from mcs.projections.state import State
+from mcs.quantities import CPU, parse
+from tools.cluster.api import Object
+from tools.cluster.controlplane import ControlPlane
+from tools.demo.argo_federation import ArgoFederation
+from tools.federation import Federation
+from tools.third_party.argo import ArgoController
+
+FOLDER = Path(__file__).parents[2] / "examples" / "argo"
+CLUSTERS = ("cluster1", "cluster2")
+NAMESPACE = "default"
+TIMEOUT_S = 300.0
+ROOM = {"cluster1": 3, "cluster2": 4}  # for steps
+STEP_MILLI = 200
+_WORKFLOW = "workflows.argoproj.io/workflow"
+_NODE = "workflows.argoproj.io/node-name"
+_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
+_LOOK_S = 0.25
+_keys = Keys()
+
+
+@dataclass(kw_only=True)
+class StepPod:
+    """A workflow step: its pod in cluster1, and the pod that ran, which may be the same. Times are
+    Unix seconds, in whole seconds as in Kubernetes.
+    """
+
+    name: str
+    label: str
+    pod: Object
+    worker: Object = field(default_factory=dict)
+    cluster: str = ""
+
+    @property
+    def at_home(self) -> bool:
+        """Whether it runs in cluster1 itself."""
+        return not is_proxy(self.pod["spec"])
+
+    @property
+    def elected(self) -> bool:
+        """Whether mcs chooses its cluster."""
+        return not self.at_home or _keys.placement in self.pod["metadata"]["annotations"]
+
+    @property
+    def created_s(self) -> float:
+        """When Argo created it."""
+        return unix(self.pod["metadata"]["creationTimestamp"])
+
+    @property
+    def node(self) -> str:
+        """The real node on which it ran."""
+        return str(self.worker.get("spec", {}).get("nodeName", ""))
+
+    @property
+    def times(self) -> tuple[float | None, float | None]:
+        """When it started to run, and when it ended."""
+        for status in self.worker.get("status", {}).get("containerStatuses", []):
+            if status["name"] == "main":
+                state = status.get("state", {})
+                ended = state.get("terminated", {})
+                began = ended.get("startedAt") or state.get("running", {}).get("startedAt")
+                return _maybe(began), _maybe(ended.get("finishedAt"))
+        return None, None
+
+
+@dataclass(kw_only=True)
+class Ran:
+    """A workflow that ended; ``took_s``: from its submission until Argo reported its end."""
+
+    name: str
+    phase: str
+    took_s: float
+    workflow: Object
+    steps: list[StepPod]
+
+
+class ArgoExample:
+    """Both clusters and the controller; an async context manager that cleans up at the end."""
+
+    def __init__(self, *, containers: bool = False) -> None:
+        self.containers = containers
+        self._argo = ArgoFederation(*CLUSTERS) if containers else None
+        self.federation = self._argo.federation if self._argo else Federation(*CLUSTERS)
+        self._stack = AsyncExitStack()
+
+    async def __aenter__(self) -> Self:
+        async with AsyncExitStack() as stack:
+            if self._argo:
+                self.argo = (await stack.enter_async_context(self._argo)).argo
+                for name in CLUSTERS:
+                    await self._fill(name)
+            else:
+                await stack.enter_async_context(self.federation)
+                for name in CLUSTERS:
+                    await self._furnish(name)
+                source = self.federation.planes[CLUSTERS[0]]
+                self.argo = await stack.enter_async_context(ArgoController(source))
+            await self.federation.wait("the scheduler knows all nodes and pods", self._known)
+            self._stack = stack.pop_all()
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        await self._stack.aclose()
+
+    async def capacities(self) -> dict[str, Capacity]:
+        """Free capacity of the clusters in the scheduler's state, folded from the log."""
+        state = await self._state()
+        return {name: capacity(state.inventory, name) for name in CLUSTERS}
+
+    async def run(
+        self, file: str, progress: Callable[[float, list[StepPod]], None] = lambda _, __: None
+    ) -> Ran:
+        """Submit `examples/argo/<file>.yaml` in cluster1 and wait until it ends."""
+        plane = self.federation.planes[CLUSTERS[0]]
+        begun = time.monotonic()
+        output = await plane.kubectl(
+            *("create", "-f", str(FOLDER / f"{file}.yaml"), "-n", NAMESPACE, "-o", "name")
+        )
+        name = output.strip().rpartition("/")[2]
+        watching = asyncio.create_task(self._watch(name, begun, progress))
+        try:
+            path = f"/apis/argoproj.io/v1alpha1/namespaces/{NAMESPACE}/workflows/{name}"
+            workflow = await plane.api.wait(path, _ended, TIMEOUT_S)
+        finally:
+            watching.cancel()
+        took_s = time.monotonic() - begun
+        steps = await self.steps(name)
+        phase = str(workflow["status"]["phase"])
+        return Ran(name=name, phase=phase, took_s=took_s, workflow=workflow, steps=steps)
+
+    async def steps(self, workflow: str) -> list[StepPod]:
+        """The current steps of a workflow, in the order in which Argo created them."""
+        pods = {
+            name: await plane.api.items(_PODS) for name, plane in self.federation.planes.items()
+        }
+        steps: dict[str, StepPod] = {}
+        for pod in pods[CLUSTERS[0]]:
+            meta = pod["metadata"]
+            if meta.get("labels", {}).get(_WORKFLOW) != workflow:
+                continue
+            label = meta["annotations"][_NODE].removeprefix(workflow).lstrip(".[")
+            step = StepPod(name=meta["name"], label=label.rpartition(".")[2], pod=pod)
+            if step.at_home:
+                step.worker, step.cluster = pod, CLUSTERS[0]
+            steps[meta["uid"]] = step
+        for cluster, items in pods.items():
+            for pod in items:
+                uid = pod["metadata"].get("labels", {}).get(_keys.proxy_uid)
+                if uid in steps:
+                    steps[uid].worker, steps[uid].cluster = pod, cluster
+        return sorted(steps.values(), key=lambda step: (step.created_s, step.label))
+
+    async def _furnish(self, name: str) -> None:
+        plane = self.federation.planes[name]
+        installed = ["--installed"] if name == CLUSTERS[0] else []
+        await plane.apply(
+            await self.federation.mcs("manifests", "argo", "--namespace", NAMESPACE, *installed)
+        )
+        node: dict[str, Any] = {**NODE, "pods": int(NODE["pods"])}
+        nodes = await plane.add_nodes(3, prefix=f"{name}-n", **node)
+        for node_name, pods in zip(nodes, SYSTEM_PODS[name], strict=True):
+            for pod, milli in pods.items():
+                await _add_system_pod(plane, f"{pod}-{node_name}", node_name, milli)
+
+    async def _fill(self, name: str) -> None:
+        """Leave room for some steps on the cluster's real node."""
+        plane, node_name = self.federation.planes[name], f"{name}-node"
+        node = await plane.api.get(f"/api/v1/nodes/{node_name}")
+        free = parse(CPU, node["status"]["allocatable"][CPU])
+        await _add_system_pod(plane, "system", node_name, free - ROOM[name] * STEP_MILLI)
+
+    async def _known(self) -> bool:
+        state = await self._state()
+        pods = sum(len(pods) for name in CLUSTERS for pods in SYSTEM_PODS[name])
+        expected = (len(CLUSTERS), 1) if self.containers else (pods, 3)
+        nodes = {len(state.inventory.nodes.get(name, {})) for name in CLUSTERS}
+        return (len(state.inventory.charges), *nodes) == expected
+
+    async def _state(self) -> State:
+        log, state = await self.federation.connect(), State()
+        try:
+            await fold(log, state, await Ends.of(log))
+        finally:
+            await log.close()
+        return state
+
+    async def _watch(
+        self, name: str, begun: float, progress: Callable[[float, list[StepPod]], None]
+    ) -> None:
+        while True:
+            progress(time.monotonic() - begun, await self.steps(name))
+            await asyncio.sleep(_LOOK_S)
+
+
+async def _add_system_pod(plane: ControlPlane, name: str, node: str, milli: int) -> None:
+    requests = {"cpu": f"{milli}m"}
+    container = {"name": "main", "image": "system", "resources": {"requests": requests}}
+    body = {"metadata": {"name": name}, "spec": {"nodeName": node, "containers": [container]}}
+    await plane.api.create("/api/v1/namespaces/kube-system/pods", body)
+
+
+def unix(text: str) -> float:
+    """Unix seconds of a Kubernetes timestamp."""
+    return datetime.fromisoformat(text).timestamp()
+
+
+def _maybe(text: str | None) -> float | None:
+    return unix(text) if text else None
+
+
+def _ended(workflow: Object) -> bool:
+    return workflow.get("status", {}).get("phase") in {"Succeeded", "Failed", "Error"}

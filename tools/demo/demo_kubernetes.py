@@ -1,0 +1,197 @@
+"""`make demo-kubernetes`: the demo on two real control planes, with the real Argo controller.
+
+It submits workflows (`examples/argo`) in cluster1, one after the other. As root it runs them in
+real containers, with Argo's executor; otherwise KWOK plays the kubelets. The log is kept in a
+folder, where `mcs` can read it.
+
+    python -m tools.demo.demo_kubernetes [--dir mcs-demo-kubernetes] [--fresh]
+"""
+
+import argparse
+import asyncio
+import os
+import shutil
+import sys
+from collections import Counter
+from pathlib import Path
+
+import msgspec
+from rich import box
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from mcs.demo.folder import new_run
+from mcs.demo.observer import StepRun
+from mcs.demo.scenarios import Scenario, fastest_s, scenarios
+from mcs.demo.screen import heading
+from mcs.demo.summary import ScenarioResult, chart, summary, what_next
+from mcs.errors import BadSettings
+from mcs.names import Keys
+from mcs.testing.workflows import Outcome
+from tools.cluster.kubelet import NoKubelet, install
+from tools.demo.argo_example import CLUSTERS, NAMESPACE, ArgoExample, Ran, StepPod
+from tools.installation import parts
+
+FILES = {
+    "alone": "single-cluster-parallel",
+    "elected": "multi-cluster-parallel",
+    "dag": "multi-cluster-dag",
+}
+DATA = "passing-data"
+_COLUMNS = "NAME:.metadata.name,STATUS:.status.phase,NODE:.spec.nodeName,STARTED:.status.startTime"
+
+
+class WorkflowFailed(RuntimeError):
+    """A workflow did not succeed."""
+
+
+async def demo(folder: Path, console: Console, *, fresh: bool) -> list[ScenarioResult]:
+    """Run all three workflows; returns their results."""
+    run = new_run(folder, fresh=fresh)
+    reason = containers_missing()
+    kubelets = f"KWOK in place of kubelets ({reason})" if reason else "two kubelets"
+    console.print(
+        f"starting NATS, two control planes, {kubelets}, the scheduler, two agents, Argo …"
+    )
+    async with ArgoExample(containers=not reason) as example:
+        console.print(f"Argo handles a workflow every {example.argo.requeue_s:g} s (default: 10 s)")
+        played = [await _play(example, each, console) for each in scenarios(Keys())]
+        if example.containers:
+            await _pass_data(example, console)
+        for cluster in CLUSTERS:
+            await _show_pods(example, cluster, console)
+        nats = example.federation.nats
+        nats.stop()
+        shutil.copytree(nats.store / "jetstream", run / "nats" / "data" / "jetstream")
+    console.print(summary(played, charts=False))
+    console.print(what_next(played, folder, _program()), soft_wrap=True)
+    return played
+
+
+async def _play(example: ArgoExample, scenario: Scenario, console: Console) -> ScenarioResult:
+    capacities = await example.capacities()
+    fastest = fastest_s(scenario, capacities)
+    file = FILES[scenario.run]
+    console.print(Text(f"\n{scenario.title} (examples/argo/{file}.yaml)", "bold"))
+    console.print(heading(scenario, fastest, capacities), soft_wrap=True)
+    ran = await example.run(file, _Progress(console))
+    played = ScenarioResult(
+        scenario=scenario,
+        fastest_s=fastest,
+        capacities=capacities,
+        outcomes=(Outcome(step=ran.name, phase=ran.phase, ended_s=ran.took_s),),
+        works=tuple(_work(ran, step, step.name) for step in ran.steps),
+    )
+    labelled = tuple(_work(ran, step, step.label) for step in ran.steps)
+    took = f"workflow {ran.name}: {ran.phase} after {ran.took_s:.1f} s, at best {fastest:.0f} s"
+    console.print(Text(took, "green" if played.succeeded else "red"))
+    console.print(chart(msgspec.structs.replace(played, works=labelled)))
+    return played
+
+
+async def _pass_data(example: ArgoExample, console: Console) -> None:
+    """Run steps that pass data between clusters, and show what each gave to the next."""
+    console.print(Text(f"\nSteps that pass data (examples/argo/{DATA}.yaml)", "bold"))
+    ran = await example.run(DATA, _Progress(console))
+    if ran.phase != "Succeeded":
+        raise WorkflowFailed(f"workflow {ran.name}: {ran.phase}: {ran.workflow['status']}")
+    outputs = {
+        node["displayName"]: node.get("outputs", {})
+        for node in ran.workflow["status"]["nodes"].values()
+    }
+    table = Table("step", "ran in", "gave to the next step", box=box.SIMPLE_HEAD)
+    for step in ran.steps:
+        given = outputs[step.label]
+        texts = [
+            f"parameter {each['name']}: {each['value']}" for each in given.get("parameters", [])
+        ]
+        texts += [f"artifact {each['name']}" for each in given.get("artifacts", [])]
+        texts += [f"result: {given['result']}"] if "result" in given else []
+        table.add_row(step.label, step.cluster, ", ".join(texts))
+    console.print(table)
+
+
+class _Progress:
+    """Prints a line whenever a step has made progress."""
+
+    def __init__(self, console: Console) -> None:
+        self._console = console
+        self._last = ""
+
+    def __call__(self, passed_s: float, steps: list[StepPod]) -> None:
+        phases: dict[str, Counter[str]] = {}
+        for step in steps:
+            where = step.cluster if step.node else "waiting"
+            phase = step.worker.get("status", {}).get("phase", "Pending")
+            phases.setdefault(where, Counter())[phase] += 1
+        line = "   ".join(
+            f"{where}: " + ", ".join(f"{count} {phase}" for phase, count in sorted(found.items()))
+            for where, found in sorted(phases.items())
+        )
+        if line != self._last:
+            self._console.print(f"{passed_s:5.1f} s  {line}", soft_wrap=True)
+            self._last = line
+
+
+def _work(ran: Ran, step: StepPod, name: str) -> StepRun:
+    started, ended = step.times
+    return StepRun(
+        run=ran.name,
+        name=name,
+        created_s=step.created_s,
+        phase=step.pod["status"]["phase"],
+        ran=step.worker.get("status", {}).get("phase", ""),
+        place=(step.cluster, step.node),
+        started_s=started,
+        ended_s=ended,
+        elected=step.elected,
+    )
+
+
+async def _show_pods(example: ArgoExample, cluster: str, console: Console) -> None:
+    command = ("get", "pods", "-n", NAMESPACE, "--sort-by=.metadata.creationTimestamp")
+    table = await example.federation.planes[cluster].kubectl(
+        *command, "-o", f"custom-columns={_COLUMNS}"
+    )
+    console.print(Text(f"\n{cluster}: kubectl get pods", "bold"))
+    console.print(Text(table.rstrip()), soft_wrap=True)
+
+
+def containers_missing() -> str:
+    """Why there are no real containers here; empty if there are."""
+    try:
+        install()
+    except NoKubelet as reason:
+        return str(reason)
+    return ""
+
+
+def _program() -> str:
+    """The command that calls mcs in the reader's shell."""
+    return "mcs" if shutil.which("mcs") else os.path.relpath(Path(sys.executable).with_name("mcs"))
+
+
+def main() -> int:
+    """Exit code: 0 if every workflow succeeded, 2 for an unusable folder, 130 if interrupted."""
+    raw = argparse.RawDescriptionHelpFormatter
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=raw)
+    parser.add_argument("--dir", type=Path, default=Path("mcs-demo-kubernetes"))
+    parser.add_argument("--fresh", action="store_true", help="remove earlier runs first")
+    chosen = parser.parse_args()
+    console = Console(highlight=False, width=None if sys.stdout.isatty() else 120)
+    for part in ("etcd", "kubernetes", "kwok", "argo"):
+        parts.locate(part)  # builds what is missing, and prints that
+    try:
+        played = asyncio.run(demo(chosen.dir, console, fresh=chosen.fresh))
+    except KeyboardInterrupt:
+        console.print("interrupted; only a completed demo leaves a log")
+        return 130
+    except BadSettings as error:
+        console.print(Text(str(error), "red"), soft_wrap=True)
+        return 2
+    return 0 if all(each.succeeded for each in played) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

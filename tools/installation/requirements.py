@@ -1,0 +1,82 @@
+"""Installs the tools that tests need beyond Python packages.
+
+A test declares a tool with `@pytest.mark.needs("helm")`, and `tests/tiers.py` installs it before
+the first test starts. `python -m tools.installation.requirements` installs the tools of the
+end-to-end tests, and `python -m tools.installation.requirements kueue spark` installs the named
+tools.
+"""
+
+import sys
+from collections.abc import Callable
+from functools import partial
+
+from tools.cluster import kubelet
+from tools.installation import browser, debian_packages, parts, python_tools
+from tools.servers import docker_engine, prometheus
+
+# The Debian package of each program.
+_DEBIAN_PACKAGES = {
+    "busybox": "busybox-static",
+    "cc": "build-essential",
+    "curl": "curl",
+    "fish": "fish",
+    "git": "git",
+    "java": "default-jre-headless",
+    "mount": "mount",
+    "zsh": "zsh",
+}
+
+_INSTALLERS: dict[str, Callable[[], object]] = {
+    **{name: partial(parts.locate, name) for name in parts.PARTS},
+    **{name: partial(python_tools.python, name) for name in python_tools.PACKAGES},
+    **{
+        program: partial(debian_packages.install, {program: package})
+        for program, package in _DEBIAN_PACKAGES.items()
+    },
+    "chromium": browser.chromium,
+    "containerd": kubelet.install,
+    "docker": docker_engine.up,
+    "prometheus": partial(prometheus.locate, "prometheus"),
+}
+
+END_TO_END = (
+    *("etcd", "kwok", "kubernetes", "helm", "actionlint"),
+    *("containerd", "chromium", "docker", "prometheus"),
+    *("busybox", "cc", "curl", "fish", "git", "mount", "zsh"),
+)
+"""The tools that install quickly enough for CI. A test that needs another tool is a soak test."""
+
+
+class MissingTool(RuntimeError):
+    """A tool is not installed, and its installation failed."""
+
+
+def install(name: str) -> None:
+    """Install a tool unless it is already installed.
+
+    Raises:
+        MissingTool: The name is unknown, or the installation failed.
+    """
+    if name not in _INSTALLERS:
+        raise MissingTool(f"unknown tool {name!r}: choose from {', '.join(sorted(_INSTALLERS))}")
+    try:
+        _INSTALLERS[name]()
+    except Exception as error:
+        raise MissingTool(
+            f"cannot install {name}: {error}\n"
+            f"Fix the cause, then run `.venv/bin/python -m tools.installation.requirements {name}`."
+        ) from error
+
+
+def main() -> None:
+    """Install the tools named on the command line, or those of the end-to-end tests."""
+    try:
+        for name in sys.argv[1:] or END_TO_END:
+            install(name)
+            print(f"{name} is installed", flush=True)
+    except MissingTool as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,42 @@
+"""Writes the chart: `python -m tools.packaging.chart`."""
+
+from pathlib import Path
+from typing import Final
+
+import yaml
+
+from mcs import __version__
+from tools.packaging.chart.templates import templates
+from tools.packaging.chart.values import values_schema, values_yaml
+
+CHART: Final = Path(__file__).parents[3] / "deploy" / "helm" / "mcs"
+DESCRIPTION: Final = "Multi-cluster scheduler for Kubernetes: the agent of a cluster, the scheduler"
+
+
+def files() -> dict[str, str]:
+    """The text of each written file, by its path in the chart."""
+    about = {
+        "apiVersion": "v2",
+        "name": "mcs",
+        "description": DESCRIPTION,
+        "type": "application",
+        "version": __version__,
+        "appVersion": __version__,
+        "kubeVersion": ">=1.30.0-0",  # mcs.install.checks.api_server
+    }
+    return {
+        "Chart.yaml": yaml.safe_dump(about, sort_keys=False),
+        "values.yaml": values_yaml(),
+        "values.schema.json": values_schema(),
+        **{f"templates/{name}": text for name, text in templates().items()},
+    }
+
+
+def main() -> None:
+    """Write all files."""
+    for path, text in files().items():
+        (CHART / path).write_text(text)
+
+
+if __name__ == "__main__":
+    main()

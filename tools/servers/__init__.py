@@ -1,0 +1,1 @@
+"""Runs NATS, Prometheus and other servers outside of a cluster."""
