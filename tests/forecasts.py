@@ -1,7 +1,8 @@
-"""How often forecasts hold: ``python -m tests.forecasts`` prints the table of docs/quality.md.
+"""Measurement of forecast accuracy. `python -m tests.forecasts` prints docs/quality.md's table.
 
-A workload is played. At some moments, one of the pods that begin to wait gets a forecast, made from
-what was seen so far; then it is compared with what happened. The first half only fills the history.
+While a workload is simulated, randomly chosen pods get a forecast when they begin to wait. Each
+forecast is then compared with the pod's actual wait. The first half of the workload only fills the
+history that forecasts learn from.
 """
 
 import sys
@@ -13,82 +14,92 @@ from mcs.planning.estimate.alibaba_trace import read
 from mcs.planning.estimate.synthetic import MODELS, Size, generate
 from mcs.planning.forecast import forecast
 from mcs.planning.growth import Growth
-from mcs.planning.playback import _Player
-from mcs.planning.workload import seeded_random
+from mcs.planning.playback import WorkloadSimulation
+from mcs.planning.workload import create_random
 
 LOADS = {"steady": 1.3, "bursts": 1.4, "diurnal": 1.3, "heavy-tail": 1.5}
-"""With which pods wait, but not more and more of them."""
+"""Load factor for each model at which pods wait, but the queue does not grow without bound."""
 SEEDS = range(1000, 1010)
-"""Not used for anything else."""
+"""Seeds that are used for nothing else, so that forecasts are not tuned to these workloads."""
 
 
-class Case(NamedTuple):
-    """A forecast, and how long the pod waited."""
+class ForecastCase(NamedTuple):
+    """A forecast for a pod, and how long the pod actually waited."""
 
     forecast: Forecast
     waited_s: float
 
 
-class Watched(_Player):
-    """Plays a workload, and makes ``most`` forecasts at random moments."""
+class ForecastingSimulation(WorkloadSimulation):
+    """Workload simulation that makes up to `max_forecasts` forecasts at random times."""
 
-    def __init__(self, workload, seed, most):
-        super().__init__(workload, "most-replicas", Growth(), separate=False, progress=None)
-        self._random = seeded_random("cases", seed)
-        self._most = most
-        self._made = {}
+    def __init__(self, workload, seed, max_forecasts):
+        super().__init__(workload, "most-replicas", Growth())
+        self._random = create_random("cases", seed)
+        self._max_forecasts = max_forecasts
+        self._forecasts = {}
 
-    def _decide(self, second):
-        super()._decide(second)
-        new = [pod.name for pod in self._waiting.values() if pod.arrival_s == second]
-        late = len(self._runs) > len(self._workload.pods) / 2
-        if new and late and len(self._made) < self._most and self._random.random() < 0.2:
-            uid = self._random.choice(new)
-            self._made[uid] = forecast(self._federation.state, [uid], draws=9)[uid]
+    def schedule_pods(self):
+        super().schedule_pods()
+        arrived_now = (pod.name for pod in self._workload.pods if pod.arrival_s == self.now)
+        waiting = list(self.get_waiting_reasons(arrived_now))
+        in_second_half = len(self.runs) > len(self._workload.pods) / 2
+        wants_more = len(self._forecasts) < self._max_forecasts
+        if waiting and in_second_half and wants_more and self._random.random() < 0.2:
+            uid = self._random.choice(waiting)
+            self._forecasts[uid] = forecast(self.state, [uid], draws=9)[uid]
 
-    def cases(self):
-        waited_s = {run.pod.name: run.waited_s for run in self.play().runs}
-        return [Case(made, waited_s[uid]) for uid, made in self._made.items() if uid in waited_s]
-
-
-def cases(model, seeds, *, pods=1500, most=10):
-    """The cases of a model."""
-    return [
-        case
-        for seed in seeds
-        for case in Watched(
-            generate(model, Size(pods=pods), seed).faster(LOADS[model]), seed, most
-        ).cases()
-    ]
+    def collect_cases(self):
+        """Run the simulation, and pair each forecast with the actual wait."""
+        self.run()
+        waited_s = {run.pod.name: run.waited_s for run in self.build_result().runs}
+        return [
+            ForecastCase(predicted, waited_s[uid])
+            for uid, predicted in self._forecasts.items()
+            if uid in waited_s
+        ]
 
 
-def held(found, field):
-    """How many forecasts of a kind were made, and the share that held."""
-    made = [case for case in found if getattr(case.forecast, field) is not None]
-    count = sum(case.waited_s <= getattr(case.forecast, field) for case in made)
-    return len(made), count / max(1, len(made))
+def collect_cases(model, seeds, *, pods=1500, most=10):
+    """Simulate one workload of the model for each seed, with at most `most` forecasts each."""
+    cases = []
+    for seed in seeds:
+        workload = generate(model, Size(pods=pods), seed).faster(LOADS[model])
+        cases += ForecastingSimulation(workload, seed, most).collect_cases()
+    return cases
 
 
-def row(name, found):
-    made, surely = held(found, "within_s")
-    _, likely = held(found, "likely_s")
-    return f"| {name} | {len(found)} | {made} | {likely:.0%} | {surely:.0%} |"
+def measure_accuracy(cases, field):
+    """Return how many forecasts have the bound `field`, and the fraction of pods that met it."""
+    bounded = [case for case in cases if getattr(case.forecast, field) is not None]
+    met = sum(case.waited_s <= getattr(case.forecast, field) for case in bounded)
+    return len(bounded), met / max(1, len(bounded))
 
 
-def write(line):
+def format_row(name, cases):
+    count, within_bound = measure_accuracy(cases, "within_s")
+    _, within_median = measure_accuracy(cases, "likely_s")
+    return f"| {name} | {len(cases)} | {count} | {within_median:.0%} | {within_bound:.0%} |"
+
+
+def write_line(line):
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
 def main(paths):
-    write("| workload | pods that waited | with a forecast | the likely time held | nine in ten |")
-    write("|---|---|---|---|---|")
+    write_line(
+        "| workload | pods that waited | with a forecast "
+        "| started within the median | started within the 90 % bound |"
+    )
+    write_line("|---|---|---|---|---|")
     if paths:
-        workload = read([Path(each) for each in paths], clusters=4, seed=1).faster(1000)
-        write(row("Alibaba's trace", Watched(workload, 1, 60).cases()))
+        workload = read([Path(path) for path in paths], clusters=4, seed=1).faster(1000)
+        cases = ForecastingSimulation(workload, 1, 60).collect_cases()
+        write_line(format_row("Alibaba's trace", cases))
         return
     for model in MODELS:
-        write(row(f"`{model}`", cases(model, SEEDS)))
+        write_line(format_row(f"`{model}`", collect_cases(model, SEEDS)))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Updates the output of the examples in docs/quality.md: ``python -m tests.quality``."""
+"""Generator for the example output in docs/quality.md. Run it with `python -m tests.quality`."""
 
 import re
 import shlex
@@ -13,16 +13,16 @@ EXAMPLE = re.compile(r"^```console\n\$ mcs (.+)\n(?:.*\n)*?```$", re.MULTILINE)
 
 
 def page():
-    """The page with the current output of its commands."""
-    return EXAMPLE.sub(lambda found: example(found[1]), PAGE.read_text())
+    """Return the text of docs/quality.md with the current output of its example commands."""
+    return EXAMPLE.sub(lambda match: run_example(match[1]), PAGE.read_text())
 
 
-def example(typed):
-    ran = CliRunner().invoke(mcs_group, shlex.split(typed), catch_exceptions=False)
-    assert ran.exit_code == 0, ran.output
-    lines = [line.rstrip() for line in ran.stdout.splitlines()]
+def run_example(arguments):
+    result = CliRunner().invoke(mcs_group, shlex.split(arguments), catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    lines = [line.rstrip() for line in result.stdout.splitlines()]
     printed = re.sub(r"\n{3,}", "\n\n", "\n".join(lines)).strip()
-    return f"```console\n$ mcs {typed}\n{printed}\n```"
+    return f"```console\n$ mcs {arguments}\n{printed}\n```"
 
 
 if __name__ == "__main__":

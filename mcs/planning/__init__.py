@@ -1,18 +1,14 @@
-"""``mcs estimate``: what a federation would do for a workload, from a model or from a trace; and
-``mcs what-if``: what it would have done for that of the log. SHELL.
+"""Simulations that predict what the scheduler would do.
 
-Pods arrive, wait, run and end on counted time, and the scheduler's own code places them. The
-result is compared with separate clusters: waiting times, utilization, nodes needed.
+All simulations call the scheduler's own decision code on a state in memory. They need no cluster
+and write no log. `engine` runs the three simulations in which time passes:
 
-    workload                   clusters, nodes and the pods that arrive
-    synthetic  alibaba_trace   where a workload comes from: a model, or files
-    playback   federation      run it through the scheduler's core; no services, no adapters
-    growth                     clusters that buy machines and remove them
-    measures   compaction      waits, utilization and fragmentation; how few nodes are enough
-    forecast   forecast_review when waiting pods will be placed, and how often that held
-    past_runs                  how long pods of the log ran
-    recorder   recording       what a log recorded
-    rerun                      that, decided again
-    outcome    comparison_view what became of its pods, side by side
-    comparison tables          federation against separate clusters, and its output
+    simulation    pods arrive                     pods run for
+    estimate      as in a model or a trace        the duration in the model or trace
+    what_if       as recorded in the log          the recorded duration
+    forecast      as in the recent past           a duration drawn from similar pods
+
+`ask` checks whether new pods would start immediately. `workload` defines the input of an estimate,
+and `statistics` computes waiting times and utilization. `forecast_review` measures how accurate
+the forecasts for a recorded log would have been.
 """

@@ -1,9 +1,10 @@
-"""When will waiting pods be placed? The scheduler plays on, many times, until they are.
+"""Monte Carlo forecasts of when waiting pods will be placed.
 
-Each running pod gets an end that is drawn from earlier runs of its kind, given that it has already
-run so long; new pods come as they did in some stretch of the past. So each draw is one possible
-future, and the forecast is the range of all. A pod is not expected to end if its kind has too few
-earlier runs. Clusters stay as they are.
+Each sample simulates one possible future, and the forecast consists of two quantiles of the
+samples. A running pod gets a duration that is drawn from the earlier runs of its kind that lasted
+longer than the pod has already run. New pods arrive as they did in the recent past, starting from
+a random point. A pod whose kind has too few earlier runs never finishes. The clusters do not
+change.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from itertools import count
 from random import Random
 from typing import Final, NamedTuple
@@ -20,255 +22,266 @@ import msgspec
 from mcs.decisions.cycle_budget import Budget
 from mcs.decisions.placement import PlacementCycle
 from mcs.events import subjects
-from mcs.events.decisions import PodPlaced
+from mcs.events.decisions import Decision, PodPlaced, Policy
 from mcs.events.forecasts import Forecast
-from mcs.events.observations import (
-    DelegateGone,
-    DelegateObserved,
-    End,
-    Phase,
-    ProxyGone,
-    ProxyObserved,
-)
-from mcs.names import pool_to_grow
-from mcs.planning.federation import Federation
-from mcs.planning.playback import unlimited_policy
-from mcs.planning.workload import seeded_random
+from mcs.events.observations import ProxyObserved
+from mcs.planning.engine import Engine, observe, remove_limits
+from mcs.planning.workload import create_random
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.history import RUNS_MOST, PastRuns, kind_of, started, unix_s
-from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
 
-DRAWS: Final = 19
+DEFAULT_DRAWS: Final = 19
+"""Number of samples. With 19, the median and the 90 % quantile are the 10th and 18th sample."""
 QUICK: Final = 2000
-"""With more placements a forecast takes more than a second or two: only who asks for it waits."""
-FEWEST: Final = 5
-"""Earlier runs that say how long another one may take."""
-_LIKELY, _SURELY = 0.5, 0.9
-_FINE: Final = 50
-_COARSE: Final = 25
-"""A step takes the next 1/50 of what runs, or 1/25 of all that happened so far, if that is more."""
-_HOPELESS: Final = 2
-"""After so many draws in which a pod is not placed, there is no forecast for it."""
-_EVENTS: Final = 1000
-_TURNS: Final = 10
-"""So far each draw looks: until everything that runs now was replaced ten times, or more."""
+"""Number of placements above which a forecast takes seconds, and is only made on request."""
+MIN_PAST_RUNS: Final = 5
+"""Number of earlier runs that are needed to predict the duration of a kind of pod."""
+
+_LIKELY_QUANTILE: Final = 0.5
+_UPPER_QUANTILE: Final = 0.9
+_DRAWS_BEFORE_GIVING_UP: Final = 2
+"""A pod that is placed in none of this many samples gets no forecast."""
+
+# For speed, the scheduler runs only once per batch of events. A batch has 1/50 as many events as
+# there are running pods, or 1/25 as many as have been handled so far, whichever is more.
+_RUNNING_PODS_PER_EVENT: Final = 50
+_HANDLED_EVENTS_PER_EVENT: Final = 25
+
+# A sample ends after ten events for each pod that was running at its start, but at least 1000.
+_EVENT_LIMIT_PER_POD: Final = 10
+_MIN_EVENT_LIMIT: Final = 1000
 
 
 def quick_forecasts(state: State, uids: Collection[str]) -> dict[str, Forecast]:
-    """``forecast`` beside other answers: none in a large federation."""
+    """Forecast these pods, or return no forecasts if the federation is too large to be quick."""
     return forecast(state, uids) if len(state.ledger.placements) <= QUICK else {}
 
 
-def forecast(state: State, uids: Collection[str], *, draws: int = DRAWS) -> dict[str, Forecast]:
-    """The forecasts for these waiting pods; the same for the same state."""
+def forecast(
+    state: State, uids: Collection[str], *, draws: int = DEFAULT_DRAWS
+) -> dict[str, Forecast]:
+    """Predict when each of these waiting pods will be placed, from `draws` simulated futures.
+
+    The state is not modified, and the same state always gives the same forecasts.
+    """
     if not state.history.kinds or not uids:
         return dict.fromkeys(uids, Forecast())
-    running, demand = _running(state), _demand(state)
-    random = seeded_random("forecast", state.now_ns)
-    saved = _without(state, {each.uid for each in running})
-    starts: dict[str, list[float]] = {uid: [] for uid in uids}
-    for drawn in range(1, draws + 1):
-        placed = _Future(restore(saved), running, demand, random).placed(starts)
-        for uid, found in starts.items():
-            found.append(placed.get(uid, math.inf))
-        if drawn == _HOPELESS:  # a draw takes ten times as long if one of the pods never fits
-            starts = {uid: found for uid, found in starts.items() if min(found) < math.inf}
-        if not starts:
+    running, patterns = _list_running_pods(state), _collect_arrival_patterns(state)
+    random = create_random("forecast", state.now_ns)
+    snapshot = _dump_without_pods(state, {pod.uid for pod in running})
+    waits: dict[str, list[float]] = {uid: [] for uid in uids}
+    for draw in range(1, draws + 1):
+        future = _FutureSimulation(restore(snapshot), waits.keys(), running, patterns, random)
+        future.run()
+        for uid, samples in waits.items():
+            samples.append(future.placed_at.get(uid, math.inf))
+        if draw == _DRAWS_BEFORE_GIVING_UP:
+            # A sample takes about ten times as long if one of the pods never fits.
+            waits = {uid: samples for uid, samples in waits.items() if min(samples) < math.inf}
+        if not waits:
             break
-    return {uid: _range(starts[uid]) if uid in starts else Forecast() for uid in uids}
+    return {uid: _summarize_samples(waits[uid]) if uid in waits else Forecast() for uid in uids}
 
 
-class _Running(NamedTuple):
-    """A pod that runs; ``ends_s``: when it may end, as earlier ones of its kind did."""
+class _RunningPod(NamedTuple):
+    """A pod that is running when the forecast is made, with its possible remaining durations."""
 
     uid: str
     placement: str
-    ends_s: Sequence[int]
+    remaining_s: Sequence[int]
 
 
-def _running(state: State) -> list[_Running]:
-    """All pods that hold something, but for groups, which matter to their other members."""
-    now_s, found = state.now_ns // 1_000_000_000, []
+def _list_running_pods(state: State) -> list[_RunningPod]:
+    """Return the pods that hold capacity, except members of pod groups.
+
+    Group members must stay in the state, because they affect the placement of the other members.
+    """
+    now_s, running = state.now_ns // 1_000_000_000, []
     for placement in state.ledger.placements.values():
         proxy = state.backlog.proxies.get(placement.uid)
         if placement.holds and proxy is not None and proxy.group is None:
             ran_s = now_s - (started(placement) or now_s)
-            found.append(_Running(placement.uid, placement.id, _ends_s(state, proxy, ran_s)))
-    return found
+            remaining_s = _list_remaining_durations(state, proxy, ran_s)
+            running.append(_RunningPod(placement.uid, placement.id, remaining_s))
+    return running
 
 
-class _Demand(NamedTuple):
-    """How long ago pods of a kind were created, all those of ``span_s``."""
+class _ArrivalPattern(NamedTuple):
+    """The ages of all pods of one kind that were created in the last `span_s` seconds."""
 
     runs: PastRuns
-    ago_s: list[int]
+    ages_s: list[int]
     span_s: int
 
 
-def _demand(state: State) -> list[_Demand]:
-    """The pods that were created, by kind."""
+def _collect_arrival_patterns(state: State) -> list[_ArrivalPattern]:
+    """Return the recent arrivals of each kind of pod, both finished and unfinished."""
     now_s, kinds = state.now_ns // 1_000_000_000, state.history.kinds
     first_s = min(min(runs.created_s) for runs in kinds.values())
-    found = {}
+    patterns = {}
     for kind, runs in kinds.items():
+        # A full history has dropped its oldest runs, so it covers a shorter time.
         since_s = min(runs.created_s) if len(runs.created_s) == RUNS_MOST else first_s
-        found[kind] = _Demand(runs, [now_s - each for each in runs.created_s], now_s - since_s + 1)
+        ages_s = [now_s - created_s for created_s in runs.created_s]
+        patterns[kind] = _ArrivalPattern(runs, ages_s, now_s - since_s + 1)
     for proxy in state.backlog.proxies.values():
-        demand, created_s = found.get(kind_of(proxy)), unix_s(proxy.created)
-        if demand is not None and created_s is not None and now_s - created_s < demand.span_s:
-            demand.ago_s.append(max(0, now_s - created_s))
-    return list(found.values())
+        pattern, created_s = patterns.get(kind_of(proxy)), unix_s(proxy.created)
+        if pattern is not None and created_s is not None and now_s - created_s < pattern.span_s:
+            pattern.ages_s.append(max(0, now_s - created_s))
+    return list(patterns.values())
 
 
-def _ends_s(state: State, proxy: Proxy, ran_s: int = 0) -> Sequence[int]:
-    """When a pod may end that has run so long: as each earlier one that ran longer, or, as likely,
-    later than all. Nothing if the earlier runs are too few.
+def _list_remaining_durations(state: State, proxy: Proxy, ran_s: int = 0) -> Sequence[int]:
+    """Return the equally likely remaining durations of a pod that has run for `ran_s` seconds.
+
+    There is one value for each earlier run that lasted longer, and one for the case that the pod
+    outlasts them all. The result is empty if there are too few earlier runs.
     """
     runs = state.history.kinds.get(kind_of(proxy))
-    if runs is None or len(runs.lengths_s) < FEWEST:
+    if runs is None or len(runs.lengths_s) < MIN_PAST_RUNS:
         return ()
     longer = [length_s for length_s in runs.lengths_s if length_s > ran_s]
-    return [each - ran_s for each in (*longer, 2 * max(ran_s, *runs.lengths_s))]
+    return [length_s - ran_s for length_s in (*longer, 2 * max(ran_s, *runs.lengths_s))]
 
 
-def _without(state: State, uids: Collection[str]) -> bytes:
-    """The state, in which these pods are no more than what their nodes lack: that is copied
-    several times as fast.
+def _dump_without_pods(state: State, uids: Collection[str]) -> bytes:
+    """Serialize the state, keeping nothing of these pods but the capacity that they use.
+
+    Every sample restores the result, which is several times faster without the pods.
     """
     data = msgspec.json.decode(dump(state))
     for part, name in (("backlog", "proxies"), ("ledger", "placements")):
-        data[part][name] = [each for each in data[part][name] if each["uid"] not in uids]
-    known = {each["id"] for each in data["ledger"]["placements"]}
-    data["ledger"]["names"] = [each for each in data["ledger"]["names"] if each[-1] in known]
-    data["ledger"]["attention"] = [each for each in data["ledger"]["attention"] if each in known]
+        data[part][name] = [entry for entry in data[part][name] if entry["uid"] not in uids]
+    ledger = data["ledger"]
+    kept = {placement["id"] for placement in ledger["placements"]}
+    ledger["names"] = [entry for entry in ledger["names"] if entry[-1] in kept]
+    ledger["attention"] = [id for id in ledger["attention"] if id in kept]
     return msgspec.json.encode(data)
 
 
-def _range(starts: list[float]) -> Forecast:
-    """The times that the truth does not exceed so often, if it is one more draw."""
-    starts.sort()
-    likely, surely = (
-        starts[min(len(starts), math.ceil(share * (len(starts) + 1))) - 1]
-        for share in (_LIKELY, _SURELY)
+def _summarize_samples(waits_s: list[float]) -> Forecast:
+    """Return the median and the 90 % prediction bound of the sampled waits."""
+    waits_s.sort()
+    # The real wait counts as one more sample, so the rank is computed from n + 1 values.
+    likely, upper = (
+        waits_s[min(len(waits_s), math.ceil(quantile * (len(waits_s) + 1))) - 1]
+        for quantile in (_LIKELY_QUANTILE, _UPPER_QUANTILE)
     )
     return Forecast(
         likely_s=None if likely == math.inf else int(likely),
-        within_s=None if surely == math.inf else int(surely),
+        within_s=None if upper == math.inf else int(upper),
     )
 
 
 class _Arrival(NamedTuple):
-    in_s: float
+    """A future pod, with a unique number and the earlier runs of its kind."""
+
     number: int
     runs: PastRuns
 
 
-class _Future:
-    """One draw; changes ``state``. Times are seconds from now."""
+def _generate_arrivals(
+    patterns: Sequence[_ArrivalPattern], random: Random
+) -> Iterator[tuple[float, _Arrival]]:
+    """Return an endless stream that repeats the past arrivals, starting from a random point."""
+    offset_s = random.uniform(0, max(pattern.span_s for pattern in patterns))
+    # The numbers are large so that the pod names differ from those of existing pods.
+    numbers = count(10**9)
+
+    def repeat(pattern: _ArrivalPattern) -> Iterator[tuple[float, _Arrival]]:
+        times_s = sorted((offset_s - age_s) % pattern.span_s for age_s in pattern.ages_s)
+        for period in count():
+            for time_s in times_s:
+                yield period * pattern.span_s + time_s, _Arrival(next(numbers), pattern.runs)
+
+    return heapq.merge(*map(repeat, patterns))
+
+
+class _FutureSimulation(Engine[float]):
+    """Simulation of one possible future, in seconds from now, with random arrivals and durations.
+
+    Attributes:
+        placed_at: The time at which each of the requested pods was placed. A pod is missing if the
+            simulation reached its event limit first.
+    """
+
+    ms_per_time_unit = None
+    evicts_victims = False
 
     def __init__(
         self,
         state: State,
-        running: Sequence[_Running],
-        demand: Sequence[_Demand],
+        uids: Collection[str],
+        running: Sequence[_RunningPod],
+        patterns: Sequence[_ArrivalPattern],
         random: Random,
     ) -> None:
-        self._state = state
-        self._federation = Federation.of(state)
+        super().__init__(state)
+        state.policy = remove_limits(Policy(score=state.policy.score))
+        self.placed_at: dict[str, float] = {}
+        self._uids = uids
         self._random = random
-        self._ends: list[tuple[float, str]] = []  # a heap: when which placement ends
-        state.policy = unlimited_policy(state.policy.score)
-        for each in running:
-            if each.ends_s:
-                heapq.heappush(self._ends, (random.choice(each.ends_s), each.placement))
-        self._arrivals = self._again(demand)
+        for pod in running:
+            if pod.remaining_s:
+                # The state contains only the capacity that this pod uses.
+                free_capacity = partial(state.inventory.discharge, pod.placement)
+                self.call_at(random.choice(pod.remaining_s), free_capacity, pod.placement)
+        self._handled_events = 0
+        self._event_limit = max(_MIN_EVENT_LIMIT, _EVENT_LIMIT_PER_POD * self.queued_events)
+        self.add_inputs(_generate_arrivals(patterns, random), self._submit)
 
-    def placed(self, uids: Collection[str]) -> dict[str, float]:
-        """When these pods are placed; without those that are not, as far as this looks."""
-        found: dict[str, float] = {}
-        arrival, done = next(self._arrivals, None), 0
-        most = max(_EVENTS, _TURNS * len(self._ends))
-        while done < most and len(found) < len(uids):
-            size, now_s = 1 + max(len(self._ends) // _FINE, done // _COARSE), 0.0
-            done += size
-            for _ in range(size):
-                if self._ends and (arrival is None or self._ends[0][0] <= arrival.in_s):
-                    now_s, id = heapq.heappop(self._ends)
-                    self._end(id)
-                elif arrival is not None:
-                    now_s = arrival.in_s
-                    self._create(arrival)
-                    arrival = next(self._arrivals, None)
-            budget = Budget(self._state.policy)
-            PlacementCycle(self._state, budget).place()
-            fold_decisions(self._state, budget.taken, self._state.decided.sequence + 1)
-            for event in budget.taken:
-                assert isinstance(event, PodPlaced), event
-                if event.uid in uids:
-                    found[event.uid] = now_s
-                self._begin(event.placement, now_s)
-        return found
+    def get_duration(self, uid: str) -> float | None:
+        """Draw a duration from the earlier runs of the pod's kind, if there are enough."""
+        durations_s = _list_remaining_durations(self.state, self.state.backlog.proxies[uid])
+        return self._random.choice(durations_s) if durations_s else None
 
-    def _again(self, demand: Sequence[_Demand]) -> Iterator[_Arrival]:
-        """The pods that come: what came in the past, from some moment on, again."""
-        back_s = self._random.uniform(0, max((each.span_s for each in demand), default=0))
-        numbers = count(10**9)  # other names than those of earlier pods
+    def get_step_size(self) -> int:
+        """Return the size of the next batch of events, and count these events as handled."""
+        # One event in the queue is the next arrival. All others are the ends of running pods.
+        running_pods = self.queued_events - 1
+        size = 1 + max(
+            running_pods // _RUNNING_PODS_PER_EVENT,
+            self._handled_events // _HANDLED_EVENTS_PER_EVENT,
+        )
+        self._handled_events += size
+        return size
 
-        def again(each: _Demand) -> Iterator[_Arrival]:
-            coming = sorted((back_s - ago_s) % each.span_s for ago_s in each.ago_s)
-            for turn in count():
-                for in_s in coming:
-                    yield _Arrival(turn * each.span_s + in_s, next(numbers), each.runs)
+    def get_tie_breaker(self, placement_id: str) -> str:
+        """Order pods that finish at the same time by their placement id."""
+        return placement_id
 
-        return heapq.merge(*(again(each) for each in demand))
+    def is_finished(self) -> bool:
+        """Return whether all requested pods are placed or the event limit is reached."""
+        return self._handled_events >= self._event_limit or len(self.placed_at) >= len(self._uids)
 
-    def _create(self, arrival: _Arrival) -> None:
-        kind, name = arrival.runs.kind, f"{arrival.runs.kind.owner}-{arrival.number}"
+    def run_scheduler(self) -> Sequence[Decision]:
+        """Run only the placement step of a cycle, since nothing fails in a forecast."""
+        budget = Budget(self.state.policy)
+        PlacementCycle(self.state, budget).place()
+        fold_decisions(self.state, budget.taken, self.state.decided.sequence + 1)
+        return budget.taken
+
+    def on_placed(self, event: PodPlaced) -> None:
+        """Start the pod, and record the time if a forecast was requested for it."""
+        if event.uid in self._uids:
+            self.placed_at[event.uid] = self.now
+        super().on_placed(event)
+
+    def _submit(self, arrival: _Arrival) -> None:
+        kind = arrival.runs.kind
+        name = f"{kind.owner}-{arrival.number}"
         event = ProxyObserved(
             uid=f"~{arrival.number}",
             namespace=kind.namespace,
             name=name,
-            created=f"~{arrival.number:012d}",  # after all that wait already
+            # "~" sorts after every timestamp, which queues the pod behind all existing pods.
+            created=f"~{arrival.number:012d}",
             digest=name,
             requests=dict(kind.requests),
             constraints=arrival.runs.constraints,
             priority=arrival.runs.priority,
         )
-        self._federation.observe(kind.source, subjects.PROXY, event)
-
-    def _begin(self, id: str, now_s: float) -> None:
-        placement = self._state.ledger.placements[id]
-        if not pool_to_grow(placement.node):
-            self._report(placement, Phase.RUNNING)
-        if ends_s := _ends_s(self._state, self._state.backlog.proxies[placement.uid]):
-            heapq.heappush(self._ends, (now_s + self._random.choice(ends_s), id))
-
-    def _end(self, id: str) -> None:
-        placement = self._state.ledger.placements.get(id)
-        if placement is None:
-            self._state.inventory.discharge(id)
-            return
-        self._report(placement, Phase.SUCCEEDED)
-        named = {"namespace": placement.namespace, "name": placement.name}
-        channel = subjects.delegate_channel(placement.source)
-        gone = DelegateGone(placement=placement.id, end=End.SUCCEEDED, **named)
-        self._federation.observe(placement.target, channel, gone)
-        proxy = ProxyGone(uid=placement.uid, **named)
-        self._federation.observe(placement.source, subjects.PROXY, proxy)
-
-    def _report(self, placement: Placement, phase: Phase) -> None:
-        event = DelegateObserved(
-            placement=placement.id,
-            namespace=placement.namespace,
-            name=placement.delegate,
-            uid=placement.id,
-            phase=phase,
-            node=placement.node,
-            requests=placement.requests,
-            started=True,
-        )
-        channel = subjects.delegate_channel(placement.source)
-        self._federation.observe(placement.target, channel, event)
+        observe(self.state, kind.source, subjects.PROXY, event)

@@ -1,7 +1,6 @@
-"""Clusters that buy machines for pods without room, and remove idle ones, on counted time.
+"""Simulated cluster autoscaler, which provisions nodes for waiting pods and removes idle nodes.
 
-The scheduler chooses the node pool, as it does for real clusters: it books a pod on a node that may
-still come. Here that node comes after ``boot_s``, and goes when no pod was on it for ``idle_s``.
+As with real clusters, the scheduler chooses the node pool by placing a pod on a prospective node.
 """
 
 from __future__ import annotations
@@ -16,17 +15,21 @@ import msgspec
 from mcs.events import subjects
 from mcs.events.observations import NodeGone, NodePoolObserved
 from mcs.names import pool_to_grow
-from mcs.planning.federation import Federation
-from mcs.planning.workload import POD_LIMIT, Node
+from mcs.planning.engine import Engine, observe
+from mcs.planning.workload import MAX_PODS_PER_NODE, Node
 from mcs.quantities import PODS
-
-At = Callable[[int, Callable[[], None]], None]
-"""Lets something happen in a later second."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Growth:
-    """The node ``pools`` that each cluster can add nodes to, for pods that waited ``after_s``."""
+    """Settings of the simulated autoscaler.
+
+    Attributes:
+        pools: The node pools that every cluster can scale up.
+        boot_s: The time from requesting a node until the node is ready.
+        idle_s: The time without pods after which a provisioned node is removed.
+        after_s: The time that a pod must wait before it can trigger a scale-up.
+    """
 
     pools: tuple[NodePoolObserved, ...] = ()
     boot_s: int = 120
@@ -35,91 +38,99 @@ class Growth:
 
 
 @dataclass(slots=True, kw_only=True)
-class Machine:
-    """A node that a cluster bought: when it was ordered, ready, and removed."""
+class ProvisionedNode:
+    """A node that the autoscaler added, with the times when it was requested, ready and removed."""
 
     cluster: str
     pool: str
     node: Node
-    ordered_s: int
+    requested_s: int
     ready_s: int
-    gone_s: int = -1
+    removed_s: int = -1
 
 
-class Autoscaler:
-    """Adds and removes the nodes of all clusters; ``machines``: every one that was ready."""
+class SimulatedAutoscaler:
+    """Autoscaler for all clusters of a simulation.
 
-    def __init__(
-        self, federation: Federation, clusters: Iterable[str], growth: Growth, at: At
-    ) -> None:
-        self.machines: list[Machine] = []
-        self._federation = federation
-        self._growth = growth
-        self._at = at
-        self._pools = {pool.name: _with_pods(pool) for pool in growth.pools}
-        self._there: dict[tuple[str, str], Machine] = {}  # by cluster and node
+    Attributes:
+        provisioned: Every node that has become ready, including nodes that were removed later.
+    """
+
+    def __init__(self, engine: Engine[int], clusters: Iterable[str], settings: Growth) -> None:
+        self.provisioned: list[ProvisionedNode] = []
+        self._engine = engine
+        self._settings = settings
+        self._pools = {pool.name: _add_pod_limit(pool) for pool in settings.pools}
+        # The keys of these three dictionaries are (cluster, node name).
+        self._live_nodes: dict[tuple[str, str], ProvisionedNode] = {}
         self._idle_since: dict[tuple[str, str], int] = {}
-        self._waiting: dict[tuple[str, str], list[Callable[[str, int], None]]] = {}
-        self._sizes: Counter[tuple[str, str]] = Counter()
+        self._ready_callbacks: dict[tuple[str, str], list[Callable[[str], None]]] = {}
+        self._pool_sizes: Counter[tuple[str, str]] = Counter()
         for cluster in clusters:
             for name in self._pools:
-                self._resize(cluster, name, 0)
+                self._resize_pool(cluster, name, 0)
 
-    def start(
-        self, cluster: str, prospective: str, second: int, start: Callable[[str, int], None]
-    ) -> None:
-        """Order a machine, unless it is on its way; ``start`` gets the node's name and the second
-        when that is ready.
+    def provision(self, cluster: str, prospective: str, on_ready: Callable[[str], None]) -> None:
+        """Request a real node for a prospective node, unless it is already booting.
+
+        When the node is ready, `on_ready` is called with its name.
         """
-        place = cluster, prospective
-        if place not in self._waiting:
-            self._waiting[place] = []
-            self._at(second + self._growth.boot_s, partial(self._boot, place, second))
-        self._waiting[place].append(start)
+        key, now = (cluster, prospective), self._engine.now
+        if key not in self._ready_callbacks:
+            self._ready_callbacks[key] = []
+            add_node = partial(self._add_node, cluster, prospective, now)
+            self._engine.call_at(now + self._settings.boot_s, add_node)
+        self._ready_callbacks[key].append(on_ready)
 
-    def free(self, cluster: str, node: str, second: int) -> None:
-        """A pod on a node ended: remove the node later, if it was bought and stays idle."""
-        place = cluster, node
-        if place in self._there and not self._federation.state.inventory.used(*place):
-            self._idle_since[place] = second
-            self._at(second + self._growth.idle_s, partial(self._remove, place, second))
+    def schedule_removal_if_idle(self, cluster: str, node: str) -> None:
+        """Start the idle timer of a node if the autoscaler added it and it runs no pods."""
+        key, now = (cluster, node), self._engine.now
+        if key in self._live_nodes and not self._engine.state.inventory.used(cluster, node):
+            self._idle_since[key] = now
+            remove_node = partial(self._remove_node, cluster, node, now)
+            self._engine.call_at(now + self._settings.idle_s, remove_node)
 
-    def _boot(self, place: tuple[str, str], ordered_s: int) -> None:
-        cluster, pool = place[0], self._pools[pool_to_grow(place[1])]
-        ready_s = ordered_s + self._growth.boot_s
+    def _add_node(self, cluster: str, prospective: str, requested_s: int) -> None:
+        pool = self._pools[pool_to_grow(prospective)]
+        # The slash keeps the name distinct from the names of the workload's own nodes.
         node = Node(
-            name=f"{pool.name}/{len(self.machines) + 1}",  # no other node has a slash
+            name=f"{pool.name}/{len(self.provisioned) + 1}",
             allocatable=pool.allocatable,
             labels=pool.labels,
             taints=pool.taints,
             pool=pool.name,
         )
-        machine = Machine(
-            cluster=cluster, pool=pool.name, node=node, ordered_s=ordered_s, ready_s=ready_s
+        provisioned = ProvisionedNode(
+            cluster=cluster,
+            pool=pool.name,
+            node=node,
+            requested_s=requested_s,
+            ready_s=self._engine.now,
         )
-        self.machines.append(machine)
-        self._there[cluster, node.name] = machine
-        for start in self._waiting.pop(place):  # before others see the node, as with real ones
-            start(node.name, ready_s)
-        self._federation.observe(cluster, subjects.CAPACITY, node)
-        self._resize(cluster, pool.name, 1)
+        self.provisioned.append(provisioned)
+        self._live_nodes[cluster, node.name] = provisioned
+        # Like a real agent, report the node only after the pods that waited for it are bound.
+        for on_ready in self._ready_callbacks.pop((cluster, prospective)):
+            on_ready(node.name)
+        observe(self._engine.state, cluster, subjects.CAPACITY, node)
+        self._resize_pool(cluster, pool.name, 1)
 
-    def _remove(self, place: tuple[str, str], since_s: int) -> None:
-        idle = self._idle_since.get(place) == since_s
-        if not idle or self._federation.state.inventory.used(*place):
+    def _remove_node(self, cluster: str, node: str, idle_since_s: int) -> None:
+        key, state = (cluster, node), self._engine.state
+        # The timer is obsolete if a pod has used the node since the timer was started.
+        if self._idle_since.get(key) != idle_since_s or state.inventory.used(cluster, node):
             return
-        del self._idle_since[place]
-        machine = self._there.pop(place)
-        machine.gone_s = since_s + self._growth.idle_s
-        self._federation.observe(place[0], subjects.CAPACITY, NodeGone(name=place[1]))
-        self._resize(place[0], machine.pool, -1)
+        del self._idle_since[key]
+        provisioned = self._live_nodes.pop(key)
+        provisioned.removed_s = self._engine.now
+        observe(state, cluster, subjects.CAPACITY, NodeGone(name=node))
+        self._resize_pool(cluster, provisioned.pool, -1)
 
-    def _resize(self, cluster: str, name: str, change: int) -> None:
-        self._sizes[cluster, name] += change
-        size = self._sizes[cluster, name]
-        event = msgspec.structs.replace(self._pools[name], nodes=size)
-        self._federation.observe(cluster, subjects.CAPACITY, event)
+    def _resize_pool(self, cluster: str, name: str, change: int) -> None:
+        self._pool_sizes[cluster, name] += change
+        event = msgspec.structs.replace(self._pools[name], nodes=self._pool_sizes[cluster, name])
+        observe(self._engine.state, cluster, subjects.CAPACITY, event)
 
 
-def _with_pods(pool: NodePoolObserved) -> NodePoolObserved:
-    return msgspec.structs.replace(pool, allocatable={PODS: POD_LIMIT, **pool.allocatable})
+def _add_pod_limit(pool: NodePoolObserved) -> NodePoolObserved:
+    return msgspec.structs.replace(pool, allocatable={PODS: MAX_PODS_PER_NODE, **pool.allocatable})

@@ -1,234 +1,162 @@
-"""Runs a workload through the scheduler's core on counted time, without failures.
+"""Simulation of a workload from a model or a trace, for `mcs estimate`.
 
-Each second with an event is one step: pods end, pods arrive, the scheduler decides, and delegates
-start at once on the nodes booked for them. So pods wait for capacity only, and for machines that
-their clusters buy (``growth``).
+Time is measured in whole seconds. Within a second, pods finish first, then new pods arrive, and
+then the scheduler runs. Nothing fails, so a pod waits only for free capacity or for a new node.
 
-For ``separate`` clusters each pod is pinned to its source: the same scheduler, no federation.
+To simulate separate clusters, every pod is pinned to its source cluster.
 """
 
 from __future__ import annotations
 
-import heapq
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from itertools import count, groupby
-from typing import Final
+from itertools import groupby
+from operator import attrgetter
 
 import msgspec
 
 from mcs.decisions.policies.registry import scoring
 from mcs.events import subjects
-from mcs.events.decisions import PodDeferred, PodPlaced, Policy, Verdict
-from mcs.events.observations import (
-    DelegateGone,
-    DelegateObserved,
-    End,
-    Observation,
-    Phase,
-    ProxyGone,
-    ProxyObserved,
-)
+from mcs.events.decisions import PodPlaced, Policy, Verdict
 from mcs.names import pool_to_grow
-from mcs.planning.federation import NAMESPACE, Federation, settle
-from mcs.planning.growth import Autoscaler, Growth, Machine
-from mcs.planning.workload import Pod, Workload
-from mcs.runtime.timestamps import meta_time
-
-_UNBOUNDED: Final = 1 << 40
-
-Progress = Callable[[int], None]
-"""Called with the number of pods placed since the last call."""
+from mcs.planning.engine import (
+    Engine,
+    ProgressCallback,
+    SimulatedRun,
+    create_state,
+    observe,
+    remove_limits,
+)
+from mcs.planning.growth import Growth, ProvisionedNode, SimulatedAutoscaler
+from mcs.planning.workload import Workload, WorkloadPod
+from mcs.projections.state import State
 
 
 @dataclass(frozen=True, slots=True)
 class PodRun:
-    """A pod that ran on ``node`` of cluster ``target``, from second ``begin_s`` on."""
+    """A workload's pod, with the cluster, node and second in which it started."""
 
-    pod: Pod
+    pod: WorkloadPod
     target: str
     node: str
     begin_s: int
 
     @property
     def end_s(self) -> int:
-        """The second in which it ends."""
+        """The second in which the pod finishes."""
         return self.begin_s + self.pod.duration_s
 
     @property
     def waited_s(self) -> int:
-        """Seconds from arrival to placement."""
+        """The seconds from the pod's arrival to its start."""
         return self.begin_s - self.pod.arrival_s
 
 
 @dataclass(frozen=True, kw_only=True)
-class Playback:
-    """The result: ``runs`` in order of their begin, and the ``unschedulable`` pods, which still
-    wait when nothing runs any more, each with the scheduler's last reasons. ``machines``: those
-    that clusters bought.
+class WorkloadResult:
+    """Result of simulating a workload.
+
+    Attributes:
+        separate: Whether every pod was pinned to its source cluster.
+        runs: The pods that ran, in the order of their start.
+        unschedulable: The pods that were still waiting after all others had finished, each with
+            the scheduler's last verdict for every cluster.
+        provisioned: The nodes that the autoscaler added.
     """
 
     workload: Workload
     separate: bool
     runs: tuple[PodRun, ...]
-    unschedulable: tuple[tuple[Pod, dict[str, Verdict]], ...]
-    machines: tuple[Machine, ...] = ()
+    unschedulable: tuple[tuple[WorkloadPod, Mapping[str, Verdict]], ...]
+    provisioned: tuple[ProvisionedNode, ...] = ()
 
 
 def unlimited_policy(score: str) -> Policy:
-    """A placement policy with no limits on frames, and no compactions.
+    """Create the scheduler settings for simulating the placement policy named `score`.
 
     Raises:
-        BadSettings: there is no such policy.
+        BadSettings: The placement policy is unknown.
     """
     scoring(score)
-    return Policy(
-        score=score,
-        cycle_bytes=_UNBOUNDED,
-        cycle_frames=_UNBOUNDED,
-        compact_every_s=0,
-    )
+    return remove_limits(Policy(score=score))
 
 
-def play(
+def simulate_workload(
     workload: Workload,
     score: str,
     *,
     separate: bool = False,
-    growth: Growth | None = None,
-    progress: Progress | None = None,
-) -> Playback:
-    """Run a workload until its last pod has ended."""
-    return _Player(workload, score, growth or Growth(), separate=separate, progress=progress).play()
+    autoscaling: Growth | None = None,
+    progress: ProgressCallback | None = None,
+) -> WorkloadResult:
+    """Simulate a workload under the placement policy `score`, until its last pod has finished."""
+    simulation = WorkloadSimulation(workload, score, autoscaling or Growth(), separate=separate)
+    simulation.run(progress=progress)
+    return simulation.build_result()
 
 
-def arrive(
-    federation: Federation, pods: Sequence[Pod], second: int = 0, *, pinned: bool = False
+def submit_pods(
+    state: State, pods: Iterable[WorkloadPod], second: int = 0, *, pinned: bool = False
 ) -> None:
-    """Report new pods in their sources; ``pinned``: they may run nowhere else."""
+    """Add new pods to the state. With `pinned`, each pod can run only in its source cluster."""
     for pod in pods:
-        event = arrival(pod, second, pinned=pinned)
-        federation.observe(pod.source, subjects.PROXY, event)
+        observe(state, pod.source, subjects.PROXY, pod.to_observation(second, pinned=pinned))
 
 
-def arrival(pod: Pod, second: int, *, pinned: bool = False) -> ProxyObserved:
-    """What is observed of a new pod."""
-    return ProxyObserved(
-        uid=pod.name,
-        namespace=NAMESPACE,
-        name=pod.name,
-        created=meta_time(second),
-        digest=pod.name,
-        requests=pod.shape.requests,
-        constraints=pod.shape.constraints,
-        priority=pod.priority,
-        pinned_to=pod.source if pinned else "",
-    )
+class WorkloadSimulation(Engine[int]):
+    """Simulation that takes arrivals and durations from a workload, with an optional autoscaler."""
 
+    ms_per_time_unit = 1000
 
-class _Player:
     def __init__(
-        self,
-        workload: Workload,
-        score: str,
-        growth: Growth,
-        *,
-        separate: bool,
-        progress: Progress | None,
+        self, workload: Workload, score: str, autoscaling: Growth, *, separate: bool = False
     ) -> None:
+        policy = msgspec.structs.replace(unlimited_policy(score), grow_after_s=autoscaling.after_s)
+        super().__init__(create_state(workload.clusters, policy))
         self._workload = workload
         self._separate = separate
-        self._progress = progress
-        policy = msgspec.structs.replace(unlimited_policy(score), grow_after_s=growth.after_s)
-        self._federation = Federation(workload.clusters, policy)
-        self._grow_after_s = growth.after_s
-        self._waiting: dict[str, Pod] = {}
-        self._reasons: dict[str, dict[str, Verdict]] = {}
-        self._due: list[tuple[int, int, Callable[[], None]]] = []  # a heap, by second
-        self._numbers = count()
-        self._runs: list[PodRun] = []
-        names = [cluster.name for cluster in workload.clusters]
-        self._autoscaler = Autoscaler(self._federation, names, growth, self._at)
+        self._arrived: dict[str, WorkloadPod] = {}
+        self._pod_runs: list[PodRun] = []
+        cluster_names = [cluster.name for cluster in workload.clusters]
+        self._autoscaler = SimulatedAutoscaler(self, cluster_names, autoscaling)
+        by_second = groupby(workload.pods, key=attrgetter("arrival_s"))
+        self.add_inputs(((second, list(pods)) for second, pods in by_second), self._submit)
 
-    def play(self) -> Playback:
-        for second, arrived in self._seconds():
-            self._federation.state.now_ns = second * 1_000_000_000
-            begun = len(self._runs)
-            while self._due and self._due[0][0] <= second:
-                heapq.heappop(self._due)[-1]()
-            arrive(self._federation, arrived, second, pinned=self._separate)
-            self._waiting.update({pod.name: pod for pod in arrived})
-            if arrived and self._grow_after_s:
-                self._at(second + self._grow_after_s, lambda: None)  # they may get a machine then
-            if self._waiting:
-                self._decide(second)
-            if self._progress:
-                self._progress(len(self._runs) - begun)
-        return Playback(
+    def build_result(self) -> WorkloadResult:
+        """Return the result of the finished simulation."""
+        waiting = self.get_waiting_reasons(self._arrived)
+        return WorkloadResult(
             workload=self._workload,
             separate=self._separate,
-            runs=tuple(self._runs),
-            unschedulable=tuple(
-                (pod, self._reasons.get(pod.name, {})) for pod in self._waiting.values()
-            ),
-            machines=tuple(self._autoscaler.machines),
+            runs=tuple(self._pod_runs),
+            unschedulable=tuple((self._arrived[uid], reasons) for uid, reasons in waiting.items()),
+            provisioned=tuple(self._autoscaler.provisioned),
         )
 
-    def _at(self, second: int, action: Callable[[], None]) -> None:
-        heapq.heappush(self._due, (second, next(self._numbers), action))
+    def get_duration(self, uid: str) -> int:
+        """Return the duration that the workload defines for the pod."""
+        return self._arrived[uid].duration_s
 
-    def _seconds(self) -> Iterator[tuple[int, list[Pod]]]:
-        """Each second in which something is due or pods arrive, with the new ones."""
-        for second, pods in groupby(self._workload.pods, key=lambda pod: pod.arrival_s):
-            while self._due and self._due[0][0] < second:
-                yield self._due[0][0], []
-            yield second, list(pods)
-        while self._due:
-            yield self._due[0][0], []
+    def on_placed(self, event: PodPlaced) -> None:
+        """Start the pod, or provision its node first if the node is prospective."""
+        if pool_to_grow(event.node):
+            self._autoscaler.provision(event.target, event.node, partial(self._start, event))
+        else:
+            self._start(event, event.node)
 
-    def _decide(self, second: int) -> None:
-        for event in settle(self._federation.state):
-            if isinstance(event, PodDeferred):
-                self._reasons[event.uid] = event.reasons
-                continue
-            assert isinstance(event, PodPlaced), f"unexpected without failures: {event}"
-            self._reasons.pop(event.uid, None)
-            start = partial(self._start, self._waiting.pop(event.uid), event)
-            if pool_to_grow(event.node):
-                self._autoscaler.start(event.target, event.node, second, start)
-            else:
-                start(event.node, second)
+    def on_finished(self, run: SimulatedRun[int]) -> None:
+        """Notify the autoscaler that the pod's node may have become idle."""
+        self._autoscaler.schedule_removal_if_idle(run.target, run.node)
 
-    def _start(self, pod: Pod, placed: PodPlaced, node: str, second: int) -> None:
-        run = PodRun(pod, placed.target, node, second)
-        self._runs.append(run)
-        self._at(run.end_s, partial(self._end, run, placed.placement))
-        self._report(run, _delegate(run, placed.placement, Phase.RUNNING))
+    def _submit(self, pods: list[WorkloadPod]) -> None:
+        submit_pods(self.state, pods, self.now, pinned=self._separate)
+        self._arrived.update({pod.name: pod for pod in pods})
+        if delay_s := self.state.policy.grow_after_s:
+            # The scheduler runs only after an event, so add one for the time at which these pods
+            # may trigger a scale-up.
+            self.call_at(self.now + delay_s, lambda: None)
 
-    def _end(self, run: PodRun, placement: str) -> None:
-        """Report that a delegate succeeded, and that it and its proxy are gone."""
-        pod = {"namespace": NAMESPACE, "name": run.pod.name}
-        gone = DelegateGone(placement=placement, end=End.SUCCEEDED, **pod)
-        self._report(run, _delegate(run, placement, Phase.SUCCEEDED), gone)
-        gone_too = ProxyGone(uid=run.pod.name, **pod)
-        self._federation.observe(run.pod.source, subjects.PROXY, gone_too)
-        self._autoscaler.free(run.target, run.node, run.end_s)
-
-    def _report(self, run: PodRun, *events: Observation) -> None:
-        channel = subjects.delegate_channel(run.pod.source)
-        self._federation.observe(run.target, channel, *events)
-
-
-def _delegate(run: PodRun, placement: str, phase: Phase) -> DelegateObserved:
-    return DelegateObserved(
-        placement=placement,
-        namespace=NAMESPACE,
-        name=run.pod.name,  # nothing here depends on it
-        uid=placement,
-        phase=phase,
-        node=run.node,
-        requests=run.pod.shape.requests,
-        started=True,
-        status=msgspec.Raw(b'{"startTime":"%s"}' % meta_time(run.begin_s).encode()),
-    )
+    def _start(self, event: PodPlaced, node: str) -> None:
+        self._pod_runs.append(PodRun(self._arrived[event.uid], event.target, node, self.now))
+        self.start_pod(event.uid, event.placement, event.target, node)

@@ -1,7 +1,7 @@
-"""A workload: clusters with their nodes, and the pods that arrive in them.
+"""Input of a simulation: clusters with their nodes, and the pods that arrive in them.
 
-Times are whole seconds since the workload began. A pod runs for ``duration_s`` once it is placed,
-on any node, and uses exactly what it requests.
+Times are whole seconds since the start of the workload. A pod runs equally long on every node and
+uses exactly what it requests.
 """
 
 from __future__ import annotations
@@ -13,34 +13,42 @@ from random import Random
 from typing import Final
 
 from mcs.events.constraints import Constraints, Requirement, Term
-from mcs.events.observations import NodeObserved
-from mcs.quantities import CPU, MEMORY, PODS, Resources
+from mcs.events.observations import NodeObserved, ProxyObserved
+from mcs.planning.statistics import sort_resources
+from mcs.quantities import PODS, Resources
+from mcs.runtime.timestamps import meta_time
 
-POD_LIMIT: Final = 110
-"""Pods that a node holds: the default of kubelet's ``--max-pods``."""
+MAX_PODS_PER_NODE: Final = 110
+"""Default of the kubelet's `--max-pods` option."""
+
+NAMESPACE: Final = "default"
+"""Namespace of all simulated pods. In every cluster, it accepts delegates from all sources."""
 
 
-def seeded_random(purpose: str, seed: int) -> Random:
-    """A random generator that gives the same numbers for the same purpose and seed."""
-    return Random(f"{purpose}/{seed}")  # noqa: S311 (a seed, not a secret)
+def create_random(purpose: str, seed: int) -> Random:
+    """Create a random generator that yields the same numbers for the same purpose and seed."""
+    return Random(f"{purpose}/{seed}")  # noqa: S311 (not used for secrets)
 
 
 Node = NodeObserved
-"""``allocatable`` includes ``pods``."""
+"""A simulated node. Its `allocatable` resources must include `pods`."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Cluster:
-    """A cluster of the federation."""
+class ClusterDefinition:
+    """The name and the nodes of a simulated cluster."""
 
     name: str
     nodes: tuple[Node, ...]
 
 
 @dataclass(frozen=True)
-class Shape:
-    """What a pod needs of a node: positive amounts of resources, ordered by name, and for some
-    labels the values that are allowed.
+class PodShape:
+    """A pod's resource requests and node selector, in a hashable form.
+
+    Attributes:
+        amounts: The positive requests, sorted by resource name.
+        selector: Node labels, each with its allowed values.
     """
 
     amounts: tuple[tuple[str, int], ...]
@@ -48,100 +56,117 @@ class Shape:
 
     @cached_property
     def requests(self) -> Resources:
-        """The amounts, by name."""
+        """The requested amounts, by resource name."""
         return dict(self.amounts)
 
     @cached_property
     def constraints(self) -> Constraints:
-        """The selector as required node affinity."""
+        """The selector, expressed as a required node affinity."""
         labels = tuple(
             Requirement(key=key, operator="In", values=values) for key, values in self.selector
         )
         return Constraints(affinity=(Term(labels=labels),)) if labels else Constraints()
 
     def matches(self, node: Node) -> bool:
-        """Whether the node's labels match the selector."""
+        """Return whether the node's labels match the selector."""
         return all(node.labels.get(key) in values for key, values in self.selector)
 
     def fits(self, free: Mapping[str, int]) -> bool:
-        """Whether a node with these free amounts has room for the pod (``pods`` included)."""
+        """Return whether a node's free resources cover the requests and one pod slot."""
         return free.get(PODS, 0) > 0 and all(free.get(name, 0) >= n for name, n in self.amounts)
 
 
-def shape(
+def create_shape(
     requests: Mapping[str, int], selector: Mapping[str, tuple[str, ...]] | None = None
-) -> Shape:
-    """The shape of a pod with these requests; amounts of 0 are dropped."""
+) -> PodShape:
+    """Create a pod shape from requests and a node selector, ignoring requests of zero."""
     amounts = tuple(sorted((name, amount) for name, amount in requests.items() if amount > 0))
-    return Shape(amounts, tuple(sorted((selector or {}).items())))
+    return PodShape(amounts, tuple(sorted((selector or {}).items())))
 
 
 @dataclass(frozen=True, kw_only=True)
-class Pod:
-    """A pod that is created in cluster ``source`` and runs for ``duration_s``."""
+class WorkloadPod:
+    """A pod that is created in cluster `source` at `arrival_s` and runs for `duration_s`."""
 
     name: str
     source: str
     arrival_s: int
     duration_s: int
-    shape: Shape
+    shape: PodShape
     priority: int = 0
+
+    def to_observation(self, created_s: int, *, pinned: bool = False) -> ProxyObserved:
+        """Return the event that reports the new pod, optionally pinned to its source cluster."""
+        return ProxyObserved(
+            uid=self.name,
+            namespace=NAMESPACE,
+            name=self.name,
+            created=meta_time(created_s),
+            digest=self.name,
+            requests=self.shape.requests,
+            constraints=self.shape.constraints,
+            priority=self.priority,
+            pinned_to=self.source if pinned else "",
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Workload:
-    """Clusters, and ``pods`` in order of arrival. ``notes``: sentences for the reader of the
-    results, above all about what was left out or approximated.
+    """Clusters and the pods to simulate on them.
+
+    Attributes:
+        pods: The pods, in the order of their arrival.
+        notes: Sentences to print with the results, mainly about omissions and approximations.
     """
 
     name: str
-    clusters: tuple[Cluster, ...]
-    pods: tuple[Pod, ...]
+    clusters: tuple[ClusterDefinition, ...]
+    pods: tuple[WorkloadPod, ...]
     notes: tuple[str, ...] = ()
 
     @property
-    def nodes(self) -> int:
-        """Number of nodes in all clusters."""
+    def node_count(self) -> int:
+        """The number of nodes in all clusters."""
         return sum(len(cluster.nodes) for cluster in self.clusters)
 
     @property
     def resources(self) -> tuple[str, ...]:
-        """Names of the requested resources, ``cpu`` and ``memory`` first."""
-        first = {CPU: 0, MEMORY: 1}
+        """The names of the requested resources, with `cpu` and `memory` first."""
         names = {name for shape in {pod.shape for pod in self.pods} for name in shape.requests}
-        return tuple(sorted(names - {PODS}, key=lambda name: (first.get(name, 2), name)))
+        return tuple(sort_resources(names - {PODS}))
 
     @property
-    def arrivals_last_s(self) -> int:
-        """Seconds from the first arrival to the last."""
+    def arrival_span_s(self) -> int:
+        """The seconds from the first arrival to the last."""
         return self.pods[-1].arrival_s - self.pods[0].arrival_s if self.pods else 0
 
-    def capacity(self, resource: str) -> int:
-        """Sum of a resource over all nodes."""
+    def sum_capacity(self, resource: str) -> int:
+        """Return the allocatable amount of a resource on all nodes."""
         nodes = (node for cluster in self.clusters for node in cluster.nodes)
         return sum(node.allocatable.get(resource, 0) for node in nodes)
 
-    def demand(self, resource: str) -> float:
-        """Average share of the capacity that pods request while they arrive, if each started when
-        it arrived.
+    def compute_demand(self, resource: str) -> float:
+        """Return the average fraction of a resource that pods would use if none had to wait.
+
+        The average covers the time from the first arrival to the last.
         """
         last_s = self.pods[-1].arrival_s if self.pods else 0
         work = sum(
             pod.shape.requests.get(resource, 0) * min(pod.duration_s, last_s - pod.arrival_s)
             for pod in self.pods
         )
-        return work / max(1, self.capacity(resource) * self.arrivals_last_s)
+        return work / max(1, self.sum_capacity(resource) * self.arrival_span_s)
 
     def faster(self, factor: float) -> Workload:
-        """The same pods, arriving ``factor`` times as fast."""
+        """Return a workload in which the same pods arrive `factor` times as fast."""
         if factor == 1:
             return self
         pods = tuple(replace(pod, arrival_s=round(pod.arrival_s / factor)) for pod in self.pods)
         note = f"Pods arrive {factor:g} times as fast."
         return replace(self, pods=pods, notes=(*self.notes, note))
 
-    def only(self, source: str) -> Workload:
-        """One cluster with the pods that are created there."""
+    def restrict_to_cluster(self, source: str) -> Workload:
+        """Return a workload with only this cluster and the pods that are created in it."""
         return replace(
             self,
             clusters=tuple(cluster for cluster in self.clusters if cluster.name == source),

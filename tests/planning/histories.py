@@ -1,4 +1,4 @@
-"""Logs of federations in which pods run for as long as they want, for tests of what reads them."""
+"""Generated logs in which pods start and finish, for testing code that reads the log."""
 
 import heapq
 import itertools
@@ -13,45 +13,51 @@ from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 class Working(World):
-    """A log in which agents report each pod that is placed, and its end. Call ``submit`` and
-    ``wait``.
+    """Log builder that simulates agents, which report each placed pod as running and finished.
+
+    Call `submit` to create pods, and `wait` to let time pass.
     """
 
     def __init__(self, *args, **fields):
         super().__init__(*args, **fields)
         self.lasts = {}
         self.starts = {}
-        self.ends = []  # a heap: when, and the placement
+        # This is a heap of (end time, placement id, placement event).
+        self.ends = []
 
     def submit(self, cluster, *pods):
-        """Create pods, each given as (uid, seconds to run, millicores)."""
+        """Create pods, each given as (uid, duration in seconds, millicores), and schedule them."""
         self.lasts.update({uid: lasts_s for uid, lasts_s, _ in pods})
         now = meta_time(self.now_ns / 1e9)
         self.proxies(cluster, *(proxy(uid, cpu=cpu, created=now) for uid, _, cpu in pods))
         self.settle()
 
     def settle(self):
-        """Let the scheduler decide, and the targets run what it placed."""
+        """Run a scheduling cycle, and report the placed pods as running."""
         for event in self.cycle():
             if isinstance(event, PodPlaced) and event.uid in self.lasts:
                 self.starts[event.uid] = meta_time(self.now_ns / 1e9)
-                self.delegates(event.target, event.source, self._seen(event, Phase.RUNNING))
+                self.delegates(
+                    event.target, event.source, self._build_delegate_event(event, Phase.RUNNING)
+                )
                 end = self.now_ns + int(self.lasts[event.uid] * 1e9)
                 heapq.heappush(self.ends, (end, event.placement, event))
 
-    def _seen(self, placed, phase):
+    def _build_delegate_event(self, placed, phase):
         status = Raw(json.encode({"startTime": self.starts[placed.uid]}))
         seen = {"node": placed.node, "requests": placed.requests, "status": status}
         return delegate(placed.placement, phase=phase, **seen)
 
     def wait(self, seconds):
-        """Let time pass, and pods end."""
+        """Advance the time, and finish the pods that are due."""
         until = self.now_ns + int(seconds * 1e9)
         while self.ends and self.ends[0][0] <= until:
             end, placement, event = heapq.heappop(self.ends)
             self.now_ns = max(self.now_ns, end)
             named = {"namespace": "default", "name": event.name}
-            self.delegates(event.target, event.source, self._seen(event, Phase.SUCCEEDED))
+            self.delegates(
+                event.target, event.source, self._build_delegate_event(event, Phase.SUCCEEDED)
+            )
             self.settle()
             self.proxies(event.source, ProxyGone(uid=event.uid, **named))
             gone = DelegateGone(placement=placement, end=End.SUCCEEDED, **named)
@@ -61,69 +67,75 @@ class Working(World):
 
 
 def busy(seed, pods=200, clusters=("c1", "c2", "c3")):
-    """A log of some minutes, in which pods of several sizes have to wait now and then."""
-    chosen, world = random.Random(seed), Working()
+    """Generate a log of a few minutes, in which pods of several sizes sometimes have to wait."""
+    rng, world = random.Random(seed), Working()
     for name in clusters:
-        world.join(name, *(node(f"{name}-n{i}", cpu=4000) for i in range(chosen.randint(1, 3))))
+        world.join(name, *(node(f"{name}-n{i}", cpu=4000) for i in range(rng.randint(1, 3))))
     for number in range(pods):
-        cpu = chosen.choice((500, 1000, 2000))
-        world.submit(chosen.choice(clusters), (f"u{number}", chosen.randint(5, 60), cpu))
-        world.wait(chosen.choice((0.3, 1, 2, 5)))
+        cpu = rng.choice((500, 1000, 2000))
+        world.submit(rng.choice(clusters), (f"u{number}", rng.randint(5, 60), cpu))
+        world.wait(rng.choice((0.3, 1, 2, 5)))
     return world
 
 
-class Lagging(World):
-    """A log as real parts write it. The scheduler learns several things at once, some in the
-    millisecond of its last cycle. kube-schedulers bind delegates later, to nodes of their own
-    choice, and deleted pods take their time.
+class LaggingWorld(World):
+    """Generated log with the delays of real components.
+
+    The scheduler receives several observations at once, some in the same millisecond as its last
+    cycle. kube-scheduler binds delegates after a delay, to nodes of its own choice. Deleted pods
+    take
+    time to terminate.
     """
 
     NODE_CPU = 4000
 
     def __init__(self, seed, pods):
         super().__init__()
-        self.chosen = random.Random(seed)
-        self.due, self.numbers = [], itertools.count()  # a heap: when, and what happens
+        self.rng = random.Random(seed)
+        # `due` is a heap of (time, serial number, action, arguments).
+        self.due, self.numbers = [], itertools.count()
         self.free = {name: {f"{name}-n{i}": self.NODE_CPU for i in range(3)} for name in "ab"}
         for name, nodes in self.free.items():
             self.join(name, *(node(each, cpu=self.NODE_CPU) for each in nodes))
         for number in range(pods):
-            self.later(number * 20, self.arrive, f"u{number}")
+            self.schedule(number * 20, self.arrive, f"u{number}")
         while self.due or self.state.backlog.queue.count:
-            for _ in range(min(len(self.due), self.chosen.randint(1, 6))):
+            for _ in range(min(len(self.due), self.rng.randint(1, 6))):
                 when_ns, _, action, arguments = heapq.heappop(self.due)
-                self.now_ns = max(self.now_ns, when_ns) - 1_000_000  # each message adds that
+                # Subtract the millisecond that appending a message adds to the time.
+                self.now_ns = max(self.now_ns, when_ns) - 1_000_000
                 action(*arguments)
             for event in self.cycle():
                 if isinstance(event, PodPlaced):
-                    self.later(20, self.bind, event)
+                    self.schedule(20, self.bind, event)
 
-    def later(self, most_ms, action, *arguments):
-        when_ns = self.now_ns + self.chosen.randint(0, most_ms) * 1_000_000
+    def schedule(self, max_delay_ms, action, *arguments):
+        when_ns = self.now_ns + self.rng.randint(0, max_delay_ms) * 1_000_000
         heapq.heappush(self.due, (when_ns, next(self.numbers), action, arguments))
 
     def arrive(self, uid):
-        cpu = self.chosen.choice((500, 1000, 2000))
-        self.proxies(self.chosen.choice("ab"), proxy(uid, cpu=cpu))
+        cpu = self.rng.choice((500, 1000, 2000))
+        self.proxies(self.rng.choice("ab"), proxy(uid, cpu=cpu))
 
     def bind(self, placed):
         free = self.free[placed.target]
-        cpu = placed.requests["cpu"] + self.chosen.choice((0, 0, 100))  # a sidecar of the target
+        # Sometimes the target cluster injects a sidecar, which increases the requests.
+        cpu = placed.requests["cpu"] + self.rng.choice((0, 0, 100))
         fitting = [name for name in free if free[name] >= cpu]
         if not fitting:
-            self.later(20, self.bind, placed)
+            self.schedule(20, self.bind, placed)
             return
-        name = self.chosen.choice(fitting)
+        name = self.rng.choice(fitting)
         free[name] -= cpu
         seen = delegate(placed.placement, phase=Phase.RUNNING, node=name, requests={"cpu": cpu})
         self.delegates(placed.target, placed.source, seen)
-        self.later(600, self.chosen.choice((self.end, self.end, self.delete)), placed, seen)
+        self.schedule(600, self.rng.choice((self.end, self.end, self.delete)), placed, seen)
 
     def delete(self, placed, seen):
-        """Its user deletes the pod, or a drain evicts its delegate."""
-        if self.chosen.random() < 0.7:
+        """Simulate a user who deletes the pod, or a drain that evicts its delegate."""
+        if self.rng.random() < 0.7:
             self.proxies(placed.source, deleted(placed.uid))
-        self.later(100, self.end, placed, structs.replace(seen, deleting=True))
+        self.schedule(100, self.end, placed, structs.replace(seen, deleting=True))
 
     def end(self, placed, seen):
         self.free[placed.target][seen.node] += seen.requests["cpu"]
@@ -132,4 +144,4 @@ class Lagging(World):
         last = seen if seen.deleting else structs.replace(seen, phase=Phase.SUCCEEDED)
         gone = DelegateGone(placement=placed.placement, end=how, **named)
         self.delegates(placed.target, placed.source, last, gone)
-        self.later(50, self.proxies, placed.source, ProxyGone(uid=placed.uid, **named))
+        self.schedule(50, self.proxies, placed.source, ProxyGone(uid=placed.uid, **named))

@@ -1,75 +1,75 @@
-"""Workloads and shapes of pods."""
+"""Tests of workloads and pod shapes."""
 
 from mcs.events.constraints import Constraints
-from mcs.planning.workload import seeded_random, shape
+from mcs.planning.workload import create_random, create_shape
 from tests.planning.workloads import GPU, cluster, node, pod, workload
 
 
 def test_shapes_with_the_same_requests_are_equal():
-    assert shape({"memory": 2, "cpu": 1, GPU: 0}) == shape({"cpu": 1, "memory": 2})
-    assert shape({"cpu": 1}).requests == {"cpu": 1}
+    assert create_shape({"memory": 2, "cpu": 1, GPU: 0}) == create_shape({"cpu": 1, "memory": 2})
+    assert create_shape({"cpu": 1}).requests == {"cpu": 1}
 
 
 def test_a_shape_without_a_selector_has_no_constraints():
-    assert shape({"cpu": 1}).constraints == Constraints()
-    assert shape({"cpu": 1}).matches(node())
+    assert create_shape({"cpu": 1}).constraints == Constraints()
+    assert create_shape({"cpu": 1}).matches(node())
 
 
 def test_a_selector_matches_nodes_with_one_of_its_values():
-    picky = shape({}, {"gpu": ("T4", "A100")})
+    selective = create_shape({}, {"gpu": ("T4", "A100")})
 
-    assert picky.matches(node(labels={"gpu": "A100"}))
-    assert not picky.matches(node(labels={"gpu": "G2"}))
-    assert not picky.matches(node())
-
-
-def test_a_shape_fits_where_all_requests_and_a_pod_slot_are_free():
-    asked = shape({"cpu": 2, GPU: 1})
-
-    assert asked.fits({"cpu": 2, GPU: 1, "pods": 1})
-    assert not asked.fits({"cpu": 2, "pods": 1})
-    assert not asked.fits({"cpu": 1, GPU: 1, "pods": 1})
-    assert not asked.fits({"cpu": 2, GPU: 1, "pods": 0})
+    assert selective.matches(node(labels={"gpu": "A100"}))
+    assert not selective.matches(node(labels={"gpu": "G2"}))
+    assert not selective.matches(node())
 
 
-def test_resources_are_the_requested_ones_with_cpu_and_memory_first():
+def test_a_shape_fits_only_if_its_requests_and_a_pod_slot_are_free():
+    shape = create_shape({"cpu": 2, GPU: 1})
+
+    assert shape.fits({"cpu": 2, GPU: 1, "pods": 1})
+    assert not shape.fits({"cpu": 2, "pods": 1})
+    assert not shape.fits({"cpu": 1, GPU: 1, "pods": 1})
+    assert not shape.fits({"cpu": 2, GPU: 1, "pods": 0})
+
+
+def test_a_workload_lists_requested_resources_with_cpu_and_memory_first():
     pods = [pod("a", **{GPU: 1}), pod("b", memory=3), pod("c", **{"a.example/x": 0})]
 
     assert workload(*pods).resources == ("cpu", "memory", GPU)
 
 
-def test_a_faster_workload_has_the_same_pods_in_less_time_and_a_note():
+def test_speeding_up_a_workload_scales_arrivals_but_not_durations():
     slow = workload(pod("a", at=0), pod("b", at=100))
     fast = slow.faster(2)
 
     assert [each.arrival_s for each in fast.pods] == [0, 50]
     assert [each.duration_s for each in fast.pods] == [10, 10]
-    assert fast.arrivals_last_s == 50
-    assert fast.demand("cpu") > slow.demand("cpu")
+    assert fast.arrival_span_s == 50
+    assert fast.compute_demand("cpu") > slow.compute_demand("cpu")
     assert "2 times as fast" in fast.notes[-1]
     assert slow.faster(1) is slow
 
 
-def test_demand_is_work_over_capacity_and_time():
-    # Of 4 cpu in 20 s, one pod has 1 for 10 s, the other 2 for the last 5 s; the last pod none yet.
+def test_demand_is_the_average_requested_fraction_of_capacity():
+    # The node has 4 cpu for 20 s. Pod a uses 1 cpu for 10 s, and pod b 2 cpu for the last 5 s.
     pods = [pod("a"), pod("b", at=15, cpu=2000), pod("c", at=20)]
 
-    assert workload(*pods).demand("cpu") == (1 * 10 + 2 * 5) / (4 * 20)
-    assert workload().demand("cpu") == 0
+    assert workload(*pods).compute_demand("cpu") == (1 * 10 + 2 * 5) / (4 * 20)
+    assert workload().compute_demand("cpu") == 0
 
 
-def test_only_one_cluster_keeps_its_own_pods():
+def test_restricting_a_workload_to_a_cluster_keeps_only_its_pods():
     both = workload(
         pod("a", "c1"), pod("b", "c2"), clusters=[cluster("c1"), cluster("c2", node("n2"))]
     )
 
-    alone = both.only("c2")
+    alone = both.restrict_to_cluster("c2")
     assert [each.name for each in alone.clusters] == ["c2"]
     assert [each.name for each in alone.pods] == ["b"]
-    assert both.nodes == 2
-    assert both.capacity("cpu") == 8000
+    assert both.node_count == 2
+    assert both.sum_capacity("cpu") == 8000
 
 
-def test_seeded_random_repeats_for_the_same_purpose_and_seed():
-    assert seeded_random("a", 1).random() == seeded_random("a", 1).random()
-    assert seeded_random("a", 1).random() != seeded_random("b", 1).random()
+def test_random_numbers_repeat_for_the_same_purpose_and_seed():
+    assert create_random("a", 1).random() == create_random("a", 1).random()
+    assert create_random("a", 1).random() != create_random("b", 1).random()

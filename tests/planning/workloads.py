@@ -1,8 +1,8 @@
-"""Small workloads for tests."""
+"""Builders and a Hypothesis strategy for small workloads."""
 
 from hypothesis import strategies as st
 
-from mcs.planning.workload import Cluster, Node, Pod, Workload, shape
+from mcs.planning.workload import ClusterDefinition, Node, Workload, WorkloadPod, create_shape
 from mcs.quantities import CPU, MEMORY, PODS
 
 GPU = "example.com/gpu"
@@ -14,28 +14,28 @@ def node(name="n1", *, cpu=4000, memory=0, pods=110, labels=None, **more):
 
 
 def cluster(name="c1", *nodes):
-    return Cluster(name=name, nodes=nodes or (node(),))
+    return ClusterDefinition(name=name, nodes=nodes or (node(),))
 
 
 def pod(name="p1", source="c1", *, at=0, lasts=10, cpu=1000, selector=None, priority=0, **more):
-    return Pod(
+    return WorkloadPod(
         name=name,
         source=source,
         arrival_s=at,
         duration_s=lasts,
-        shape=shape({CPU: cpu, **more}, selector),
+        shape=create_shape({CPU: cpu, **more}, selector),
         priority=priority,
     )
 
 
-def workload(*pods, clusters=None):
+def workload(*pods, clusters=None) -> Workload:
     ordered = tuple(sorted(pods, key=lambda each: each.arrival_s))
     return Workload(name="w", clusters=tuple(clusters or [cluster()]), pods=ordered)
 
 
 @st.composite
 def workloads(draw):
-    """Two or three clusters of different nodes; pods that fit, wait, or never fit."""
+    """Draw two or three clusters with mixed nodes, and pods that start, wait or never fit."""
     names = ["c1", "c2", "c3"][: draw(st.integers(2, 3))]
     cpus = st.sampled_from([1000, 2000, 4000])
     clusters = [

@@ -1,1 +1,1 @@
-"""`mcs ask`: checks whether new pods would start now, and in which cluster."""
+"""`mcs ask`: dry run that shows whether new pods would start now, and in which cluster."""

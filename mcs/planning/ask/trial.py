@@ -1,7 +1,7 @@
-"""Tries pods that do not exist in a state of the federation: would they start now?
+"""Dry run of new pods against a state of the federation, to see whether they would start now.
 
-The scheduler's own cycle decides, after the pods that wait already. ``state`` changes with that, so
-it must be one's own.
+The scheduler's own cycle decides, and queues the new pods with the pods that are already waiting.
+The functions in this module modify the state, so callers must pass a private copy.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from mcs.events.observations import ObjectObserved, ProxyObserved
 from mcs.kubernetes.objects.dependencies import SERVICE_ACCOUNT
 from mcs.kubernetes.pods.templates import PodTemplate, stated
 from mcs.names import Keys, pool_to_grow
-from mcs.planning.federation import settle
+from mcs.planning.engine import decide_until_stable
 from mcs.planning.forecast import quick_forecasts
 from mcs.projections.prospects import new_node
 from mcs.projections.proxy import Proxy
@@ -38,10 +38,10 @@ from mcs.quantities import CPU, MEMORY, Resources
 from mcs.text.amounts import iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict, explained
 
-_STEPS: Final = {CPU: 100, MEMORY: 64 * 2**20}
-"""Smaller requests are suggested in such steps; of other resources in whole numbers."""
+_SUGGESTION_STEPS: Final = {CPU: 100, MEMORY: 64 * 2**20}
+"""Granularity of suggested requests. Other resources are suggested in whole units."""
 
-_PASSING: Final = {
+_TEMPORARY_EXCLUSIONS: Final = {
     Exclusion.CLUSTER_LOST,
     Exclusion.CLUSTER_CORDONED,
     Exclusion.AGENT_STOPPED,
@@ -51,18 +51,21 @@ _PASSING: Final = {
     Exclusion.NODE_NOT_READY,
     Exclusion.NODE_CORDONED,
 }
-"""Reasons that end without a change of the pod or of what its cluster has."""
+"""Reasons to exclude a cluster that can end without any change to the pod or the nodes."""
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """What would happen to the pods of one template.
+    """Predicted scheduling result for the pods of one template.
 
-    ``starts``: how many would start now, by cluster; ``preempts``: how many less important ones
-    would leave for them there; ``grows``: how many on a new node, by cluster and pool. If others
-    would wait: ``verdicts`` of the clusters on the next one, or on its whole
-    ``group``; ``ever``: a cluster could run it if nothing else ran there; ``smaller``: requests
-    with which all would start now, if there are any; ``forecast``: when the last one is placed, if
-    all are only a matter of time.
+    Attributes:
+        starts: The number of pods that would start now, by cluster.
+        preempts: The number of lower-priority pods that they would preempt, by cluster.
+        scale_ups: The number of pods that would wait for a new node, by cluster and node pool.
+        verdicts: Each cluster's verdict on the first pod that could not be placed.
+        group: The verdict on that pod's group as a whole, if there is one.
+        could_ever_run: Whether some cluster could run that pod if nothing else were running there.
+        suggested_requests: Smaller requests with which all pods would start now, if there are any.
+        forecast: When the last pod would be placed, if the pods only have to wait for capacity.
     """
 
     template: PodTemplate
@@ -78,126 +81,136 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def waiting(self) -> int:
-        """How many would not start now."""
+        """The number of pods that would not start now."""
         return self.template.pods - sum(self.starts.values())
 
 
 def try_pods(
     state: State, templates: Sequence[PodTemplate], source: str, keys: Keys
 ) -> list[Answer]:
-    """The answers for pods that are created together in cluster ``source``.
+    """Predict the result for each template if its pods were created now in cluster `source`.
 
     Raises:
-        BadManifest, BadGroup, BadQuantity: the pods would be refused.
+        BadManifest, BadGroup, BadQuantity: The pods would be rejected.
     """
     created = iso_time(state.now_ns)
-    numbers = count()  # two objects may have the same name
-    tried = [
-        each.proxies(keys, numbers=islice(numbers, each.pods), source=source, created=created)
-        for each in templates
+    # Pods are numbered across all templates, because two templates may have the same name.
+    numbers = count()
+    proxies_by_template = [
+        template.proxies(
+            keys, numbers=islice(numbers, template.pods), source=source, created=created
+        )
+        for template in templates
     ]
-    for pods in tried:
+    for pods in proxies_by_template:
         for pod in pods:
             state.backlog.observe(source, pod, 0)
-    placed = {event.uid: event for event in settle(state) if isinstance(event, PodPlaced)}
+    placed = {
+        event.uid: event for event in decide_until_stable(state) if isinstance(event, PodPlaced)
+    }
     answers = [
-        (_answer(state, template, pods, placed), pods)
-        for template, pods in zip(templates, tried, strict=True)
+        (_build_result(state, template, pods, placed), pods)
+        for template, pods in zip(templates, proxies_by_template, strict=True)
         if pods
     ]
-    lasts = [_last(state, answer, pods) for answer, pods in answers]
-    known = quick_forecasts(state, [uid for uid in lasts if uid])
+    last_uids = [_find_last_waiting_pod(state, answer, pods) for answer, pods in answers]
+    forecasts = quick_forecasts(state, [uid for uid in last_uids if uid])
     return [
-        msgspec.structs.replace(answer, forecast=known.get(uid))
-        for (answer, _), uid in zip(answers, lasts, strict=True)
+        msgspec.structs.replace(answer, forecast=forecasts.get(uid))
+        for (answer, _), uid in zip(answers, last_uids, strict=True)
     ]
 
 
 def create_accounts(state: State, documents: Sequence[object], source: str, namespace: str) -> None:
-    """Create the ServiceAccounts among these documents in cluster ``source``, as their pods find
-    them there; ``namespace``: of those that state none.
+    """Add the ServiceAccounts among the documents to the state of cluster `source`.
+
+    Pods from the same manifests can then use them. `namespace` is the default for documents that
+    declare no namespace.
     """
-    for _, (space, name) in stated(documents, SERVICE_ACCOUNT, namespace):
-        if state.objects.get(source, SERVICE_ACCOUNT, name, space) is None:
-            made = ObjectObserved(kind=SERVICE_ACCOUNT, name=name, namespace=space)
-            state.objects.observe(source, made, 0, state.observed.sequence)
+    for _, (account_namespace, name) in stated(documents, SERVICE_ACCOUNT, namespace):
+        if state.objects.get(source, SERVICE_ACCOUNT, name, account_namespace) is None:
+            account = ObjectObserved(kind=SERVICE_ACCOUNT, name=name, namespace=account_namespace)
+            state.objects.observe(source, account, 0, state.observed.sequence)
 
 
 def source_of(state: State, asked: str) -> str:
-    """The cluster in which pods would be created: ``asked``, by default the first one.
+    """Validate the source cluster `asked`, or choose the first source cluster if it is empty.
 
     Raises:
-        BadSettings: there is no such cluster.
+        BadSettings: There is no such source cluster.
     """
-    known = sorted(
+    sources = sorted(
         name
         for name, member in state.membership.members.items()
         if "source" in member.roles and not member.removed
     )
-    if not known:
+    if not sources:
         raise BadSettings("no cluster has joined the federation: see `mcs status`")
-    if asked and asked not in known:
-        raise BadSettings(f"no pods are created in {asked!r}, but in {', '.join(known)}")
-    return asked or known[0]
+    if asked and asked not in sources:
+        raise BadSettings(f"{asked!r} is not a source cluster: use one of {', '.join(sources)}")
+    return asked or sources[0]
 
 
-def _answer(
+def _build_result(
     state: State,
     template: PodTemplate,
     pods: Sequence[ProxyObserved],
     placed: Mapping[str, PodPlaced],
 ) -> Answer:
-    begun = [placed[pod.uid] for pod in pods if pod.uid in placed]
-    leaving = {(each.target, id) for each in begun for id in each.victims}
+    started = [placed[pod.uid] for pod in pods if pod.uid in placed]
+    victims = {(event.target, id) for event in started for id in event.victims}
     answer = Answer(
         template=template,
         requests=pods[0].requests,
-        starts=Counter(each.target for each in begun if not pool_to_grow(each.node)),
-        preempts=Counter(cluster for cluster, _ in leaving),
-        grows=Counter((each.target, pool) for each in begun if (pool := pool_to_grow(each.node))),
+        starts=Counter(event.target for event in started if not pool_to_grow(event.node)),
+        preempts=Counter(cluster for cluster, _ in victims),
+        grows=Counter(
+            (event.target, pool) for event in started if (pool := pool_to_grow(event.node))
+        ),
     )
-    left = next((pod for pod in pods if pod.uid not in placed), None)
-    if left is None:
+    first_waiting = next((pod for pod in pods if pod.uid not in placed), None)
+    if first_waiting is None:
         return answer
-    proxy, selection = state.backlog.proxies[left.uid], Selection(state, apart=True)
+    proxy, selection = state.backlog.proxies[first_waiting.uid], Selection(state, apart=True)
     verdicts = explained(state, selection, proxy)
-    lacking = {each.verdict.resource for each in verdicts if isinstance(each.verdict, Insufficient)}
+    lacking = {row.verdict.resource for row in verdicts if isinstance(row.verdict, Insufficient)}
     if proxy.deferred_group is not None:
-        lacking.clear()  # it waits for members, not for room
+        # The group is waiting for more members, so smaller requests would not help.
+        lacking.clear()
     elif proxy.group is not None:
-        lacking |= proxy.requests.keys()  # each fits by itself
+        # Each member may fit on its own, so the group as a whole can lack any resource.
+        lacking |= proxy.requests.keys()
     open_to = selection.open_to(state.backlog.queue.class_of(proxy))
-    for each in begun:
-        selection.unbook(Choice(each.target, each.node), proxy.requests)
+    # The suggestion is for all pods of the template, so release the pods that were placed.
+    for event in started:
+        selection.unbook(Choice(event.target, event.node), proxy.requests)
     return msgspec.structs.replace(
         answer,
         verdicts=verdicts,
         group=proxy.deferred_group,
         ever=any(
-            _is_passing(each)
-            or (each.cluster in open_to and _could_run(state, proxy, each.cluster))
-            for each in verdicts
+            _is_temporarily_excluded(row)
+            or (row.cluster in open_to and _could_run_on_empty_node(state, proxy, row.cluster))
+            for row in verdicts
         ),
-        smaller=_smaller(state, selection, proxy, len(pods), lacking),
+        smaller=_suggest_smaller_requests(state, selection, proxy, len(pods), lacking),
     )
 
 
-def _last(state: State, answer: Answer, pods: Sequence[ProxyObserved]) -> str:
-    """The pod that will be placed last, if all that wait only need time."""
+def _find_last_waiting_pod(state: State, answer: Answer, pods: Sequence[ProxyObserved]) -> str:
+    """Return the uid of the pod that would be placed last, or "" if no forecast applies."""
     waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
     if not waiting or not answer.ever or answer.group is not None:
         return ""
     return max(waiting, key=lambda proxy: proxy.order).uid
 
 
-def _is_passing(row: ClusterVerdict) -> bool:
-    return isinstance(row.verdict, Excluded) and row.verdict.reason in _PASSING
+def _is_temporarily_excluded(row: ClusterVerdict) -> bool:
+    return isinstance(row.verdict, Excluded) and row.verdict.reason in _TEMPORARY_EXCLUSIONS
 
 
-def _could_run(state: State, proxy: Proxy, cluster: str) -> bool:
-    """Whether a node of a cluster, or one that it can add, could run the pod, if nothing else ran
-    there.
-    """
+def _could_run_on_empty_node(state: State, proxy: Proxy, cluster: str) -> bool:
+    """Return whether the pod fits on an empty node that the cluster has or can add."""
     nodes = list(state.inventory.nodes.get(cluster, {}).values())
     for (name, _), pool in state.inventory.prospects.pools.items():
         if name == cluster:
@@ -205,24 +218,24 @@ def _could_run(state: State, proxy: Proxy, cluster: str) -> bool:
     return any(fits_empty(proxy.requests, proxy.constraints, node) for node in nodes)
 
 
-def _smaller(
+def _suggest_smaller_requests(
     state: State, selection: Selection, proxy: Proxy, count: int, lacking: set[str]
 ) -> Resources | None:
-    """The largest requests with which ``count`` pods find room, if less of one resource helps."""
+    """Return the largest requests with which `count` pods fit, reducing only one resource."""
 
-    def room(requests: Resources) -> int:
+    def count_fitting(requests: Resources) -> int:
         pods = state.backlog.queue.class_of(msgspec.structs.replace(proxy, requests=requests))
         free = [selection.replicas(pods, name) for name in selection.open_to(pods)]
         return sum(free) if proxy.group is None or proxy.group.spread else max(free, default=0)
 
     best, share = None, 0.0
     for name in sorted(lacking & proxy.requests.keys()):
-        asked, step = proxy.requests[name], _STEPS.get(name, 1)
+        requested, step = proxy.requests[name], _SUGGESTION_STEPS.get(name, 1)
         fitting = bisect_left(
-            range((asked - 1) // step),
+            range((requested - 1) // step),
             True,
-            key=lambda steps: room({**proxy.requests, name: (steps + 1) * step}) < count,
+            key=lambda steps: count_fitting({**proxy.requests, name: (steps + 1) * step}) < count,
         )
-        if fitting * step / asked > share:
-            best, share = {**proxy.requests, name: fitting * step}, fitting * step / asked
+        if fitting * step / requested > share:
+            best, share = {**proxy.requests, name: fitting * step}, fitting * step / requested
     return best

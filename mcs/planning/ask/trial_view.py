@@ -1,4 +1,4 @@
-"""Formats the answers of ``mcs ask``, as text and as JSON."""
+"""Output of `mcs ask`, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from mcs.text.tables import table_of
 
 
 def answer_view(answers: Sequence[Answer], source: str, keys: Keys) -> RenderableType:
-    """All answers as text; ``source``: where the pods would be created."""
+    """Render the dry-run results for pods that would be created in cluster `source`."""
     parts: list[RenderableType] = []
     for answer in answers:
         count = answer.template.pods
@@ -28,72 +28,75 @@ def answer_view(answers: Sequence[Answer], source: str, keys: Keys) -> Renderabl
             Text(),
             paint(phrase(answer.template.name, quiet(pods), amounts(answer.requests))),
         ]
-        first, *others = _sentences(answer, source, keys)
+        first, *others = _build_sentences(answer, source, keys)
         parts.append(paint(phrase("  ", *first)))
         if answer.verdicts:
             table = table_of("cluster", "verdict")
             for row in answer.verdicts:
                 table.add_row(paint(phrase(cluster(row.cluster))), paint(row.words))
             parts.append(table)
-        parts += [paint(phrase("  ", *each)) for each in others]
+        parts += [paint(phrase("  ", *sentence)) for sentence in others]
     return Group(*parts, Text())
 
 
 def answer_data(answers: Sequence[Answer], source: str, keys: Keys) -> list[dict[str, object]]:
-    """All answers as JSON. ``text`` has the sentences of ``answer_view``, one a line."""
+    """Convert dry-run results to JSON data, with the printed sentences under the key `text`."""
     return [
         {
-            "name": each.template.name,
-            "namespace": each.template.metadata["namespace"],
-            "pods": each.template.pods,
-            "requests": _rendered(each.requests),
-            "text": "\n".join(map(plain, _sentences(each, source, keys))),
-            "answer": "starts" if not each.waiting else "waits" if each.ever else "never",
-            "starts": dict(each.starts),
-            "preempts": dict(sorted(each.preempts.items())),
+            "name": answer.template.name,
+            "namespace": answer.template.metadata["namespace"],
+            "pods": answer.template.pods,
+            "requests": _render_requests(answer.requests),
+            "text": "\n".join(map(plain, _build_sentences(answer, source, keys))),
+            "answer": "starts" if not answer.waiting else "waits" if answer.ever else "never",
+            "starts": dict(answer.starts),
+            "preempts": dict(sorted(answer.preempts.items())),
             "grows": [
                 {"cluster": name, "pool": pool, "pods": pods}
-                for (name, pool), pods in sorted(each.grows.items())
+                for (name, pool), pods in sorted(answer.grows.items())
             ],
-            "waiting": each.waiting,
+            "waiting": answer.waiting,
             "verdicts": [
                 {"cluster": row.cluster, "verdict": row.verdict, "text": plain(row.words)}
-                for row in each.verdicts
+                for row in answer.verdicts
             ],
-            "group": None if each.group is None else msgspec.to_builtins(each.group),
-            "forecast": None if each.forecast is None else msgspec.to_builtins(each.forecast),
-            "smaller": None if each.smaller is None else _rendered(each.smaller),
+            "group": None if answer.group is None else msgspec.to_builtins(answer.group),
+            "forecast": None if answer.forecast is None else msgspec.to_builtins(answer.forecast),
+            "smaller": None if answer.smaller is None else _render_requests(answer.smaller),
         }
-        for each in answers
+        for answer in answers
     ]
 
 
-def _sentences(answer: Answer, source: str, keys: Keys) -> list[Phrase]:
-    """What would happen; then when the last pod starts, and what to know or to change."""
-    found = [_words(answer)]
+def _build_sentences(answer: Answer, source: str, keys: Keys) -> list[Phrase]:
+    """Return the predicted outcome, followed by any forecast, suggestion and note."""
+    sentences = [_describe_outcome(answer)]
     if answer.forecast is not None:
         when = forecast_text(answer.forecast) or NO_FORECAST
-        found.append(phrase("the last one " if answer.waiting > 1 else "", wait(when)))
+        sentences.append(phrase("the last pod " if answer.waiting > 1 else "", wait(when)))
     if answer.smaller is not None:
-        found.append(phrase(good("all would start now"), _smaller(answer)))
+        sentences.append(phrase(good("all would start now"), _describe_smaller_requests(answer)))
     if not answer.template.elected(keys):
-        note = f"as if it had the annotation {keys.elect}; without it, it stays in {source}"
-        found.append(phrase(quiet(note)))
-    return found
+        note = f"this assumes the annotation {keys.elect}; without it, the pod stays in {source}"
+        sentences.append(phrase(quiet(note)))
+    return sentences
 
 
-def _words(answer: Answer) -> Phrase:
-    """How many would start, and preempt others, would wait for new nodes, and would wait."""
+def _describe_outcome(answer: Answer) -> Phrase:
+    """Describe how many pods would start, preempt others, wait for new nodes, or keep waiting."""
     parts = []
     if answer.starts:
-        where = [phrase(_many(answer, n), cluster(at)) for at, n in sorted(answer.starts.items())]
+        where = [
+            phrase(_format_count_prefix(answer, n), cluster(at))
+            for at, n in sorted(answer.starts.items())
+        ]
         parts.append(phrase(good("would start now"), ": ", listed(where)))
     if answer.preempts:
         less = [phrase(f"{n} in ", cluster(at)) for at, n in sorted(answer.preempts.items())]
-        parts.append(phrase(wait("would preempt less important pods"), ": ", listed(less)))
+        parts.append(phrase(wait("would preempt lower-priority pods"), ": ", listed(less)))
     if answer.grows:
         new = [
-            phrase(_many(answer, pods), cluster(name), f" (pool {pool})")
+            phrase(_format_count_prefix(answer, pods), cluster(name), f" (pool {pool})")
             for (name, pool), pods in sorted(answer.grows.items())
         ]
         parts.append(phrase(wait("would wait for new nodes"), ": ", listed(new)))
@@ -102,18 +105,19 @@ def _words(answer: Answer) -> Phrase:
         why = f": {group_text(answer.group)}" if answer.group is not None else ""
         words = wait(f"{many}would wait") if answer.ever else bad("no cluster could ever run it")
         parts.append(phrase(words, why))
-    return tuple(span for each in parts for span in (*phrase("; "), *each))[1:]
+    # Put a separator before every part, and drop the first separator.
+    return tuple(span for part in parts for span in (*phrase("; "), *part))[1:]
 
 
-def _many(answer: Answer, pods: int) -> str:
+def _format_count_prefix(answer: Answer, pods: int) -> str:
     return f"{pods} in " if answer.template.pods > 1 else ""
 
 
-def _smaller(answer: Answer) -> str:
+def _describe_smaller_requests(answer: Answer) -> str:
     assert answer.smaller is not None
-    less = [name for name, each in answer.smaller.items() if each < answer.requests[name]]
+    less = [name for name, value in answer.smaller.items() if value < answer.requests[name]]
     return " with " + ", ".join(f"{amount(name, answer.smaller[name])} {name}" for name in less)
 
 
-def _rendered(requests: dict[str, int]) -> dict[str, str]:
+def _render_requests(requests: dict[str, int]) -> dict[str, str]:
     return {name: render(name, value) for name, value in requests.items()}

@@ -1,1 +1,1 @@
-"""`mcs estimate`: compares a federation with separate clusters for a given workload."""
+"""`mcs estimate`: comparison of a federation with separate clusters for a given workload."""

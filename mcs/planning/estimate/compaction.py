@@ -1,12 +1,12 @@
-"""How few nodes are enough for a workload: the cell compaction of Borg.
+"""Search for the minimum number of nodes that a workload needs, using Borg's cell compaction.
 
-After Verma et al., "Large-scale cluster management at Google with Borg" (EuroSys 2015, section
-5.1): shuffle the nodes, and find by bisection the smallest number of first ones on which the
-scheduler can place the workload from scratch. Of several shuffles the 90th percentile counts, since
-the best one would promise too much. If all nodes are too few, they are cloned.
+The method follows Verma et al., "Large-scale cluster management at Google with Borg" (EuroSys
+2015, section 5.1). Each trial shuffles the nodes and bisects for the shortest prefix on which the
+scheduler can place the workload from scratch. The result is the 90th percentile of the trials,
+because the best trial would be too optimistic. If all nodes together are too few, they are cloned.
 
-A workload fits if no pod would wait: at the peak of each resource, all pods that would run then get
-a node at once. Pods that fit on no empty node of their source are left out and counted.
+A workload fits if no pod has to wait, which is checked at the peak demand of each resource. Pods
+that fit on no empty node of their source cluster are ignored and counted.
 """
 
 from __future__ import annotations
@@ -22,17 +22,22 @@ import msgspec
 from msgspec import structs
 
 from mcs.events.decisions import PodPlaced
-from mcs.planning.estimate.measures import percentile
-from mcs.planning.federation import Federation, settle
-from mcs.planning.playback import arrive, unlimited_policy
-from mcs.planning.workload import Cluster, Node, Pod, Workload, seeded_random
+from mcs.planning.engine import create_state, decide_until_stable
+from mcs.planning.playback import submit_pods, unlimited_policy
+from mcs.planning.statistics import compute_percentile
+from mcs.planning.workload import ClusterDefinition, Node, Workload, WorkloadPod, create_random
 
-_PERCENT: Final = 90
+_PERCENTILE: Final = 90
 
 
-class Compaction(msgspec.Struct, frozen=True, kw_only=True):
-    """``nodes`` there are, and nodes needed: by the federation, and by all separate clusters.
-    ``left_out``: pods that fit on no empty node of their source.
+class NodeCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """The current and the minimum numbers of nodes for a workload.
+
+    Attributes:
+        nodes: The number of nodes that the workload defines.
+        federation: The number of nodes that a federation needs.
+        separate: The total number of nodes that separate clusters need.
+        left_out: The number of ignored pods, which fit on no empty node of their source cluster.
     """
 
     nodes: int
@@ -42,57 +47,64 @@ class Compaction(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @dataclass(frozen=True)
-class Place:
-    """A node of a cluster."""
+class ClusterNode:
+    """A node together with the name of its cluster."""
 
     cluster: str
     node: Node
 
 
-def compact(
+def find_minimum_nodes(
     workload: Workload,
     policy: str,
     *,
     seed: int,
     trials: int,
     progress: Callable[[], None] = lambda: None,
-) -> Compaction:
-    """Find the nodes needed by the federation, and by each cluster with only its own pods.
+) -> NodeCounts:
+    """Find how many nodes a federation needs, and how many the clusters need on their own.
 
-    ``trials``: shuffles; ``progress`` is called after each attempt to place a workload.
+    Args:
+        workload: The clusters and pods.
+        policy: The name of the placement policy.
+        seed: The seed for shuffling the nodes.
+        trials: The number of random node orders to try.
+        progress: A function to call for each attempt to place the workload.
     """
-    fitting = _fitting_at_home(workload)
+    fitting = _drop_pods_unfit_for_source(workload)
 
-    def needed(part: Workload) -> list[int]:
-        # The same seed for all parts: a federation of one cluster compares as equal.
-        return _nodes_needed(part, policy, seeded_random("nodes", seed), trials, progress)
+    def search(part: Workload) -> list[int]:
+        # Every search uses the same seed, so that a federation of one cluster needs exactly as
+        # many nodes as that cluster alone.
+        return _search_minimum(part, policy, create_random("nodes", seed), trials, progress)
 
-    clusters = [needed(fitting.only(cluster.name)) for cluster in workload.clusters]
+    clusters = [search(fitting.restrict_to_cluster(cluster.name)) for cluster in workload.clusters]
     separate = [sum(trial) for trial in zip(*clusters, strict=True)]
-    return Compaction(
-        nodes=workload.nodes,
-        federation=percentile(sorted(needed(fitting)), _PERCENT),
-        separate=percentile(sorted(separate), _PERCENT),
+    return NodeCounts(
+        nodes=workload.node_count,
+        federation=compute_percentile(sorted(search(fitting)), _PERCENTILE),
+        separate=compute_percentile(sorted(separate), _PERCENTILE),
         left_out=len(workload.pods) - len(fitting.pods),
     )
 
 
-def peaks(workload: Workload) -> tuple[tuple[Pod, ...], ...]:
-    """The pods that would run at the peak of each resource, if each started when it arrived."""
-    begins: dict[int, list[Pod]] = defaultdict(list)
-    ends: dict[int, list[Pod]] = defaultdict(list)
+def find_peak_pods(workload: Workload) -> tuple[tuple[WorkloadPod, ...], ...]:
+    """Return the pods that would run at the peak demand of each resource, if no pod waited."""
+    begins: dict[int, list[WorkloadPod]] = defaultdict(list)
+    ends: dict[int, list[WorkloadPod]] = defaultdict(list)
     for pod in workload.pods:
         begins[pod.arrival_s].append(pod)
         ends[pod.arrival_s + max(1, pod.duration_s)].append(pod)
     used = dict.fromkeys(workload.resources, 0)
-    highest = dict.fromkeys(used, (0, 0))  # amount and second
+    # For each resource, this has the highest amount so far and the second when it was reached.
+    highest = dict.fromkeys(used, (0, 0))
     for second in sorted(begins.keys() | ends.keys()):
         for pods, sign in ((ends.get(second, ()), -1), (begins.get(second, ()), 1)):
             for pod in pods:
                 for name, amount in pod.shape.amounts:
                     used[name] = used.get(name, 0) + sign * amount
-        for name, (most, _) in highest.items():
-            if used[name] > most:
+        for name, (peak_amount, _) in highest.items():
+            if used[name] > peak_amount:
                 highest[name] = (used[name], second)
     return tuple(
         tuple(
@@ -100,88 +112,101 @@ def peaks(workload: Workload) -> tuple[tuple[Pod, ...], ...]:
             for pod in workload.pods
             if pod.arrival_s <= second < pod.arrival_s + max(1, pod.duration_s)
         )
-        for second in sorted({second for most, second in highest.values() if most})
+        for second in sorted({second for peak_amount, second in highest.values() if peak_amount})
     )
 
 
-def fewest(
-    nodes: Sequence[Place],
-    fits: Callable[[Sequence[Place]], bool],
-    shuffles: Random,
+def bisect_node_count(
+    nodes: Sequence[ClusterNode],
+    fits: Callable[[Sequence[ClusterNode]], bool],
+    random: Random,
     trials: int,
     *,
-    copies_max: int,
+    max_copies: int,
 ) -> list[int]:
-    """For each shuffle of the nodes, how many of the first ones are enough. While all are too few,
-    their number is doubled; ``copies_max`` of each are surely enough.
+    """Shuffle the nodes `trials` times, and return the shortest sufficient prefix length of each.
+
+    If all nodes together are too few, their number is doubled until `fits` accepts them. The caller
+    guarantees that `max_copies` copies of each node are enough.
     """
     available, copies = list(nodes), 1
     while not fits(available):
-        assert copies < copies_max, f"{len(available)} nodes are not enough"
+        assert copies < max_copies, f"{len(available)} nodes are not enough"
         available += [
-            Place(place.cluster, structs.replace(place.node, name=f"{place.node.name}-{number}"))
+            ClusterNode(
+                candidate.cluster,
+                structs.replace(candidate.node, name=f"{candidate.node.name}-{number}"),
+            )
             for number in range(copies, 2 * copies)
-            for place in nodes
+            for candidate in nodes
         ]
         copies *= 2
 
-    def enough(order: Sequence[Place]) -> int:
+    def count_needed(order: Sequence[ClusterNode]) -> int:
         return bisect_left(range(len(order)), True, lo=1, key=lambda count: fits(order[:count]))
 
-    return [enough(shuffles.sample(available, len(available))) for _ in range(trials)]
+    return [count_needed(random.sample(available, len(available))) for _ in range(trials)]
 
 
-def _nodes_needed(
+def _search_minimum(
     workload: Workload,
     policy: str,
-    shuffles: Random,
+    random: Random,
     trials: int,
     progress: Callable[[], None],
 ) -> list[int]:
-    moments = peaks(workload)
-    if not moments:
+    peaks = find_peak_pods(workload)
+    if not peaks:
         return [0] * trials
     sources = [cluster.name for cluster in workload.clusters]
 
-    def fits(places: Sequence[Place]) -> bool:
+    def fits(candidates: Sequence[ClusterNode]) -> bool:
         progress()
         return all(
-            _sums_fit(places, pods) and _place_all(places, sources, pods, policy)
-            for pods in moments
+            _has_enough_total_capacity(candidates, pods)
+            and _can_place_all(candidates, sources, pods, policy)
+            for pods in peaks
         )
 
-    nodes = [Place(cluster.name, node) for cluster in workload.clusters for node in cluster.nodes]
-    return fewest(nodes, fits, shuffles, trials, copies_max=max(map(len, moments)))
+    nodes = [
+        ClusterNode(cluster.name, node) for cluster in workload.clusters for node in cluster.nodes
+    ]
+    return bisect_node_count(nodes, fits, random, trials, max_copies=max(map(len, peaks)))
 
 
-def _place_all(
-    places: Sequence[Place], sources: Sequence[str], pods: Sequence[Pod], policy: str
+def _can_place_all(
+    candidates: Sequence[ClusterNode],
+    sources: Sequence[str],
+    pods: Sequence[WorkloadPod],
+    policy: str,
 ) -> bool:
-    """Whether the scheduler places all pods at once on these nodes, empty before."""
+    """Return whether the scheduler can place all pods together on these empty nodes."""
     nodes: dict[str, list[Node]] = {source: [] for source in sources}
-    for place in places:
-        nodes[place.cluster].append(place.node)
-    clusters = [Cluster(name=name, nodes=tuple(nodes[name])) for name in nodes]
-    federation = Federation(clusters, unlimited_policy(policy))
-    arrive(federation, pods)
-    return sum(isinstance(event, PodPlaced) for event in settle(federation.state)) == len(pods)
+    for candidate in candidates:
+        nodes[candidate.cluster].append(candidate.node)
+    clusters = [ClusterDefinition(name=name, nodes=tuple(nodes[name])) for name in nodes]
+    state = create_state(clusters, unlimited_policy(policy))
+    submit_pods(state, pods)
+    return sum(isinstance(event, PodPlaced) for event in decide_until_stable(state)) == len(pods)
 
 
-def _sums_fit(places: Sequence[Place], pods: Sequence[Pod]) -> bool:
-    """Whether the sums of all resources would fit: a cheap test before the real one."""
+def _has_enough_total_capacity(
+    candidates: Sequence[ClusterNode], pods: Sequence[WorkloadPod]
+) -> bool:
+    """Return whether the total capacity covers the total requests, as a cheap first check."""
     requested: dict[str, int] = defaultdict(int)
     offered: dict[str, int] = defaultdict(int)
     for pod in pods:
         for name, amount in pod.shape.amounts:
             requested[name] += amount
-    for place in places:
-        for name, amount in place.node.allocatable.items():
+    for candidate in candidates:
+        for name, amount in candidate.node.allocatable.items():
             offered[name] += amount
     return all(offered[name] >= amount for name, amount in requested.items())
 
 
-def _fitting_at_home(workload: Workload) -> Workload:
-    """Without the pods that fit on no empty node of their source."""
+def _drop_pods_unfit_for_source(workload: Workload) -> Workload:
+    """Return the workload without the pods that fit on no empty node of their source cluster."""
     nodes = {cluster.name: cluster.nodes for cluster in workload.clusters}
     fitting = {
         (source, shape)

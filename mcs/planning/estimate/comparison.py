@@ -1,4 +1,4 @@
-"""Compares a federation with separate clusters: the figures that ``mcs estimate`` prints."""
+"""Comparison of a federation with separate clusters, which is the result of `mcs estimate`."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
-from mcs.planning.estimate.compaction import Compaction, compact
-from mcs.planning.estimate.measures import Measures, measure
+from mcs.planning.estimate.compaction import NodeCounts, find_minimum_nodes
+from mcs.planning.estimate.measures import WorkloadMetrics, compute_metrics
 from mcs.planning.growth import Growth
-from mcs.planning.playback import Playback, play
+from mcs.planning.playback import WorkloadResult, simulate_workload
 from mcs.planning.workload import Workload
 from mcs.text.decision_text import reasons_words
 from mcs.text.phrases import plain
@@ -23,8 +23,8 @@ FEDERATION: Final = "federation"
 SEPARATE: Final = "separate"
 
 
-class Summary(msgspec.Struct, frozen=True, kw_only=True):
-    """What was played; ``clusters``: number of nodes by name."""
+class WorkloadSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """The name and size of a workload. `clusters` has the number of nodes in each cluster."""
 
     name: str
     clusters: dict[str, int]
@@ -32,30 +32,34 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...]
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """The measures of one playback. ``clusters``: ``FEDERATION`` or ``SEPARATE``; ``growing``:
-    whether they could buy machines; ``reasons``: why pods are unschedulable, with their number.
+class SimulationSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """The setup and the metrics of one simulation of the workload.
+
+    Attributes:
+        clusters: Either `FEDERATION` or `SEPARATE`.
+        reasons: The number of unschedulable pods for each reason.
+        growing: Whether the clusters had an autoscaler.
     """
 
     clusters: str
     policy: str
-    measures: Measures
+    measures: WorkloadMetrics
     reasons: dict[str, int]
     growing: bool = False
 
 
 class NodesNeeded(msgspec.Struct, frozen=True, kw_only=True):
-    """How few nodes are enough under a policy."""
+    """The minimum numbers of nodes for the workload under one placement policy."""
 
     policy: str
-    nodes: Compaction
+    nodes: NodeCounts
 
 
-class Comparison(msgspec.Struct, frozen=True, kw_only=True):
-    """All results; as JSON, the output for programs."""
+class EstimateReport(msgspec.Struct, frozen=True, kw_only=True):
+    """All results of `mcs estimate`. The field names are the keys of its JSON output."""
 
-    workload: Summary
-    playbacks: list[Row]
+    workload: WorkloadSummary
+    playbacks: list[SimulationSummary]
     nodes_needed: list[NodesNeeded]
 
 
@@ -67,47 +71,60 @@ def compare(
     separate: bool,
     trials: int,
     seed: int,
-) -> Comparison:
-    """Play a workload as a federation under each policy, and (``separate``) as separate clusters;
-    each also with its node pools, if there are any. Then find how few nodes are enough, with
-    ``trials`` shuffles. Shows progress on stderr.
+) -> EstimateReport:
+    """Simulate a workload in several setups, and show the progress on standard error.
+
+    Args:
+        workload: The clusters and pods to simulate.
+        policies: The placement policies. The federation is simulated once under each.
+        growth: The autoscaler settings. If they include node pools, every setup is simulated both
+            with and without the autoscaler.
+        separate: Whether to also simulate separate clusters, under the first policy.
+        trials: The number of random node orders to try when searching for the minimum number of
+            nodes, or 0 to skip that search.
+        seed: The seed for the random node orders.
     """
-    kinds = [(FEDERATION, policy) for policy in policies]
+    setups = [(FEDERATION, policy) for policy in policies]
     if separate:
-        kinds.insert(0, (SEPARATE, policies[0]))
-    growths = (Growth(), growth) if growth.pools else (Growth(),)
-    playbacks = [(*kind, each) for kind in kinds for each in growths]
-    rows, needed = [], []
+        setups.insert(0, (SEPARATE, policies[0]))
+    autoscaling_variants = (Growth(), growth) if growth.pools else (Growth(),)
+    variants = [(*setup, autoscaling) for setup in setups for autoscaling in autoscaling_variants]
+    simulations, needed = [], []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        for clusters, policy, grows in playbacks:
+        for clusters, policy, autoscaling in variants:
             task = progress.add_task(f"{clusters}, {policy}", total=len(workload.pods))
-            advance, apart = partial(progress.advance, task), clusters == SEPARATE
-            played = play(workload, policy, separate=apart, growth=grows, progress=advance)
+            result = simulate_workload(
+                workload,
+                policy,
+                separate=clusters == SEPARATE,
+                autoscaling=autoscaling,
+                progress=partial(progress.advance, task),
+            )
             progress.remove_task(task)
-            row = Row(
+            simulation = SimulationSummary(
                 clusters=clusters,
                 policy=policy,
-                measures=measure(played),
-                reasons=_reasons(played),
-                growing=bool(grows.pools),
+                measures=compute_metrics(result),
+                reasons=_count_unschedulable_by_reason(result),
+                growing=bool(autoscaling.pools),
             )
-            rows.append(row)
+            simulations.append(simulation)
         for policy in policies if trials else ():
             task = progress.add_task(f"nodes needed, {policy}", total=None)
             advance = partial(progress.advance, task)
-            nodes = compact(workload, policy, seed=seed, trials=trials, progress=advance)
+            nodes = find_minimum_nodes(workload, policy, seed=seed, trials=trials, progress=advance)
             progress.remove_task(task)
             needed.append(NodesNeeded(policy=policy, nodes=nodes))
-    summary = Summary(
+    summary = WorkloadSummary(
         name=workload.name,
         clusters={cluster.name: len(cluster.nodes) for cluster in workload.clusters},
         pods=len(workload.pods),
         notes=workload.notes,
     )
-    return Comparison(workload=summary, playbacks=rows, nodes_needed=needed)
+    return EstimateReport(workload=summary, playbacks=simulations, nodes_needed=needed)
 
 
-def _reasons(played: Playback) -> dict[str, int]:
-    texts = Counter(plain(reasons_words(reasons)) for _, reasons in played.unschedulable)
+def _count_unschedulable_by_reason(result: WorkloadResult) -> dict[str, int]:
+    texts = Counter(plain(reasons_words(reasons)) for _, reasons in result.unschedulable)
     return dict(texts.most_common())

@@ -1,7 +1,7 @@
-"""Reads a table from a CSV file as people save it: by spreadsheets, in any encoding and locale.
+"""Tolerant reader for CSV files, as spreadsheets save them in various encodings and locales.
 
-The header may have any delimiter, capitals and other columns, and lines above it. A number that
-could mean two things is refused, with its line.
+The reader detects the delimiter, ignores capitalization and extra columns in the header, and skips
+lines above the header. It rejects ambiguous numbers such as `1.000`, and reports their line.
 """
 
 from __future__ import annotations
@@ -19,149 +19,165 @@ from typing import Final, NamedTuple
 from mcs.errors import BadSettings
 
 _DELIMITERS: Final = ",;\t|"
-_HEADER_ROWS: Final = 50  # titles and remarks above it are shorter
-_BOMS: Final = {
+_MAX_HEADER_ROWS: Final = 50
+"""Number of rows to search for the header, which may be preceded by a title or remarks."""
+_BYTE_ORDER_MARKS: Final = {
     b"\xef\xbb\xbf": "utf-8-sig",
     b"\xff\xfe": "utf-16",
     b"\xfe\xff": "utf-16",
 }
-_OTHER_FILES: Final = {
+_BINARY_SIGNATURES: Final = {
     b"PK": "a spreadsheet or a zip file: save it as CSV",
     b"\x1f\x8b": "compressed: unpack it with gunzip",
     b"\xd0\xcf\x11\xe0": "an old spreadsheet: save it as CSV",
 }
-_LARGEST: Final = 10**12
-_SPACES: Final = " \u00a0\u202f'\u2019"
-_GROUPED: Final = re.compile(
-    rf"\d{{1,3}}(?:([{_SPACES}])\d{{3}}(?:\1\d{{3}})*|([.,])\d{{3}}(?:\2\d{{3}})+)\Z"
+_MAX_NUMBER: Final = 10**12
+_GROUP_SEPARATORS: Final = " \u00a0\u202f'\u2019"
+_GROUPED_DIGITS: Final = re.compile(
+    rf"\d{{1,3}}(?:([{_GROUP_SEPARATORS}])\d{{3}}(?:\1\d{{3}})*|([.,])\d{{3}}(?:\2\d{{3}})+)\Z"
 )
-_THOUSANDS: Final = re.compile(r"\d{1,3}([.,])\d{3}\Z")
-_FRACTION: Final = re.compile(r"(.*\d)[.,]0+\Z")
+_AMBIGUOUS_SEPARATOR: Final = re.compile(r"\d{1,3}([.,])\d{3}\Z")
+_ZERO_FRACTION: Final = re.compile(r"(.*\d)[.,]0+\Z")
 _SCIENTIFIC: Final = re.compile(r"(\d)(?:[.,](\d+))?[eE]\+?(\d{1,2})\Z")
-_SUM: Final = re.compile(r"(grand |sub)?totals?|sum|summe|gesamt(summe)?", re.IGNORECASE)
+_TOTAL_LABEL: Final = re.compile(r"(grand |sub)?totals?|sum|summe|gesamt(summe)?", re.IGNORECASE)
 
 
-class Row(NamedTuple):
-    """A row of a table, with its place."""
+class CsvRow(NamedTuple):
+    """A row of a CSV file, with its line number and its cells by column name."""
 
     path: Path
     number: int
     cells: dict[str, str]
 
-    def count(self, column: str) -> int:
-        """A non-negative integer."""
+    def get_number(self, column: str) -> int:
+        """Return a cell as a non-negative integer, or raise `BadSettings`."""
         text = self.cells[column]
         try:
-            return whole_number(text)
+            return parse_whole_number(text)
         except ValueError as error:
-            raise self.error(f"{column}: {text[:40]!r} {error}") from None
+            raise self.build_error(f"{column}: {text[:40]!r} {error}") from None
 
-    def name(self, column: str) -> str:
-        """A text that is not empty."""
+    def get_text(self, column: str) -> str:
+        """Return the text of a cell, or raise `BadSettings` if it is empty."""
         text = self.cells[column]
         if not text:
-            raise self.error(f"{column} is empty")
+            raise self.build_error(f"{column} is empty")
         return text
 
-    def error(self, what: str) -> BadSettings:
-        """An error with file and line."""
-        return BadSettings(f"{self.path} line {self.number}: {what}")
+    def build_error(self, problem: str) -> BadSettings:
+        """Return an error that names the file and line of this row."""
+        return BadSettings(f"{self.path} line {self.number}: {problem}")
 
 
-class Table(NamedTuple):
-    """The ``rows`` below a header with the columns of ``kind``; ``sums``: lines with totals, which
-    were left out.
+class CsvTable(NamedTuple):
+    """The content of a CSV file.
+
+    Attributes:
+        kind: The kind of table whose columns the header contains.
+        rows: The rows below the header.
+        total_lines: The line numbers of rows with totals, which were skipped.
     """
 
     kind: str
-    rows: tuple[Row, ...]
-    sums: tuple[int, ...]
+    rows: tuple[CsvRow, ...]
+    total_lines: tuple[int, ...]
 
 
-def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> Table:
-    """Read the file's table. ``kinds``: what it may be, such as "a list of nodes", with its
-    columns, the first of which names a row.
+def read_table(path: Path, kinds: Mapping[str, Sequence[str]]) -> CsvTable:
+    """Read a CSV file that contains one of several kinds of table.
+
+    Args:
+        path: The file to read.
+        kinds: The required columns of each kind, by a description such as "a list of nodes". The
+            first column holds the unique name of a row.
 
     Raises:
-        BadSettings: the file is no text, has no such table, or a row does not fit the header.
+        BadSettings: The file is not text, has no matching header, or has a row that does not match
+            the header.
     """
-    text, most, nearly = _text(path), 1, ""
+    text, best_match, hint = _read_text(path), 1, ""
     for delimiter in _DELIMITERS:
-        rows = _rows(path, text, delimiter)
-        for number, columns in _headers(rows):
-            for kind, wanted in kinds.items():
-                lacks = [name for name in wanted if name not in columns]
-                if not lacks:
-                    if twice := [name for name in wanted if columns.count(name) > 1]:
-                        raise BadSettings(f"{path} line {number}: two columns {twice[0]}")
-                    return Table(kind, *_below(path, columns, wanted[0], rows))
-                if len(wanted) - len(lacks) > most:
-                    most = len(wanted) - len(lacks)
-                    nearly = f"; line {number} lacks {', '.join(lacks)}"
-    listed = " nor ".join(f"{kind} ({', '.join(wanted)})" for kind, wanted in kinds.items())
-    raise BadSettings(f"{path} line 1: neither {listed}{nearly}")
+        rows = _split_rows(path, text, delimiter)
+        for number, columns in _list_header_candidates(rows):
+            for kind, required in kinds.items():
+                missing = [name for name in required if name not in columns]
+                if not missing:
+                    if duplicates := [name for name in required if columns.count(name) > 1]:
+                        raise BadSettings(f"{path} line {number}: duplicate column {duplicates[0]}")
+                    return CsvTable(kind, *_read_body(path, columns, required[0], rows))
+                if len(required) - len(missing) > best_match:
+                    best_match = len(required) - len(missing)
+                    hint = f"; line {number} lacks {', '.join(missing)}"
+    expected = " or ".join(f"{kind} ({', '.join(required)})" for kind, required in kinds.items())
+    raise BadSettings(f"{path} line 1: expected {expected}{hint}")
 
 
-def whole_number(text: str) -> int:
-    """A non-negative integer as programs write it: ``1000``, ``1000.0``, ``1 000`` or ``1,0E+03``.
+def parse_whole_number(text: str) -> int:
+    """Parse a non-negative integer in a format such as `1000`, `1000.0`, `1 000` or `1,000E+03`.
 
     Raises:
-        ValueError: it is none, or may mean two numbers; the text continues "'1.000' …".
+        ValueError: The text is not a whole number, or is ambiguous. The message is written to
+            follow the quoted text, as in "'x' is not a whole number".
     """
-    if _THOUSANDS.match(text):
+    if _AMBIGUOUS_SEPARATOR.match(text):
         digits = re.sub(r"\D", "", text)
         raise ValueError(f"may be {digits} or {int(digits) / 1000:g}: write it without separators")
-    if found := _SCIENTIFIC.match(text):
-        fraction, exponent = found[2] or "", int(found[3])
+    if match := _SCIENTIFIC.match(text):
+        fraction, exponent = match[2] or "", int(match[3])
         if len(fraction.rstrip("0")) > exponent:
             raise ValueError("is not a whole number such as 12000")
         if len(fraction) < exponent:
-            raise ValueError("is rounded: show all digits of that column, and save again")
-        text = found[1] + fraction[:exponent]
-    if (found := _FRACTION.match(text)) and not _GROUPED.match(text):
-        text = found[1]
-    if _GROUPED.match(text) or _THOUSANDS.match(text):
+            raise ValueError("is rounded: format the column to show all digits, and save again")
+        text = match[1] + fraction[:exponent]
+    if (match := _ZERO_FRACTION.match(text)) and not _GROUPED_DIGITS.match(text):
+        text = match[1]
+    if _GROUPED_DIGITS.match(text) or _AMBIGUOUS_SEPARATOR.match(text):
         text = re.sub(r"\D", "", text)
     if not text.isascii() or not text.isdigit():
         raise ValueError("is not a whole number such as 12000")
-    if len(text) > len(str(_LARGEST)) or int(text) > _LARGEST:
-        raise ValueError("is too large: is it in the unit that the column names?")
+    if len(text) > len(str(_MAX_NUMBER)) or int(text) > _MAX_NUMBER:
+        raise ValueError("is too large: check that it uses the unit in the column's name")
     return int(text)
 
 
-def _headers(rows: Iterator[tuple[int, list[str]]]) -> Iterator[tuple[int, list[str]]]:
-    """The first rows, any of which may be the header: ``CPU milli`` there is ``cpu_milli``."""
-    with contextlib.suppress(BadSettings):  # with another delimiter, quotes may be misplaced
-        for number, cells in islice(rows, _HEADER_ROWS):
+def _list_header_candidates(
+    rows: Iterator[tuple[int, list[str]]],
+) -> Iterator[tuple[int, list[str]]]:
+    """Yield the first rows with normalized cells, so that `CPU milli` becomes `cpu_milli`."""
+    # If the delimiter is the wrong one, valid quotes can look like a syntax error.
+    with contextlib.suppress(BadSettings):
+        for number, cells in islice(rows, _MAX_HEADER_ROWS):
             yield number, [re.sub(r"[\s_-]+", "_", cell.casefold()) for cell in cells]
 
 
-def _below(
+def _read_body(
     path: Path, columns: Sequence[str], key: str, rows: Iterator[tuple[int, list[str]]]
-) -> tuple[tuple[Row, ...], tuple[int, ...]]:
-    """The rows below the header, whose names must be unique, and the lines of totals."""
-    found, sums, seen = [], [], set[str]()
+) -> tuple[tuple[CsvRow, ...], tuple[int, ...]]:
+    """Return the rows below the header, and the line numbers of skipped rows with totals."""
+    body, total_lines, seen = [], [], set[str]()
     for number, cells in rows:
-        row = Row(path, number, dict(zip(columns, cells, strict=False)))
-        if _SUM.fullmatch(next(filter(None, cells)).rstrip(":")):
-            sums.append(number)
+        row = CsvRow(path, number, dict(zip(columns, cells, strict=False)))
+        if _TOTAL_LABEL.fullmatch(next(filter(None, cells)).rstrip(":")):
+            total_lines.append(number)
             continue
         if len(cells) < len(columns) or any(cells[len(columns) :]):
-            raise row.error(f"{len(cells)} columns, but the header has {len(columns)}")
-        name = row.name(key)
+            raise row.build_error(
+                f"the row has {len(cells)} columns, but the header has {len(columns)}"
+            )
+        name = row.get_text(key)
         if name in seen:
-            raise row.error(f"{name} is there twice")
+            raise row.build_error(f"duplicate name {name}")
         seen.add(name)
-        found.append(row)
-    return tuple(found), tuple(sums)
+        body.append(row)
+    return tuple(body), tuple(total_lines)
 
 
-def _rows(path: Path, text: str, delimiter: str) -> Iterator[tuple[int, list[str]]]:
-    """Each row that is not empty, with the line where it ends; cells are stripped."""
+def _split_rows(path: Path, text: str, delimiter: str) -> Iterator[tuple[int, list[str]]]:
+    """Yield the stripped cells of each non-empty row, with the number of the row's last line."""
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, strict=True)
     try:
         for cells in reader:
-            # Full-width letters and digits, as East Asian keyboards write them, are the usual ones.
+            # NFKC converts the full-width letters and digits of East Asian keyboards to ASCII.
             stripped = [unicodedata.normalize("NFKC", cell).strip() for cell in cells]
             if any(stripped):
                 yield reader.line_num, stripped
@@ -169,20 +185,21 @@ def _rows(path: Path, text: str, delimiter: str) -> Iterator[tuple[int, list[str
         raise BadSettings(f"{path} line {reader.line_num}: {error}") from error
 
 
-def _text(path: Path) -> str:
-    """The file's text, with the line ends of Unix."""
+def _read_text(path: Path) -> str:
+    """Read a text file in its detected encoding, and convert its line endings to Unix style."""
     try:
         data = path.read_bytes()
     except OSError as error:
         raise BadSettings(f"{path} cannot be read: {error.strerror}") from error
-    for begin, what in _OTHER_FILES.items():
-        if data.startswith(begin):
-            raise BadSettings(f"{path} is {what}")
-    encoding = next((name for bom, name in _BOMS.items() if data.startswith(bom)), "")
+    for signature, problem in _BINARY_SIGNATURES.items():
+        if data.startswith(signature):
+            raise BadSettings(f"{path} is {problem}")
+    encoding = next((name for bom, name in _BYTE_ORDER_MARKS.items() if data.startswith(bom)), "")
+    # ASCII text in UTF-16 without a byte order mark has a zero in every second byte.
     if not encoding and data[:200].count(b"\0") > len(data[:200]) // 3:
         encoding = "utf-16-be" if data[:1] == b"\0" else "utf-16-le"
     try:
-        text = _decoded(data, encoding)
+        text = _decode(data, encoding)
     except UnicodeDecodeError as error:
         raise BadSettings(f"{path} is not a text file: {error.reason}") from error
     if "\0" in text:
@@ -190,10 +207,11 @@ def _text(path: Path) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _decoded(data: bytes, encoding: str) -> str:
+def _decode(data: bytes, encoding: str) -> str:
     try:
         return data.decode(encoding or "utf-8")
     except UnicodeDecodeError:
         if encoding:
             raise
-        return data.decode("cp1252")  # spreadsheets on Windows; only names can have such letters
+        # Spreadsheets on Windows use this encoding. A wrong guess affects only names.
+        return data.decode("cp1252")

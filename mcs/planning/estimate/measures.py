@@ -1,14 +1,16 @@
-"""Waiting times, utilization and fragmentation of a workload that was played.
+"""Waiting times, utilization and fragmentation of a simulated workload.
 
-**Utilization** is averaged from the first arrival until the last pod is placed, and has three
-parts for each resource: *used*, *fragmented* and free. Free capacity is fragmented as far as pods
-cannot use it: if half of the pods that request cpu do not fit on a node, half of its free cpu is
-fragmented. This is F(M) of Weng et al., "Beware of Fragmentation" (USENIX ATC 2023, section 3),
-for any resource, and with all devices of a node as one amount. As there, only the most common
-shapes count that make up 95 % of the pods. In separate clusters, only a cluster's own pods count.
+Utilization is averaged from the first arrival until the last pod starts. The capacity of each
+resource is split into used, fragmented and free. Unused capacity is fragmented to the extent that
+pods cannot use it. For example, if half of the pods that request cpu do not fit on a node, half of
+that node's unused cpu is fragmented.
 
-**Waits** are seconds from arrival to placement of the pods that ran, with nearest-rank percentiles.
-Pods for which a machine was bought wait until it has booted.
+This is F(M) of Weng et al., "Beware of Fragmentation" (USENIX ATC 2023, section 3), applied to
+every resource and with all devices of a node treated as one amount. As in the paper, only the most
+common pod shapes count, which together make up 95 % of the pods. For separate clusters, only a
+cluster's own pods count.
+
+Waiting times cover the pods that ran. They include the boot time of a newly provisioned node.
 """
 
 from __future__ import annotations
@@ -21,30 +23,30 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
-from mcs.planning.growth import Machine
-from mcs.planning.playback import Playback, PodRun
-from mcs.planning.workload import Node, Pod, Shape
+from mcs.planning.growth import ProvisionedNode
+from mcs.planning.playback import PodRun, WorkloadResult
+from mcs.planning.statistics import (
+    WaitStatistics,
+    compute_utilization,
+    integrate_in_slices,
+    summarize_waits,
+)
+from mcs.planning.workload import Node, PodShape, WorkloadPod
 from mcs.quantities import PODS, Resources
 
-_COMMON: Final = 0.95
-_SLICES: Final = 24
-
-
-class Waits(msgspec.Struct, frozen=True, kw_only=True):
-    """Seconds from arrival to placement. ``no_wait``: the share of pods that did not wait."""
-
-    no_wait: float = 1.0
-    mean_s: float = 0.0
-    p50_s: int = 0
-    p90_s: int = 0
-    p99_s: int = 0
-    max_s: int = 0
+_COMMON_SHAPES_COVERAGE: Final = 0.95
+_TIMELINE_SLICES: Final = 24
 
 
 class Utilization(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one resource. ``used`` and ``fragmented``: average shares of ``capacity``, which is an
-    average if clusters grew; ``peak``: the highest share used; ``timeline``: the share used in
-    equal slices of time.
+    """Utilization of one resource in all clusters.
+
+    Attributes:
+        capacity: The allocatable amount, averaged over time if clusters scaled up.
+        used: The average fraction of the capacity that running pods requested.
+        fragmented: The average fraction that was unused but on nodes where pods did not fit.
+        peak: The highest used fraction.
+        timeline: The used fraction in consecutive time slices of equal length.
     """
 
     capacity: int
@@ -54,9 +56,14 @@ class Utilization(msgspec.Struct, frozen=True, kw_only=True):
     timeline: tuple[float, ...]
 
 
-class Machines(msgspec.Struct, frozen=True, kw_only=True):
-    """``paid_s``: seconds of all nodes until the last pod ends; of those that were ``bought``, from
-    the order to the removal. ``idle_s``: those without a pod.
+class NodeTime(msgspec.Struct, frozen=True, kw_only=True):
+    """Total running time of all nodes, as a measure of cost.
+
+    Attributes:
+        bought: The number of nodes that the autoscaler added.
+        paid_s: The sum of all node lifetimes. A fixed node counts until the last pod finishes, and
+            an added node counts from its request to its removal.
+        idle_s: The part of `paid_s` in which a node ran no pod.
     """
 
     bought: int
@@ -64,9 +71,12 @@ class Machines(msgspec.Struct, frozen=True, kw_only=True):
     idle_s: int
 
 
-class Measures(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one playback. ``remote``: pods that ran in another cluster than their source;
-    ``makespan_s``: from the first arrival to the last end.
+class WorkloadMetrics(msgspec.Struct, frozen=True, kw_only=True):
+    """Metrics of one simulation of a workload.
+
+    Attributes:
+        remote: The number of pods that ran outside their source cluster.
+        makespan_s: The time from the first arrival until the last pod finished.
     """
 
     pods: int
@@ -74,167 +84,141 @@ class Measures(msgspec.Struct, frozen=True, kw_only=True):
     remote: int
     unschedulable: int
     makespan_s: int
-    waits: Waits
+    waits: WaitStatistics
     utilization: dict[str, Utilization]
-    machines: Machines
+    machines: NodeTime
 
 
-def measure(played: Playback) -> Measures:
-    """All measures of a playback."""
-    runs = played.runs
-    begin_s, end_s = _window(played)
-    return Measures(
-        pods=len(played.workload.pods),
+def compute_metrics(result: WorkloadResult) -> WorkloadMetrics:
+    """Compute the waiting times, utilization and node time of a simulated workload."""
+    runs = result.runs
+    begin_s = min((pod.arrival_s for pod in result.workload.pods), default=0)
+    last_start_s = max((run.begin_s for run in runs), default=begin_s)
+    last_end_s = max((run.end_s for run in runs), default=begin_s)
+    # If all pods start in the first second, average over the time in which they run instead.
+    window_end_s = last_start_s if last_start_s > begin_s else last_end_s
+    return WorkloadMetrics(
+        pods=len(result.workload.pods),
         ran=len(runs),
         remote=sum(run.target != run.pod.source for run in runs),
-        unschedulable=len(played.unschedulable),
-        makespan_s=_last_end(played, begin_s) - begin_s,
-        waits=waits_of([run.waited_s for run in runs]),
-        utilization=_utilization(played, begin_s, end_s),
-        machines=_machines(played, begin_s),
+        unschedulable=len(result.unschedulable),
+        makespan_s=last_end_s - begin_s,
+        waits=summarize_waits(run.waited_s for run in runs),
+        utilization=_measure_utilization(result, begin_s, window_end_s),
+        machines=_measure_node_time(result, last_end_s - begin_s),
     )
 
 
-def waits_of(waits_s: Iterable[int]) -> Waits:
-    """Statistics of some waiting times."""
-    ordered = sorted(waits_s)
-    if not ordered:
-        return Waits()
-    return Waits(
-        no_wait=sum(wait == 0 for wait in ordered) / len(ordered),
-        mean_s=sum(ordered) / len(ordered),
-        p50_s=percentile(ordered, 50),
-        p90_s=percentile(ordered, 90),
-        p99_s=percentile(ordered, 99),
-        max_s=ordered[-1],
-    )
-
-
-def percentile(ordered: Sequence[int], percent: int) -> int:
-    """The nearest-rank percentile: the smallest value that ``percent`` of them do not exceed."""
-    return ordered[max(0, math.ceil(len(ordered) * percent / 100) - 1)]
-
-
-def _window(played: Playback) -> tuple[int, int]:
-    """From the first arrival to the last placement; if no pod waited, to the last end."""
-    begin_s = min((pod.arrival_s for pod in played.workload.pods), default=0)
-    placed_s = max((run.begin_s for run in played.runs), default=begin_s)
-    return begin_s, placed_s if placed_s > begin_s else _last_end(played, begin_s)
-
-
-def _last_end(played: Playback, begin_s: int) -> int:
-    return max((run.end_s for run in played.runs), default=begin_s)
-
-
-def _machines(played: Playback, begin_s: int) -> Machines:
-    paid_s = played.workload.nodes * (_last_end(played, begin_s) - begin_s)
-    paid_s += sum(machine.gone_s - machine.ordered_s for machine in played.machines)
-    busy_s, until_s = 0, dict[tuple[str, str], int]()
-    for run in played.runs:  # in order of their begin
-        place = run.target, run.node
-        since_s = max(run.begin_s, until_s.get(place, 0))
+def _measure_node_time(result: WorkloadResult, makespan_s: int) -> NodeTime:
+    paid_s = result.workload.node_count * makespan_s
+    paid_s += sum(node.removed_s - node.requested_s for node in result.provisioned)
+    busy_s, busy_until_s = 0, dict[tuple[str, str], int]()
+    # The runs are sorted by their start, so one pass counts overlapping runs on a node only once.
+    for run in result.runs:
+        key = run.target, run.node
+        since_s = max(run.begin_s, busy_until_s.get(key, 0))
         if run.end_s > since_s:
             busy_s += run.end_s - since_s
-            until_s[place] = run.end_s
-    return Machines(bought=len(played.machines), paid_s=paid_s, idle_s=paid_s - busy_s)
+            busy_until_s[key] = run.end_s
+    return NodeTime(bought=len(result.provisioned), paid_s=paid_s, idle_s=paid_s - busy_s)
 
 
-def _utilization(played: Playback, begin_s: int, end_s: int) -> dict[str, Utilization]:
-    nodes, seconds = _Nodes(played), [begin_s]
-    there = [dict(nodes.capacity)]
-    used, fragmented = [dict(nodes.used)], [dict(nodes.fragmented)]
-    for second, change in _changes(played):
-        nodes.change(change)
+def _measure_utilization(
+    result: WorkloadResult, begin_s: int, end_s: int
+) -> dict[str, Utilization]:
+    tracker, seconds = _CapacityTracker(result), [begin_s]
+    capacities = [dict(tracker.capacity)]
+    used, fragmented = [dict(tracker.used)], [dict(tracker.fragmented)]
+    for second, changes in _group_changes_by_second(result):
+        tracker.apply(changes)
         seconds.append(second)
-        there.append(dict(nodes.capacity))
-        used.append(dict(nodes.used))
-        fragmented.append(dict(nodes.fragmented))
+        capacities.append(dict(tracker.capacity))
+        used.append(dict(tracker.used))
+        fragmented.append(dict(tracker.fragmented))
     length_s = max(1, end_s - begin_s)
-    slices = np.linspace(begin_s, begin_s + length_s, _SLICES + 1)
-    found = {}
-    for name in played.workload.resources:
-        capacity = _in_slices(slices, seconds, [each[name] for each in there])
-        work = _in_slices(slices, seconds, [each[name] for each in used])
-        lost = _in_slices(slices, seconds, [each[name] for each in fragmented])
-        whole = sum(capacity) or 1
-        shares = (
-            now[name] / max(1, of[name])
-            for now, of, at_s in zip(used, there, seconds, strict=True)
-            if at_s < end_s
+    boundaries = np.linspace(begin_s, begin_s + length_s, _TIMELINE_SLICES + 1)
+    utilization = {}
+    for name in result.workload.resources:
+        capacity_slices, used_slices, fragmented_slices = (
+            integrate_in_slices(boundaries, seconds, [totals[name] for totals in series])
+            for series in (capacities, used, fragmented)
         )
-        found[name] = Utilization(
-            capacity=round(sum(capacity) / length_s),
-            used=sum(work) / whole,
-            fragmented=sum(lost) / whole,
-            peak=max(shares, default=0),
-            timeline=tuple(now / (of or 1) for now, of in zip(work, capacity, strict=True)),
+        total_capacity = sum(capacity_slices)
+        fractions = (
+            compute_utilization(used_now[name], capacity_now[name])
+            for used_now, capacity_now, second in zip(used, capacities, seconds, strict=True)
+            if second < end_s
         )
-    return found
+        utilization[name] = Utilization(
+            capacity=round(total_capacity / length_s),
+            used=compute_utilization(sum(used_slices), total_capacity),
+            fragmented=compute_utilization(sum(fragmented_slices), total_capacity),
+            peak=max(fractions, default=0),
+            timeline=tuple(map(compute_utilization, used_slices, capacity_slices)),
+        )
+    return utilization
 
 
-def _in_slices(slices: np.ndarray, seconds: Sequence[int], levels: Sequence[float]) -> list[float]:
-    """Integrates over slices of time what has these levels from these seconds on."""
-    upto = np.concatenate(([0.0], np.cumsum(np.diff(seconds) * levels[:-1])))
-    return np.diff(np.interp(slices, seconds, upto)).tolist()  # type: ignore[no-any-return]
+class _CapacityChanges(NamedTuple):
+    """The pods that start and finish, and the nodes that are added and removed, in one second."""
+
+    started: list[PodRun]
+    finished: list[PodRun]
+    added: list[ProvisionedNode]
+    removed: list[ProvisionedNode]
 
 
-class _Change(NamedTuple):
-    """What begins and ends in one second."""
-
-    starts: list[PodRun]
-    ends: list[PodRun]
-    come: list[Machine]
-    gone: list[Machine]
-
-
-def _changes(played: Playback) -> list[tuple[int, _Change]]:
-    """Each second in which pods begin or end, or bought machines come or go, in order."""
-    found: dict[int, _Change] = defaultdict(lambda: _Change([], [], [], []))
-    for run in played.runs:
-        found[run.begin_s].starts.append(run)
-        found[run.end_s].ends.append(run)
-    for machine in played.machines:
-        found[machine.ready_s].come.append(machine)
-        found[machine.gone_s].gone.append(machine)
-    return sorted(found.items())
+def _group_changes_by_second(result: WorkloadResult) -> list[tuple[int, _CapacityChanges]]:
+    changes: dict[int, _CapacityChanges] = defaultdict(lambda: _CapacityChanges([], [], [], []))
+    for run in result.runs:
+        changes[run.begin_s].started.append(run)
+        changes[run.end_s].finished.append(run)
+    for node in result.provisioned:
+        changes[node.ready_s].added.append(node)
+        changes[node.removed_s].removed.append(node)
+    return sorted(changes.items())
 
 
-class _Common(NamedTuple):
-    """The common shapes of pods, and by resource the share of each among the pods requesting it."""
+class _CommonShapes(NamedTuple):
+    """The most common pod shapes of a workload.
 
-    shapes: tuple[Shape, ...]
-    shares: dict[str, tuple[float, ...]]
-
-
-class _Nodes:
-    """Free amounts of each node, and the totals: ``capacity``, and what is ``used`` and
-    ``fragmented`` of it.
+    Attributes:
+        weights: For each resource, every shape's fraction of the pods that request the resource.
     """
 
-    def __init__(self, played: Playback) -> None:
-        self._names = played.workload.resources
+    shapes: tuple[PodShape, ...]
+    weights: dict[str, tuple[float, ...]]
+
+
+class _CapacityTracker:
+    """Running totals of the allocatable, used and fragmented amount of each resource."""
+
+    def __init__(self, result: WorkloadResult) -> None:
+        self._resources = result.workload.resources
+        self._common_shapes: dict[str, _CommonShapes] = {}
+        # The keys of these three dictionaries are (cluster, node name).
         self._free: dict[tuple[str, str], Resources] = {}
         self._nodes: dict[tuple[str, str], Node] = {}
-        self._common: dict[str, _Common] = {}
-        self._lost: dict[tuple[str, str], tuple[float, ...]] = {}
-        self._known: dict[object, tuple[float, ...]] = {}
-        self.capacity = dict.fromkeys(self._names, 0)
-        self.used = dict.fromkeys(self._names, 0)
-        self.fragmented = dict.fromkeys(self._names, 0.0)
-        of_all = _common(played.workload.pods, self._names)
-        for cluster in played.workload.clusters:
-            own = [pod for pod in played.workload.pods if pod.source == cluster.name]
-            common = _common(own, self._names) if played.separate else of_all
-            self._common[cluster.name] = common
+        self._fragmented_by_node: dict[tuple[str, str], tuple[float, ...]] = {}
+        self._cache: dict[object, tuple[float, ...]] = {}
+        self.capacity = dict.fromkeys(self._resources, 0)
+        self.used = dict.fromkeys(self._resources, 0)
+        self.fragmented = dict.fromkeys(self._resources, 0.0)
+        federation_shapes = _find_common_shapes(result.workload.pods, self._resources)
+        for cluster in result.workload.clusters:
+            own = [pod for pod in result.workload.pods if pod.source == cluster.name]
+            self._common_shapes[cluster.name] = (
+                _find_common_shapes(own, self._resources) if result.separate else federation_shapes
+            )
             for node in cluster.nodes:
-                self._add(cluster.name, node)
+                self._add_node(cluster.name, node)
 
-    def change(self, change: _Change) -> None:
-        """Pods begin and end, and machines come and go."""
-        for machine in change.come:
-            self._add(machine.cluster, machine.node)
+    def apply(self, changes: _CapacityChanges) -> None:
+        """Update the totals with the changes of one second."""
+        for provisioned in changes.added:
+            self._add_node(provisioned.cluster, provisioned.node)
         changed = set()
-        for runs, sign in ((change.ends, 1), (change.starts, -1)):
+        for runs, sign in ((changes.finished, 1), (changes.started, -1)):
             for run in runs:
                 free = self._free[run.target, run.node]
                 free[PODS] = free.get(PODS, 0) + sign
@@ -242,58 +226,63 @@ class _Nodes:
                     free[name] = free.get(name, 0) + sign * amount
                     self.used[name] -= sign * amount
                 changed.add((run.target, run.node))
+        # A fixed order makes the floating-point sums reproducible.
         for key in sorted(changed):
-            self._update(key)
-        for machine in change.gone:
-            self._remove(machine.cluster, machine.node)
+            self._update_fragmentation(key)
+        for provisioned in changes.removed:
+            self._remove_node(provisioned.cluster, provisioned.node)
 
-    def _add(self, cluster: str, node: Node) -> None:
+    def _add_node(self, cluster: str, node: Node) -> None:
         key = (cluster, node.name)
         self._nodes[key], self._free[key] = node, dict(node.allocatable)
-        self._lost[key] = (0.0,) * len(self._names)
-        self._update(key)
-        for name in self._names:
+        self._fragmented_by_node[key] = (0.0,) * len(self._resources)
+        self._update_fragmentation(key)
+        for name in self._resources:
             self.capacity[name] += node.allocatable.get(name, 0)
 
-    def _remove(self, cluster: str, node: Node) -> None:
-        for name, lost in zip(self._names, self._lost.pop((cluster, node.name)), strict=True):
-            self.fragmented[name] -= lost
+    def _remove_node(self, cluster: str, node: Node) -> None:
+        amounts = self._fragmented_by_node.pop((cluster, node.name))
+        for name, amount in zip(self._resources, amounts, strict=True):
+            self.fragmented[name] -= amount
             self.capacity[name] -= node.allocatable.get(name, 0)
 
-    def _update(self, key: tuple[str, str]) -> None:
-        lost = self._fragments(key)
-        for name, before, now in zip(self._names, self._lost[key], lost, strict=True):
-            self.fragmented[name] += now - before
-        self._lost[key] = lost
+    def _update_fragmentation(self, key: tuple[str, str]) -> None:
+        before, after = self._fragmented_by_node[key], self._compute_fragmentation(key)
+        for name, old, new in zip(self._resources, before, after, strict=True):
+            self.fragmented[name] += new - old
+        self._fragmented_by_node[key] = after
 
-    def _fragments(self, key: tuple[str, str]) -> tuple[float, ...]:
-        """The fragmented amount of each resource on a node; cached, since many nodes are equal."""
+    def _compute_fragmentation(self, key: tuple[str, str]) -> tuple[float, ...]:
+        """Return the fragmented amount of each resource on a node."""
         node, free = self._nodes[key], self._free[key]
-        common = self._common[key[0]]
-        like = (id(common), tuple(sorted(node.labels.items())), tuple(sorted(free.items())))
-        if like not in self._known:
+        common = self._common_shapes[key[0]]
+        # Many nodes have the same labels and free capacity, so the result is cached.
+        cache_key = (id(common), tuple(sorted(node.labels.items())), tuple(sorted(free.items())))
+        if cache_key not in self._cache:
             misfits = [not (shape.matches(node) and shape.fits(free)) for shape in common.shapes]
-            self._known[like] = tuple(
+            self._cache[cache_key] = tuple(
                 free.get(name, 0)
                 * math.fsum(
-                    share for share, out in zip(common.shares[name], misfits, strict=True) if out
+                    weight
+                    for weight, is_misfit in zip(common.weights[name], misfits, strict=True)
+                    if is_misfit
                 )
-                for name in self._names
+                for name in self._resources
             )
-        return self._known[like]
+        return self._cache[cache_key]
 
 
-def _common(pods: Iterable[Pod], names: Sequence[str]) -> _Common:
-    """The most common shapes that make up a ``_COMMON`` share of the pods."""
+def _find_common_shapes(pods: Iterable[WorkloadPod], resources: Sequence[str]) -> _CommonShapes:
+    """Return the most common shapes, which together cover `_COMMON_SHAPES_COVERAGE` of the pods."""
     counts = Counter(pod.shape for pod in pods)
-    total, covered, taken = counts.total(), 0, []
+    total, covered, shapes = counts.total(), 0, []
     for shape, count in sorted(counts.items(), key=lambda item: (-item[1], item[0].amounts)):
-        if covered >= _COMMON * total:
+        if covered >= _COMMON_SHAPES_COVERAGE * total:
             break
-        taken.append(shape)
+        shapes.append(shape)
         covered += count
-    shares = {}
-    for name in names:
-        asking = [counts[shape] if name in shape.requests else 0 for shape in taken]
-        shares[name] = tuple(count / max(1, sum(asking)) for count in asking)
-    return _Common(tuple(taken), shares)
+    weights = {}
+    for name in resources:
+        requesting = [counts[shape] if name in shape.requests else 0 for shape in shapes]
+        weights[name] = tuple(count / max(1, sum(requesting)) for count in requesting)
+    return _CommonShapes(tuple(shapes), weights)

@@ -1,7 +1,7 @@
-"""Synthetic workloads, generated from a seed, for those who have no trace.
+"""Synthetic workloads, generated from a seed, for users who have no trace.
 
-While pods arrive, they need ``LOAD`` of the federation's cpu on average. The models differ in how
-this is spread over time, over clusters and over sizes of pods.
+On average, the arriving pods need the fraction `LOAD` of the federation's cpu. The models differ in
+how they spread this demand over time, clusters and pod sizes.
 """
 
 from __future__ import annotations
@@ -13,25 +13,27 @@ from random import Random
 from typing import Final, NamedTuple
 
 from mcs.planning.workload import (
-    POD_LIMIT,
-    Cluster,
+    MAX_PODS_PER_NODE,
+    ClusterDefinition,
     Node,
-    Pod,
-    Shape,
+    PodShape,
     Workload,
-    seeded_random,
-    shape,
+    WorkloadPod,
+    create_random,
+    create_shape,
 )
 from mcs.quantities import CPU, MEMORY, PODS
 
 LOAD: Final = 0.7
+"""Average fraction of the federation's cpu that a synthetic workload needs."""
 _GIB: Final = 1 << 30
 _NODE_CPU: Final = 16_000
 _NODE_MEMORY: Final = 64 * _GIB
-_MEAN_S: Final = 300
+_MEAN_DURATION_S: Final = 300
 _DAYS: Final = 3
 
-_SIZES: Final = (  # weight, cpu, memory
+# Each entry is (relative frequency, millicores, bytes of memory).
+_POD_SIZES: Final = (
     (35, 500, _GIB),
     (30, 1_000, 2 * _GIB),
     (15, 1_000, 8 * _GIB),
@@ -42,129 +44,151 @@ _SIZES: Final = (  # weight, cpu, memory
 
 @dataclass(frozen=True, kw_only=True)
 class Size:
-    """``nodes`` in each cluster, ``pods`` in total."""
+    """Size of a synthetic workload, with `nodes` in each cluster and `pods` in total."""
 
     clusters: int = 4
     nodes: int = 6
     pods: int = 2000
 
 
-class _Job(NamedTuple):
-    """A pod without source and arrival time."""
+class _PodTemplate(NamedTuple):
+    """The shape and duration of a pod that has no source cluster or arrival time yet."""
 
-    shape: Shape
+    shape: PodShape
     duration_s: int
 
 
 def generate(name: str, size: Size, seed: int) -> Workload:
-    """Generate the workload called ``name`` (see ``MODELS``)."""
-    description, make = MODELS[name]
-    clusters = tuple(_cluster(number, size.nodes) for number in range(1, size.clusters + 1))
+    """Generate a workload from the model `name`, which is a key of `MODELS`."""
+    description, generate_arrivals = MODELS[name]
+    clusters = tuple(_create_cluster(number, size.nodes) for number in range(1, size.clusters + 1))
     sources = [cluster.name for cluster in clusters]
-    arrivals = sorted(make(seeded_random(name, seed), size), key=lambda arrival: arrival[0])
+    arrivals = sorted(
+        generate_arrivals(create_random(name, seed), size), key=lambda arrival: arrival[0]
+    )
     width = len(str(size.pods))
     pods = tuple(
-        Pod(
+        WorkloadPod(
             name=f"{name}-{number:0{width}}",
             source=sources[source],
-            arrival_s=int(moment),
-            duration_s=job.duration_s,
-            shape=job.shape,
+            arrival_s=int(time_s),
+            duration_s=template.duration_s,
+            shape=template.shape,
         )
-        for number, (moment, source, job) in enumerate(arrivals, 1)
+        for number, (time_s, source, template) in enumerate(arrivals, 1)
     )
     return Workload(
         name=name, clusters=clusters, pods=pods, notes=(description, f"Generated from seed {seed}.")
     )
 
 
-_Arrivals = Iterable[tuple[float, int, _Job]]
+_Arrivals = Iterable[tuple[float, int, _PodTemplate]]
+"""Triples of arrival time, index of the source cluster, and pod."""
 
 
-def _steady(random: Random, size: Size) -> _Arrivals:
-    jobs = [_random_job(random) for _ in range(size.pods)]
-    span_s = _span(jobs, size)
-    return [(random.uniform(0, span_s), random.randrange(size.clusters), job) for job in jobs]
+def _generate_steady(random: Random, size: Size) -> _Arrivals:
+    templates = [_draw_template(random) for _ in range(size.pods)]
+    span_s = _compute_arrival_span(templates, size)
+    return [
+        (random.uniform(0, span_s), random.randrange(size.clusters), template)
+        for template in templates
+    ]
 
 
-def _bursts(random: Random, size: Size) -> _Arrivals:
-    """Batches of equal pods, each created in one cluster at one moment."""
-    batches: list[list[_Job]] = []
-    left = size.pods
-    while left:
-        count = min(left, random.randint(1, 4 * size.nodes))
-        kind = _random_job(random).shape
-        batches.append([_Job(kind, _exponential(random)) for _ in range(count)])
-        left -= count
-    span_s = _span([job for batch in batches for job in batch], size)
-    found = []
+def _generate_bursts(random: Random, size: Size) -> _Arrivals:
+    """Generate batches of identical pods. Each batch arrives in one cluster all at once."""
+    batches: list[list[_PodTemplate]] = []
+    remaining = size.pods
+    while remaining:
+        count = min(remaining, random.randint(1, 4 * size.nodes))
+        shape = _draw_template(random).shape
+        batches.append([_PodTemplate(shape, _draw_duration(random)) for _ in range(count)])
+        remaining -= count
+    span_s = _compute_arrival_span([template for batch in batches for template in batch], size)
+    arrivals = []
     for batch in batches:
-        moment, source = random.uniform(0, span_s), random.randrange(size.clusters)
-        found += [(moment, source, job) for job in batch]
-    return found
+        time_s, source = random.uniform(0, span_s), random.randrange(size.clusters)
+        arrivals += [(time_s, source, template) for template in batch]
+    return arrivals
 
 
-def _diurnal(random: Random, size: Size) -> _Arrivals:
-    """Days and nights, shifted from cluster to cluster."""
-    jobs = [_random_job(random) for _ in range(size.pods)]
-    span_s = _span(jobs, size)
-    return [(*_by_day(random, span_s, size.clusters), job) for job in jobs]
+def _generate_diurnal(random: Random, size: Size) -> _Arrivals:
+    """Generate arrivals with a daily cycle that is shifted from cluster to cluster."""
+    templates = [_draw_template(random) for _ in range(size.pods)]
+    span_s = _compute_arrival_span(templates, size)
+    return [
+        (*_draw_diurnal_arrival(random, span_s, size.clusters), template) for template in templates
+    ]
 
 
-def _by_day(random: Random, span_s: float, clusters: int) -> tuple[float, int]:
+def _draw_diurnal_arrival(random: Random, span_s: float, clusters: int) -> tuple[float, int]:
+    """Draw an arrival time and a source cluster from a sine wave, by rejection sampling."""
     while True:
-        moment, source = random.uniform(0, span_s), random.randrange(clusters)
-        hour = _DAYS * moment / span_s + source / clusters
-        if random.random() < (1 + math.sin(2 * math.pi * hour)) / 2:
-            return moment, source
+        time_s, source = random.uniform(0, span_s), random.randrange(clusters)
+        phase = _DAYS * time_s / span_s + source / clusters
+        if random.random() < (1 + math.sin(2 * math.pi * phase)) / 2:
+            return time_s, source
 
 
-def _heavy(random: Random, size: Size) -> _Arrivals:
-    """Most pods are small and short; a few are neither."""
-    jobs = []
+def _generate_heavy_tail(random: Random, size: Size) -> _Arrivals:
+    """Generate mostly small, short pods and a few large or long ones (Pareto distribution)."""
+    templates = []
     for _ in range(size.pods):
         cpu = min(_NODE_CPU // 2, 250 * round(random.paretovariate(1.1)))
         memory = min(_NODE_MEMORY // 2, int(cpu / 1000 * random.choice((1, 2, 4, 8)) * _GIB))
-        lasts_s = int(min(_MEAN_S / 4 * random.paretovariate(1.3), 6 * _MEAN_S))
-        jobs.append(_Job(shape({CPU: cpu, MEMORY: memory}), lasts_s))
-    span_s = _span(jobs, size)
-    return [(random.uniform(0, span_s), random.randrange(size.clusters), job) for job in jobs]
+        duration_s = int(
+            min(_MEAN_DURATION_S / 4 * random.paretovariate(1.3), 6 * _MEAN_DURATION_S)
+        )
+        templates.append(_PodTemplate(create_shape({CPU: cpu, MEMORY: memory}), duration_s))
+    span_s = _compute_arrival_span(templates, size)
+    return [
+        (random.uniform(0, span_s), random.randrange(size.clusters), template)
+        for template in templates
+    ]
 
 
 MODELS: Final[dict[str, tuple[str, Callable[[Random, Size], _Arrivals]]]] = {
-    "steady": ("Pods of five sizes arrive evenly in all clusters.", _steady),
-    "bursts": ("Batches of equal pods arrive at once, each in another cluster.", _bursts),
-    "diurnal": (f"{_DAYS} days and nights; clusters are in different time zones.", _diurnal),
+    "steady": ("Pods of five sizes arrive evenly in all clusters.", _generate_steady),
+    "bursts": (
+        "Identical pods arrive in batches, each batch in a random cluster.",
+        _generate_bursts,
+    ),
+    "diurnal": (
+        f"{_DAYS} days and nights; clusters are in different time zones.",
+        _generate_diurnal,
+    ),
     "heavy-tail": (
         "Most pods are small and short; a few need half a node, or run for very long.",
-        _heavy,
+        _generate_heavy_tail,
     ),
 }
-"""Every synthetic workload: a description, and the function that generates it."""
+"""The description and the generator function of each workload model, by name."""
 
 
-def _cluster(number: int, nodes: int) -> Cluster:
-    allocatable = {CPU: _NODE_CPU, MEMORY: _NODE_MEMORY, PODS: POD_LIMIT}
+def _create_cluster(number: int, nodes: int) -> ClusterDefinition:
+    allocatable = {CPU: _NODE_CPU, MEMORY: _NODE_MEMORY, PODS: MAX_PODS_PER_NODE}
     width = len(str(nodes))
-    return Cluster(
+    return ClusterDefinition(
         name=f"cluster{number}",
         nodes=tuple(
-            Node(name=f"node{each:0{width}}", allocatable=allocatable, labels={})
-            for each in range(1, nodes + 1)
+            Node(name=f"node{index:0{width}}", allocatable=allocatable, labels={})
+            for index in range(1, nodes + 1)
         ),
     )
 
 
-def _random_job(random: Random) -> _Job:
-    ((_, cpu, memory),) = random.choices(_SIZES, weights=[each[0] for each in _SIZES])
-    return _Job(shape({CPU: cpu, MEMORY: memory}), _exponential(random))
+def _draw_template(random: Random) -> _PodTemplate:
+    ((_, cpu, memory),) = random.choices(
+        _POD_SIZES, weights=[weight for weight, _, _ in _POD_SIZES]
+    )
+    return _PodTemplate(create_shape({CPU: cpu, MEMORY: memory}), _draw_duration(random))
 
 
-def _exponential(random: Random) -> int:
-    return 1 + int(random.expovariate(1 / _MEAN_S))
+def _draw_duration(random: Random) -> int:
+    return 1 + int(random.expovariate(1 / _MEAN_DURATION_S))
 
 
-def _span(jobs: Iterable[_Job], size: Size) -> float:
-    """Seconds in which these jobs need ``LOAD`` of the cpu."""
-    work = sum(job.shape.requests[CPU] * job.duration_s for job in jobs)
+def _compute_arrival_span(templates: Iterable[_PodTemplate], size: Size) -> float:
+    """Return the seconds over which the pods must arrive to need the fraction `LOAD` of the cpu."""
+    work = sum(template.shape.requests[CPU] * template.duration_s for template in templates)
     return work / (LOAD * size.clusters * size.nodes * _NODE_CPU)

@@ -1,4 +1,4 @@
-"""Prints a comparison as tables."""
+"""Terminal output of `mcs estimate`."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from typing import Final
 from rich.console import Console
 from rich.table import Table
 
-from mcs.planning.estimate.comparison import Comparison, NodesNeeded, Row
+from mcs.planning.estimate.comparison import EstimateReport, NodesNeeded, SimulationSummary
 from mcs.planning.estimate.measures import Utilization
+from mcs.planning.statistics import shorten_resource_name
 from mcs.planning.workload import Workload
 from mcs.text.amounts import lasting
 from mcs.text.phrases import Phrase, bad, good, phrase, quiet
@@ -20,124 +21,126 @@ from mcs.text.tables import table_of
 
 _BARS: Final = "▁▂▃▄▅▆▇█"
 _MAX_REASONS: Final = 5
-_WIDTH: Final = 120  # of a file or a pipe
+_WIDTH_WITHOUT_TERMINAL: Final = 120
 
 
-def print_comparison(workload: Workload, found: Comparison) -> None:
-    """Print waits, utilization and nodes needed."""
-    width = None if sys.stdout.isatty() else _WIDTH
+def print_comparison(workload: Workload, report: EstimateReport) -> None:
+    """Print the tables of waiting times, utilization and required nodes."""
+    width = None if sys.stdout.isatty() else _WIDTH_WITHOUT_TERMINAL
     console = Console(highlight=False, soft_wrap=True, width=width)
-    demand = (f"{workload.demand(name):.0%} of {_short(name)}" for name in workload.resources)
+    demand = (
+        f"{workload.compute_demand(name):.0%} of {shorten_resource_name(name)}"
+        for name in workload.resources
+    )
     console.print(
-        f"[bold]{workload.name}[/]: {_count(len(workload.pods), 'pod')} in "
-        f"{lasting(workload.arrivals_last_s)} for {_count(len(workload.clusters), 'cluster')} with "
-        f"{_count(workload.nodes, 'node')}; average demand: {', '.join(demand)}"
+        f"[bold]{workload.name}[/]: {_pluralize(len(workload.pods), 'pod')} in "
+        f"{lasting(workload.arrival_span_s)} for {_pluralize(len(workload.clusters), 'cluster')} "
+        f"with {_pluralize(workload.node_count, 'node')}; average demand: {', '.join(demand)}"
     )
     for note in workload.notes:
         console.print(paint(phrase(quiet(note))))
     console.print("\n[bold]Waiting time[/], from creation to placement")
-    console.print(_waits(found.playbacks))
-    for row in found.playbacks:
-        for words in _unschedulable(row):
-            console.print(paint(words))
-    if any(row.growing for row in found.playbacks):
-        console.print("\n[bold]Machines[/], until the last pod ends")
-        console.print(_machines(found.playbacks))
+    console.print(_build_wait_table(report.playbacks))
+    for simulation in report.playbacks:
+        for line in _describe_unschedulable(simulation):
+            console.print(paint(line))
+    if any(simulation.growing for simulation in report.playbacks):
+        console.print("\n[bold]Node time[/], until the last pod ends")
+        console.print(_build_node_time_table(report.playbacks))
     console.print("\n[bold]Utilization[/], until the last pod is placed")
-    console.print(_utilization(found.playbacks))
-    if found.nodes_needed:
-        console.print("\n[bold]Nodes needed[/] for every pod to start at once")
-        console.print(_nodes_needed(found.nodes_needed))
-        for each in found.nodes_needed:
-            console.print(paint(_conclusion(each)))
+    console.print(_build_utilization_table(report.playbacks))
+    if report.nodes_needed:
+        console.print("\n[bold]Nodes needed[/] for every pod to start without waiting")
+        console.print(_build_nodes_needed_table(report.nodes_needed))
+        for needed in report.nodes_needed:
+            console.print(paint(_describe_savings(needed)))
 
 
-def _waits(rows: list[Row]) -> Table:
+def _build_wait_table(simulations: list[SimulationSummary]) -> Table:
     right = ("no wait", "mean", "p50", "p90", "p99", "max", "remote", "makespan", "unschedulable")
     table = table_of("clusters", "policy", *right, right=right)
-    for row in rows:
-        measures = row.measures
-        waits = measures.waits
-        times = (waits.mean_s, waits.p50_s, waits.p90_s, waits.p99_s, waits.max_s)
+    for simulation in simulations:
+        metrics = simulation.measures
         table.add_row(
-            *_played(row),
-            f"{waits.no_wait:.1%}",
-            *(lasting(time) if time else "0" for time in times),
-            f"{measures.remote / max(1, measures.ran):.0%}",
-            lasting(measures.makespan_s),
-            str(measures.unschedulable),
+            *_format_label(simulation),
+            *metrics.waits.format_cells(),
+            f"{metrics.remote / max(1, metrics.ran):.0%}",
+            lasting(metrics.makespan_s),
+            str(metrics.unschedulable),
         )
     return table
 
 
-def _played(row: Row) -> tuple[str, str]:
-    """The clusters and the policy."""
-    return "  growing" if row.growing else row.clusters, row.policy
+def _format_label(simulation: SimulationSummary) -> tuple[str, str]:
+    """Return the cells for the columns `clusters` and `policy`."""
+    # A row with autoscaling is indented below the row for the same clusters without it.
+    return "  autoscaled" if simulation.growing else simulation.clusters, simulation.policy
 
 
-def _machines(rows: list[Row]) -> Table:
-    right = ("bought", "machine time", "idle")
+def _build_node_time_table(simulations: list[SimulationSummary]) -> Table:
+    right = ("nodes added", "node time", "idle")
     table = table_of("clusters", "policy", *right, right=right)
-    for row in rows:
-        found = row.measures.machines
-        idle = f"{found.idle_s / max(1, found.paid_s):.0%}"
-        table.add_row(*_played(row), str(found.bought), lasting(found.paid_s), idle)
+    for simulation in simulations:
+        time = simulation.measures.machines
+        idle = f"{time.idle_s / max(1, time.paid_s):.0%}"
+        table.add_row(*_format_label(simulation), str(time.bought), lasting(time.paid_s), idle)
     return table
 
 
-def _unschedulable(row: Row) -> Iterator[Phrase]:
-    """Which pods would never run, and why."""
-    clusters = f"{row.clusters}, growing" if row.growing else row.clusters
-    for reason, count in islice(row.reasons.items(), _MAX_REASONS):
-        pods = bad(f"{_count(count, 'pod')} unschedulable")
-        yield phrase(pods, f" ({clusters}, {row.policy}): {reason}")
-    if rest := sum(islice(row.reasons.values(), _MAX_REASONS, None)):
-        yield phrase(quiet(f"and {rest} more"))
+def _describe_unschedulable(simulation: SimulationSummary) -> Iterator[Phrase]:
+    """Yield one line for each of the most common reasons why pods never ran."""
+    clusters = f"{simulation.clusters}, autoscaled" if simulation.growing else simulation.clusters
+    for reason, count in islice(simulation.reasons.items(), _MAX_REASONS):
+        pods = bad(f"{_pluralize(count, 'pod')} unschedulable")
+        yield phrase(pods, f" ({clusters}, {simulation.policy}): {reason}")
+    if unlisted := sum(islice(simulation.reasons.values(), _MAX_REASONS, None)):
+        yield phrase(quiet(f"and {unlisted} more"))
 
 
-def _utilization(rows: list[Row]) -> Table:
+def _build_utilization_table(simulations: list[SimulationSummary]) -> Table:
     right = ("used", "fragmented", "free", "peak")
     table = table_of("clusters", "policy", "resource", *right, "used, over time", right=right)
-    for row in rows:
-        for number, (name, found) in enumerate(row.measures.utilization.items()):
-            first = ("", "") if number else _played(row)
-            shares = (found.used, found.fragmented, 1 - found.used - found.fragmented, found.peak)
-            table.add_row(*first, _short(name), *(f"{s:.1%}" for s in shares), _bars(found))
+    for simulation in simulations:
+        for index, (name, usage) in enumerate(simulation.measures.utilization.items()):
+            free = 1 - usage.used - usage.fragmented
+            table.add_row(
+                *(("", "") if index else _format_label(simulation)),
+                shorten_resource_name(name),
+                *(f"{share:.1%}" for share in (usage.used, usage.fragmented, free, usage.peak)),
+                _draw_sparkline(usage),
+            )
     return table
 
 
-def _short(resource: str) -> str:
-    return resource.rpartition("/")[2]
-
-
-def _bars(found: Utilization) -> str:
+def _draw_sparkline(utilization: Utilization) -> str:
     last = len(_BARS) - 1
-    return "".join(_BARS[min(last, int(share * len(_BARS)))] for share in found.timeline)
+    return "".join(_BARS[min(last, int(share * len(_BARS)))] for share in utilization.timeline)
 
 
-def _nodes_needed(found: list[NodesNeeded]) -> Table:
-    right = ("today", "separate", "federation", "saved")
+def _build_nodes_needed_table(results: list[NodesNeeded]) -> Table:
+    right = ("current", "separate", "federation", "saved")
     table = table_of("policy", *right, right=right)
-    for each in found:
-        nodes = each.nodes
-        saved = nodes.separate - nodes.federation
-        figures = (nodes.nodes, nodes.separate, nodes.federation, saved)
-        table.add_row(each.policy, *map(str, figures))
+    for needed in results:
+        counts = needed.nodes
+        saved = counts.separate - counts.federation
+        cells = (counts.nodes, counts.separate, counts.federation, saved)
+        table.add_row(needed.policy, *map(str, cells))
     return table
 
 
-def _conclusion(found: NodesNeeded) -> Phrase:
-    nodes = found.nodes
-    saved = nodes.separate - nodes.federation
+def _describe_savings(needed: NodesNeeded) -> Phrase:
+    counts = needed.nodes
+    saved = counts.separate - counts.federation
+    ignored = _pluralize(counts.left_out, "pod")
     return phrase(
-        f"{found.policy}: separate clusters need {_count(nodes.separate, 'node')}, a federation "
-        f"{nodes.federation}: ",
-        good(f"{_count(saved, 'node')} saved") if saved > 0 else bad("no node saved"),
-        quiet(f" (without {_count(nodes.left_out, 'pod')} that no node at home could run)")
-        if nodes.left_out
+        f"{needed.policy}: separate clusters need {_pluralize(counts.separate, 'node')}, "
+        f"a federation needs {counts.federation}: ",
+        good(f"{_pluralize(saved, 'node')} saved") if saved > 0 else bad("no node saved"),
+        quiet(f" (ignoring {ignored} that no node in the source cluster can run)")
+        if counts.left_out
         else "",
     )
 
 
-def _count(number: int, thing: str) -> str:
-    return f"{number} {thing}" if number == 1 else f"{number} {thing}s"
+def _pluralize(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

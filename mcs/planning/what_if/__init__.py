@@ -1,1 +1,1 @@
-"""`mcs what-if`: simulates a recorded workload with another policy or other clusters."""
+"""`mcs what-if`: simulation of a recorded workload with another policy or other clusters."""

@@ -1,38 +1,45 @@
-"""Formats what `mcs what-if` found: a column for each outcome, and what is different."""
+"""Report of `mcs what-if`, with one column for each recorded or simulated outcome."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
 from rich.console import Group, RenderableType
 from rich.table import Table
 
-from mcs.planning.what_if.outcome import ClusterFigures, Difference, Figures
+from mcs.planning.statistics import format_wait, shorten_resource_name
+from mcs.planning.what_if.outcome import ClusterStatistics, OutcomeDifference, OutcomeStatistics
 from mcs.projections.timeline import Sample
-from mcs.text.amounts import lasting
 from mcs.text.phrases import Phrase, cluster, listed, phrase, quiet, verb
 from mcs.text.styles import paint
 from mcs.text.tables import table_of
 
-_MAX_MOVES: Final = 6
+_MAX_LISTED_MOVES: Final = 6
+_WAIT_TITLES: Final = ("no wait", "mean wait", "p50", "p90", "p99", "max")
+_EMPTY_CLUSTER: Final = ClusterStatistics(pods=0, nodes=0, unused=0)
 
 
 class Column(msgspec.Struct, frozen=True, kw_only=True):
-    """One outcome. ``name``: what was different; ``compared``: with the outcome before it was;
-    ``line``: what ran and what waited over time, in milliseconds (Unix; of a trace since it began).
+    """One outcome in the report of `mcs what-if`.
+
+    Attributes:
+        name: The column title, which describes what was changed.
+        figures: The statistics of the outcome.
+        line: The numbers of running and waiting pods over time. Times are Unix milliseconds for a
+            log, and milliseconds since the start for a trace.
+        compared: The difference from the baseline outcome, or None for the first column.
     """
 
     name: str
-    figures: Figures
+    figures: OutcomeStatistics
     line: list[Sample]
-    compared: Difference | None = None
+    compared: OutcomeDifference | None = None
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """What `mcs what-if` found. ``begin`` and ``end`` (RFC 3339) are empty for a trace."""
+    """Result of `mcs what-if`. The RFC 3339 times `begin` and `end` are empty for a trace."""
 
     begin: str
     end: str
@@ -42,71 +49,64 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def answer_view(answer: Answer) -> RenderableType:
-    """The answer as text."""
-    compared = [each for each in answer.outcomes if each.compared is not None]
+    """Render the result of `mcs what-if` for the terminal."""
     return Group(
         *(paint(phrase(quiet(note))) for note in answer.notes),
-        _figures(answer.outcomes),
-        _clusters(answer.outcomes),
-        *(paint(_moves(each.name, each.compared)) for each in compared if each.compared),
+        _build_statistics_table(answer.outcomes),
+        _build_cluster_table(answer.outcomes),
+        *(
+            paint(_describe_difference(column.name, column.compared))
+            for column in answer.outcomes
+            if column.compared is not None
+        ),
     )
 
 
-def _figures(columns: Sequence[Column]) -> Table:
-    found = [column.figures for column in columns]
+def _build_statistics_table(columns: Sequence[Column]) -> Table:
+    statistics = [column.figures for column in columns]
     names = [column.name for column in columns]
     table = table_of("pods", *names, right=names)
 
-    def row(title: str, text: Callable[[Figures], str]) -> None:
-        table.add_row(paint(phrase(title)), *map(text, found))
+    def add_row(title: str, cells: Iterable[str]) -> None:
+        table.add_row(paint(phrase(title)), *cells)
 
-    row("ran", lambda each: f"{each.ran:,}")
-    row("still wait", lambda each: f"{each.waiting:,}")
-    row("no wait", lambda each: f"{each.waits.no_wait:.1%}")
-    row("mean wait", lambda each: _time(each.waits.mean_s))
-    row("p50", lambda each: _time(each.waits.p50_s))
-    row("p90", lambda each: _time(each.waits.p90_s))
-    row("p99", lambda each: _time(each.waits.p99_s))
-    row("max", lambda each: _time(each.waits.max_s))
-    row("remote", lambda each: f"{each.remote / max(1, each.ran):.0%}")
-    for name in dict.fromkeys(name for each in found for name in each.used):
-        row(f"{name.rpartition('/')[2]} used", partial(_share, name))
-    if any(each.price is not None for each in found):
-        row("price", lambda each: f"{each.price or 0:,.2f}")
+    add_row("ran", [f"{stats.ran:,}" for stats in statistics])
+    add_row("still waiting", [f"{stats.waiting:,}" for stats in statistics])
+    wait_columns = (stats.waits.format_cells() for stats in statistics)
+    for title, *cells in zip(_WAIT_TITLES, *wait_columns, strict=True):
+        add_row(title, cells)
+    add_row("remote", [f"{stats.remote / max(1, stats.ran):.0%}" for stats in statistics])
+    for resource in dict.fromkeys(name for stats in statistics for name in stats.used):
+        fractions = [f"{stats.used.get(resource, 0):.1%}" for stats in statistics]
+        add_row(f"{shorten_resource_name(resource)} used", fractions)
+    if any(stats.price is not None for stats in statistics):
+        add_row("price", [f"{stats.price or 0:,.2f}" for stats in statistics])
     return table
 
 
-def _clusters(columns: Sequence[Column]) -> Table:
-    """How many pods ran in each cluster, and how many of its nodes ran none."""
+def _build_cluster_table(columns: Sequence[Column]) -> Table:
+    """Build the table of how many pods ran in each cluster and how many nodes ran no pod."""
     names = [column.name for column in columns]
     table = table_of("cluster", *names, right=names)
     for name in sorted({name for column in columns for name in column.figures.clusters}):
         cells = []
         for column in columns:
-            found = column.figures.clusters.get(name, ClusterFigures(pods=0, nodes=0, unused=0))
-            idle = f", {found.unused} of {found.nodes} nodes unused" if found.unused else ""
-            cells.append(f"{found.pods:,}{idle}")
+            stats = column.figures.clusters.get(name, _EMPTY_CLUSTER)
+            unused = f", {stats.unused} of {stats.nodes} nodes unused" if stats.unused else ""
+            cells.append(f"{stats.pods:,}{unused}")
         table.add_row(paint(phrase(cluster(name))), *cells)
     return table
 
 
-def _moves(name: str, found: Difference) -> Phrase:
-    """How closely an outcome is like the one before, and which pods ran elsewhere."""
-    alike = f"{found.same:,} of {found.both:,} pods run in the same cluster"
-    waits = f"waits differ by {_time(found.waits_differ_s)} on average"
+def _describe_difference(name: str, difference: OutcomeDifference) -> Phrase:
+    """Describe how many pods changed their cluster compared with the baseline, and their waits."""
+    same = f"{difference.same:,} of {difference.both:,} pods run in the same cluster"
+    waits = f"waits differ by {format_wait(difference.waits_differ_s)} on average"
     moves = [
-        phrase(f"{count:,} ", cluster(one), " → ", cluster(other))
-        for one, other, count in found.moved[:_MAX_MOVES]
+        phrase(f"{count:,} ", cluster(old), " → ", cluster(new))
+        for old, new, count in difference.moved[:_MAX_LISTED_MOVES]
     ]
-    if rest := sum(count for *_, count in found.moved[_MAX_MOVES:]):
-        moves.append(phrase(f"{rest:,} others"))
-    elsewhere = phrase(", others elsewhere (", listed(moves), ")") if moves else ""
-    return phrase(verb(name), f": {alike}", elsewhere, f"; {waits}")
-
-
-def _share(name: str, found: Figures) -> str:
-    return f"{found.used.get(name, 0):.1%}"
-
-
-def _time(seconds: float) -> str:
-    return lasting(seconds) if seconds else "0"
+    if unlisted := sum(count for *_, count in difference.moved[_MAX_LISTED_MOVES:]):
+        moves.append(phrase(f"{unlisted:,} others"))
+    moved = phrase(", the others move (", listed(moves), ")") if moves else ""
+    return phrase(verb(name), f": {same}", moved, f"; {waits}")

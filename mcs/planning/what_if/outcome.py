@@ -1,10 +1,13 @@
-"""What became of pods in some time: which of them ran, where and when, and the figures of that."""
+"""Where and when the pods of a recording ran, and the statistics of such an outcome.
+
+Unless noted otherwise, times are milliseconds since the start of the recording.
+"""
 
 from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
@@ -13,18 +16,30 @@ import msgspec
 
 from mcs.errors import BadQuantity
 from mcs.events.decisions import Verdict
-from mcs.planning.estimate.measures import Waits, waits_of
+from mcs.planning.statistics import (
+    WaitStatistics,
+    compute_utilization,
+    sort_resources,
+    sum_resource_time,
+    summarize_waits,
+)
 from mcs.planning.workload import Node
 from mcs.projections.timeline import Sample
-from mcs.quantities import CPU, MEMORY, Resources, parse
+from mcs.quantities import CPU, Resources, parse
 
 _HOUR_MS: Final = 3_600_000
-_SAMPLES: Final = 500  # of a time line: as fine as a page draws it
+_TIMELINE_SAMPLES: Final = 500
+"""Resolution of a timeline, which matches the chart in the web UI."""
+_WAITING: Final = ""
+"""Placeholder for the cluster name when counting waiting pods."""
 
 
 class Demand(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A pod that arrived, and how long it runs; None: until it is deleted, and ``grace_ms`` longer.
-    All times are milliseconds since the beginning.
+    """The source cluster, requests, arrival time and duration of a recorded pod.
+
+    Attributes:
+        duration_ms: The pod's duration, or None if it runs until it is deleted.
+        grace_ms: How long the pod keeps running after it is deleted.
     """
 
     source: str
@@ -35,7 +50,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Stay(msgspec.Struct, gc=False):
-    """A pod that ran on a node."""
+    """The interval in which a pod ran on a node. A preempted pod can have several intervals."""
 
     uid: str
     target: str
@@ -45,7 +60,7 @@ class Stay(msgspec.Struct, gc=False):
 
 
 class Supply(msgspec.Struct):
-    """A node as last observed, and when it was there."""
+    """A node as it was last observed, with the interval in which it existed."""
 
     cluster: str
     node: Node
@@ -54,8 +69,14 @@ class Supply(msgspec.Struct):
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of the pods of ``demand`` in ``length_ms``. ``waiting``: those that still wait,
-    with the reasons by cluster.
+    """The recorded or simulated result of scheduling the pods of a recording.
+
+    Attributes:
+        length_ms: The length of the recording.
+        pods: The pods that arrived, by uid.
+        nodes: The nodes that existed.
+        runs: The intervals in which pods ran, in the order of their start.
+        waiting: The pods that were still waiting at the end, with the verdict for each cluster.
     """
 
     length_ms: int
@@ -65,33 +86,41 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     waiting: Mapping[str, Mapping[str, Verdict]]
 
 
-class ClusterFigures(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one cluster: how many pods ran there, and how many of its nodes ran none of them."""
+class ClusterStatistics(msgspec.Struct, frozen=True, kw_only=True):
+    """The number of pods that ran in a cluster, of its nodes, and of nodes that ran no pod."""
 
     pods: int
     nodes: int
     unused: int
 
 
-class Figures(msgspec.Struct, frozen=True, kw_only=True):
-    """Of one outcome. ``remote``: pods that ran in another cluster than their source; ``used``: the
-    share of what the nodes had that pods requested; ``price``: the sum of core hours, each times
-    the price of its node; None if none has a price.
+class OutcomeStatistics(msgspec.Struct, frozen=True, kw_only=True):
+    """Pod counts, waiting times, utilization and cost of one outcome.
+
+    Attributes:
+        remote: The number of pods that ran outside their source cluster.
+        used: For each resource, the average fraction of the capacity that running pods requested.
+        price: The sum of all core hours, each multiplied by the `price` label of its node, or None
+            if no node has a price.
     """
 
     ran: int
     waiting: int
     remote: int
-    waits: Waits
+    waits: WaitStatistics
     used: dict[str, float]
     price: float | None
-    clusters: dict[str, ClusterFigures]
+    clusters: dict[str, ClusterStatistics]
 
 
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """Between two outcomes, for the pods that ran in both: how many ran in the ``same`` cluster,
-    which others ``moved``, by cluster before and after, and by how much their waits differ on
-    average.
+class OutcomeDifference(msgspec.Struct, frozen=True, kw_only=True):
+    """Comparison of the pods that ran in both of two outcomes.
+
+    Attributes:
+        both: The number of pods that ran in both outcomes.
+        same: The number of these pods that ran in the same cluster.
+        waits_differ_s: The mean absolute difference between a pod's waiting times.
+        moved: Triples of old cluster, new cluster and number of pods, largest number first.
     """
 
     both: int
@@ -100,22 +129,22 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     moved: list[tuple[str, str, int]]
 
 
-def figures(outcome: Outcome) -> Figures:
-    """The figures of an outcome."""
-    used, there = _held(outcome), _available(outcome.supply)
-    nodes = {(each.cluster, each.node.name) for each in outcome.supply}
-    busy = {(stay.target, stay.node) for stay in outcome.stays}
-    first = {stay.uid: stay for stay in reversed(outcome.stays)}  # one may have to begin again
-    ran = Counter(stay.target for stay in first.values())
-    return Figures(
-        ran=len(first),
+def figures(outcome: Outcome) -> OutcomeStatistics:
+    """Compute the pod counts, waiting times, utilization and cost of an outcome."""
+    nodes = {(lifetime.cluster, lifetime.node.name) for lifetime in outcome.supply}
+    busy = {(run.target, run.node) for run in outcome.stays}
+    # A preempted pod runs more than once, but only its first run counts here.
+    first_runs = {run.uid: run for run in reversed(outcome.stays)}.values()
+    ran = Counter(run.target for run in first_runs)
+    return OutcomeStatistics(
+        ran=len(first_runs),
         waiting=len(outcome.waiting),
-        remote=sum(stay.target != outcome.demand[stay.uid].source for stay in first.values()),
-        waits=waits_of(waited_ms(outcome, stay) // 1000 for stay in first.values()),
-        used={name: held / there[name] for name, held in used.items() if there.get(name)},
-        price=_price(outcome),
+        remote=sum(run.target != outcome.demand[run.uid].source for run in first_runs),
+        waits=summarize_waits(_compute_wait_ms(outcome, run) // 1000 for run in first_runs),
+        used=_measure_utilization(outcome),
+        price=_compute_price(outcome),
         clusters={
-            name: ClusterFigures(
+            name: ClusterStatistics(
                 pods=ran[name],
                 nodes=sum(cluster == name for cluster, _ in nodes),
                 unused=sum(cluster == name for cluster, _ in nodes - busy),
@@ -125,81 +154,87 @@ def figures(outcome: Outcome) -> Figures:
     )
 
 
-def difference(before: Outcome, after: Outcome) -> Difference:
-    """Where pods ran after a change, compared with before."""
-    known = {stay.uid: stay for stay in before.stays}
-    both = [(known[stay.uid], stay) for stay in after.stays if stay.uid in known]
-    moved = Counter((one.target, other.target) for one, other in both)
-    rows = [(one, other, count) for (one, other), count in moved.items() if one != other]
-    waits = (abs(waited_ms(after, other) - waited_ms(before, one)) for one, other in both)
-    return Difference(
-        both=len(both),
-        same=len(both) - sum(count for *_, count in rows),
-        waits_differ_s=sum(waits) / 1000 / max(1, len(both)),
-        moved=sorted(rows, key=lambda row: (-row[2], row)),
+def difference(before: Outcome, after: Outcome) -> OutcomeDifference:
+    """Compare the clusters and waiting times of the pods that ran in both outcomes."""
+    old_runs = {run.uid: run for run in before.stays}
+    pairs = [(old_runs[run.uid], run) for run in after.stays if run.uid in old_runs]
+    targets = Counter((old.target, new.target) for old, new in pairs)
+    moves = [(old, new, count) for (old, new), count in targets.items() if old != new]
+    differences_ms = (
+        abs(_compute_wait_ms(after, new) - _compute_wait_ms(before, old)) for old, new in pairs
+    )
+    return OutcomeDifference(
+        both=len(pairs),
+        same=len(pairs) - sum(count for *_, count in moves),
+        waits_differ_s=sum(differences_ms) / 1000 / max(1, len(pairs)),
+        moved=sorted(moves, key=lambda move: (-move[2], move)),
     )
 
 
 def time_line(outcome: Outcome, left: Mapping[str, int], begin_ms: int) -> list[Sample]:
-    """What ran and what waited over time, as the page of ``mcs ui`` draws it. ``left``: when pods
-    were deleted that had not ended; ``begin_ms``: of this time (Unix).
+    """Return the numbers of running and waiting pods over time, for the chart in the web UI.
+
+    Args:
+        outcome: The outcome to chart.
+        left: The deletion time of each pod that was deleted before it finished, by uid.
+        begin_ms: The start of the recording, in Unix milliseconds.
     """
-    changes: list[tuple[int, str, int]] = []  # when, in which cluster (empty: it waits), how many
-    since = {uid: pod.arrived_ms for uid, pod in outcome.demand.items()}
-    for stay in outcome.stays:
-        changes += [(min(since[stay.uid], stay.begin_ms), "", 1), (stay.begin_ms, "", -1)]
-        changes += [(stay.begin_ms, stay.target, 1), (stay.end_ms, stay.target, -1)]
-        since[stay.uid] = stay.end_ms  # it may have to begin again
-    ran = {stay.uid for stay in outcome.stays}
-    for uid, from_ms in since.items():
+    # Each change is (time, cluster or _WAITING, change in the number of pods).
+    changes: list[tuple[int, str, int]] = []
+    waiting_since = {uid: pod.arrived_ms for uid, pod in outcome.demand.items()}
+    for run in outcome.stays:
+        since_ms = min(waiting_since[run.uid], run.begin_ms)
+        changes += [(since_ms, _WAITING, 1), (run.begin_ms, _WAITING, -1)]
+        changes += [(run.begin_ms, run.target, 1), (run.end_ms, run.target, -1)]
+        # If the pod was preempted, it waits again from the end of this run.
+        waiting_since[run.uid] = run.end_ms
+    ran = {run.uid for run in outcome.stays}
+    for uid, since_ms in waiting_since.items():
         if uid in outcome.waiting or uid not in ran:
-            changes += [(from_ms, "", 1), (left.get(uid, outcome.length_ms), "", -1)]
-    step_ms = max(1, outcome.length_ms // _SAMPLES)
-    steps = sorted((-(-at_ms // step_ms), place, more) for at_ms, place, more in changes)
-    samples, now = [], Counter[str]()
+            changes += [(since_ms, _WAITING, 1), (left.get(uid, outcome.length_ms), _WAITING, -1)]
+    step_ms = max(1, outcome.length_ms // _TIMELINE_SAMPLES)
+    # Round each time up to a whole step.
+    steps = sorted((-(-at_ms // step_ms), cluster, delta) for at_ms, cluster, delta in changes)
+    samples, counts = [], Counter[str]()
     for step, group in groupby(steps, key=itemgetter(0)):
-        for _, place, more in group:
-            now[place] += more
-        running = {name: count for name, count in sorted(now.items()) if name and count}
-        samples.append(Sample(begin_ms + step * step_ms, now[""], running))
+        for _, cluster, delta in group:
+            counts[cluster] += delta
+        running = {name: pods for name, pods in sorted(counts.items()) if name != _WAITING and pods}
+        samples.append(Sample(begin_ms + step * step_ms, counts[_WAITING], running))
     return samples
 
 
-def waited_ms(outcome: Outcome, stay: Stay) -> int:
-    """How long a pod waited for its placement."""
-    return max(0, stay.begin_ms - outcome.demand[stay.uid].arrived_ms)
+def _compute_wait_ms(outcome: Outcome, run: Stay) -> int:
+    return max(0, run.begin_ms - outcome.demand[run.uid].arrived_ms)
 
 
-def _held(outcome: Outcome) -> Resources:
-    """What pods requested, each amount times the milliseconds for which they ran."""
-    held: Counter[str] = Counter()
-    for stay in outcome.stays:
-        for name, amount in outcome.demand[stay.uid].requests.items():
-            held[name] += amount * (stay.end_ms - stay.begin_ms)
-    first = [name for name in (CPU, MEMORY) if name in held]
-    return {name: held[name] for name in (*first, *sorted(held.keys() - first))}
+def _measure_utilization(outcome: Outcome) -> dict[str, float]:
+    used = sum_resource_time(
+        (outcome.demand[run.uid].requests, run.end_ms - run.begin_ms) for run in outcome.stays
+    )
+    capacity = sum_resource_time(
+        (lifetime.node.allocatable, lifetime.end_ms - lifetime.begin_ms)
+        for lifetime in outcome.supply
+    )
+    return {
+        name: compute_utilization(used[name], capacity[name])
+        for name in sort_resources(used)
+        if capacity.get(name)
+    }
 
 
-def _available(supply: Iterable[Supply]) -> Resources:
-    there: Counter[str] = Counter()
-    for each in supply:
-        for name, amount in each.node.allocatable.items():
-            there[name] += amount * (each.end_ms - each.begin_ms)
-    return there
-
-
-def _price(outcome: Outcome) -> float | None:
+def _compute_price(outcome: Outcome) -> float | None:
     prices = {}
-    for each in outcome.supply:
+    for lifetime in outcome.supply:
         with contextlib.suppress(KeyError, BadQuantity):
-            price = parse(CPU, each.node.labels["price"])  # in thousandths
-            prices[each.cluster, each.node.name] = price
+            # Parsing the label as a cpu quantity gives the price in thousandths.
+            prices[lifetime.cluster, lifetime.node.name] = parse(CPU, lifetime.node.labels["price"])
     if not prices:
         return None
     total = sum(
-        prices.get((stay.target, stay.node), 0)
-        * outcome.demand[stay.uid].requests.get(CPU, 0)
-        * (stay.end_ms - stay.begin_ms)
-        for stay in outcome.stays
+        prices.get((run.target, run.node), 0)
+        * outcome.demand[run.uid].requests.get(CPU, 0)
+        * (run.end_ms - run.begin_ms)
+        for run in outcome.stays
     )
     return total / (1000 * 1000 * _HOUR_MS)

@@ -1,7 +1,7 @@
-"""A recording: what happened that no scheduler decided, and what became of the pods.
+"""Input of a what-if simulation: the external events of a period, and the recorded outcome.
 
-It comes from a log (``mcs.planning.what_if.recorder``) or from a trace, and can be decided again
-(``mcs.planning.what_if.rerun``).
+A recording contains only events that would have occurred under any scheduler. It is created from
+a log by `mcs.planning.what_if.recorder`, or from a workload by `create_recording`.
 """
 
 from __future__ import annotations
@@ -14,19 +14,24 @@ import msgspec
 from mcs.events import ObservationFrame, subjects
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
 from mcs.events.observations import OperatorCommanded
-from mcs.planning.federation import Federation
-from mcs.planning.playback import arrival
+from mcs.planning.engine import create_state
 from mcs.planning.what_if.outcome import Demand, Outcome, Supply
 from mcs.planning.workload import Workload
 from mcs.projections.serialization import dump
 from mcs.quantities import Resources
 
 UNTIL_DONE: Final = 1 << 62
-"""The length of a recording that lasts until nothing runs any more."""
+"""Length of a recording that lasts until its last pod has finished."""
 
 
 class Bound(NamedTuple):
-    """A kube-scheduler bound a delegate otherwise than it was ``booked``: (when, cluster, node)."""
+    """A delegate that was bound to another node, or with other requests, than mcs had reserved.
+
+    Attributes:
+        reservation: The time, cluster and node of the reservation.
+        node: The node that kube-scheduler chose.
+        requests: The delegate's requests in the target cluster.
+    """
 
     uid: str
     booked: tuple[int, str, str]
@@ -37,10 +42,17 @@ class Bound(NamedTuple):
 Happening = (
     ObservationFrame | Bound | OperatorCommanded | ClusterLost | ClusterRecovered | PolicyActivated
 )
+"""The types of event that a recording can contain."""
 
 
 class Fact(NamedTuple):
-    """What happened ``at_ms`` after the beginning. ``sequence``: the last observation then."""
+    """An event in a recording.
+
+    Attributes:
+        at_ms: The time since the start of the recording.
+        sequence: The sequence number of the latest observation at that time.
+        event: The event.
+    """
 
     at_ms: int
     sequence: int
@@ -48,10 +60,16 @@ class Fact(NamedTuple):
 
 
 class Recording(msgspec.Struct, frozen=True, kw_only=True):
-    """What a log recorded. ``base``: the state at the beginning. ``facts``: how nodes, other pods,
-    objects and clusters changed, and which pods arrived. ``left``: when pods were deleted that had
-    not ended. ``lags``: from when until when news for waiting pods went unanswered, in order.
-    ``outcome``: what became of the pods.
+    """The initial state, external events and outcome of a period in the log.
+
+    Attributes:
+        initial_state: The serialized state at the start.
+        facts: The arrivals of elected pods, and the changes to nodes, other pods, objects and
+            clusters.
+        deleted_at_ms: The deletion time of each pod that was deleted before it finished, by uid.
+        scheduler_lags: The sorted intervals in which the scheduler had not yet reacted to a change
+            that concerned waiting pods.
+        outcome: Where and when the pods really ran.
     """
 
     base: bytes
@@ -62,48 +80,46 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def faster(recording: Recording, factor: float) -> Recording:
-    """The same in a shorter time, but for how long pods run: so pods arrive ``factor`` times as
-    fast.
-    """
+    """Return a recording in which events occur `factor` times as fast, with unchanged durations."""
 
-    def sooner(at_ms: int) -> int:
+    def scale(at_ms: int) -> int:
         return round(at_ms / factor)
 
-    replace, before = msgspec.structs.replace, recording.outcome
+    replace, recorded = msgspec.structs.replace, recording.outcome
     return Recording(
         base=recording.base,
         facts=[
-            fact._replace(at_ms=sooner(fact.at_ms))
+            fact._replace(at_ms=scale(fact.at_ms))
             for fact in recording.facts
-            if not isinstance(fact.what, Bound)  # other pods meet on the nodes now
+            # Recorded bindings do not apply, because different pods share a node at this speed.
+            if not isinstance(fact.what, Bound)
         ],
-        left={uid: sooner(at_ms) for uid, at_ms in recording.left.items()},
-        lags=[(sooner(begin_ms), sooner(end_ms)) for begin_ms, end_ms in recording.lags],
+        left={uid: scale(at_ms) for uid, at_ms in recording.left.items()},
+        lags=[(scale(begin_ms), scale(end_ms)) for begin_ms, end_ms in recording.lags],
         outcome=replace(
-            before,
-            length_ms=sooner(before.length_ms),
+            recorded,
+            length_ms=scale(recorded.length_ms),
             demand={
-                uid: replace(pod, arrived_ms=sooner(pod.arrived_ms))
-                for uid, pod in before.demand.items()
+                uid: replace(pod, arrived_ms=scale(pod.arrived_ms))
+                for uid, pod in recorded.demand.items()
             },
             supply=[
-                replace(each, begin_ms=sooner(each.begin_ms), end_ms=sooner(each.end_ms))
-                for each in before.supply
+                replace(lifetime, begin_ms=scale(lifetime.begin_ms), end_ms=scale(lifetime.end_ms))
+                for lifetime in recorded.supply
             ],
         ),
     )
 
 
 def recording_of(workload: Workload) -> Recording:
-    """A trace or a model as a recording, which lasts until nothing runs any more."""
-    federation = Federation(workload.clusters, Policy())
+    """Convert a workload to a recording that lasts until its last pod has finished."""
     facts = []
     for (second, source), pods in groupby(workload.pods, lambda p: (p.arrival_s, p.source)):
-        events = tuple(arrival(pod, second) for pod in pods)
+        events = tuple(pod.to_observation(second) for pod in pods)
         frame = ObservationFrame(cluster=source, channel=subjects.PROXY, events=events)
         facts.append(Fact(second * 1000, 1, frame))
     return Recording(
-        base=dump(federation.state),
+        base=dump(create_state(workload.clusters, Policy())),
         facts=facts,
         left={},
         lags=[],

@@ -1,4 +1,4 @@
-"""Would these pods start now? Answered by the scheduler's own cycle."""
+"""Tests of the dry run behind `mcs ask`, which checks whether new pods would start now."""
 
 import re
 from pathlib import Path
@@ -12,22 +12,22 @@ from mcs.events.observations import NodeObserved, NodePoolObserved, ObjectObserv
 from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
 from mcs.kubernetes.pods.templates import pod_templates
 from mcs.names import Keys
-from mcs.planning.ask.trial import create_accounts, source_of, try_pods
+from mcs.planning.ask.trial import Answer, create_accounts, source_of, try_pods
 from mcs.planning.ask.trial_view import answer_data
-from mcs.planning.federation import Federation
-from mcs.planning.workload import Cluster
+from mcs.planning.engine import create_state
+from mcs.planning.workload import ClusterDefinition
 from mcs.quantities import parse_all
 from tests.log_builder import pod
 
 KEYS = Keys()
 PAGE = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
 PRICES = {"aws": 4, "gcp": 9, "onprem": 3}
-ROOM = {"aws": 4, "gcp": 64, "onprem": 2}
+CORES = {"aws": 4, "gcp": 64, "onprem": 2}
 POOL = NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 8000, "pods": 110})
 
 
 def node(name, **amounts):
-    """A node with cpu, memory or gpu."""
+    """Build a node with the given amounts of cpu, memory or gpu."""
     named = {"gpu": "nvidia.com/gpu"}
     stated = {named.get(key, key): str(value) for key, value in amounts.items()}
     return NodeObserved(
@@ -36,13 +36,13 @@ def node(name, **amounts):
 
 
 def federation(**clusters):
-    """The state of clusters with these nodes."""
-    joined = [Cluster(name=name, nodes=tuple(nodes)) for name, nodes in clusters.items()]
-    return Federation(joined, Policy()).state
+    """Create a state from lists of nodes, by cluster name."""
+    joined = [ClusterDefinition(name=name, nodes=tuple(nodes)) for name, nodes in clusters.items()]
+    return create_state(joined, Policy())
 
 
 def job(pods=1, annotations=None, **requests):
-    """The templates of a Job; the first request by name."""
+    """Return the pod templates of a Job with the given parallelism, annotations and requests."""
     named = {"gpu": "nvidia.com/gpu"}
     asked = {named.get(key, key): value for key, value in requests.items()}
     main = {"name": "main", "resources": {"requests": asked}}
@@ -52,20 +52,20 @@ def job(pods=1, annotations=None, **requests):
     return pod_templates([made], "default")
 
 
-def ask(state, templates, source="a"):
-    """The only answer."""
+def ask(state, templates, source="a") -> Answer:
+    """Dry-run a single pod template, and return its result."""
     (answer,) = try_pods(state, templates, source, KEYS)
     return answer
 
 
-def test_pods_that_fit_would_start_and_each_is_booked():
+def test_pods_that_fit_would_start_and_each_reserves_capacity():
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=3)])
     answer = ask(state, job(5, cpu=1))
     assert answer.starts == {"a": 2, "b": 3}
     assert not answer.waiting
 
 
-def test_what_does_not_fit_would_wait_and_smaller_requests_would_not():
+def test_a_pod_that_does_not_fit_gets_a_suggestion_of_requests_that_fit():
     state = federation(a=[node("n", cpu=8, gpu=2)], b=[node("n", cpu=8, gpu=4)])
     answer = ask(state, job(1, cpu=1, gpu=8))
     assert (answer.waiting, answer.ever) == (1, False)
@@ -74,14 +74,14 @@ def test_what_does_not_fit_would_wait_and_smaller_requests_would_not():
     assert again.starts == {"b": 1}
 
 
-def test_the_suggestion_counts_all_pods_that_would_wait():
+def test_suggested_requests_let_all_pods_of_the_template_start():
     state = federation(a=[node("n", cpu=64, gpu=8)])
     answer = ask(state, job(4, cpu=1, gpu=8))
     assert (dict(answer.starts), answer.waiting, answer.ever) == ({"a": 1}, 3, True)
     assert answer.smaller == {"cpu": 1000, "nvidia.com/gpu": 2}
 
 
-def test_a_pinned_pod_asks_one_cluster():
+def test_a_pinned_pod_is_considered_only_for_its_cluster():
     state = federation(a=[node("n", cpu=1)], b=[node("n", cpu=9)])
     pinned = {KEYS.elect: "", KEYS.clustername: "a"}
     answer = ask(state, job(1, pinned, cpu=2))
@@ -91,7 +91,7 @@ def test_a_pinned_pod_asks_one_cluster():
     assert texts["b"].reason == "pinned-elsewhere"
 
 
-def test_a_group_starts_whole_or_not_at_all():
+def test_a_pod_group_starts_completely_or_not_at_all():
     group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2)])
     answer = ask(state, job(3, group, cpu=1))
@@ -99,7 +99,7 @@ def test_a_group_starts_whole_or_not_at_all():
     assert answer.smaller == {"cpu": 600}
 
 
-def test_smaller_members_do_not_complete_a_group():
+def test_no_smaller_requests_are_suggested_for_an_incomplete_group():
     group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
     answer = ask(federation(a=[node("n", cpu=9)]), job(2, group, cpu=3))
     assert (answer.waiting, answer.group, answer.smaller) == (2, Incomplete(size=3), None)
@@ -111,7 +111,7 @@ def test_members_beyond_the_size_of_a_group_start_too():
     assert (answer.starts, answer.waiting) == ({"a": 5}, 0)
 
 
-def test_an_urgent_pod_starts_where_others_would_leave():
+def test_a_high_priority_pod_would_start_by_preempting_others():
     urgent = ObjectObserved(kind="PriorityClass", name="urgent", value="1000")
     busy = [pod(f"p{n}", "n", 1000, priority=n) for n in range(4)]
     state = federation(a=[node("n", cpu=4), urgent, *busy], b=[node("n", cpu=1), urgent])
@@ -124,29 +124,29 @@ def test_an_urgent_pod_starts_where_others_would_leave():
     (data,) = answer_data([answer], "a", KEYS)
     assert data["preempts"] == {"a": 2}
     assert data["text"].startswith(
-        "would start now: 2 in a, 1 in b; would preempt less important pods: 2 in a\n"
+        "would start now: 2 in a, 1 in b; would preempt lower-priority pods: 2 in a\n"
     )
 
 
-def test_pods_that_wait_already_come_first():
+def test_capacity_reserved_for_earlier_pods_is_not_available():
     state = federation(a=[node("n", cpu=2)])
     assert ask(state, job(1, cpu=2)).starts == {"a": 1}
     assert ask(state, job(2, cpu=1)).waiting == 2
 
 
-def test_the_answer_is_that_of_the_scheduler_for_thousands():
+def test_a_dry_run_places_thousands_of_pods():
     state = federation(a=[node(f"n{i}", cpu=64, pods=100) for i in range(60)])
     assert ask(state, job(5000, cpu="100m")).starts == {"a": 5000}
 
 
-def test_a_wrong_cluster_is_refused():
+def test_an_unknown_source_cluster_is_rejected():
     state = federation(a=[node("n", cpu=1)])
     assert source_of(state, "") == "a"
-    with pytest.raises(BadSettings, match="but in a"):
+    with pytest.raises(BadSettings, match="'x' is not a source cluster: use one of a"):
         source_of(state, "x")
 
 
-def test_a_cluster_that_can_add_a_node_is_no_start():
+def test_a_pod_that_needs_a_new_node_counts_as_waiting():
     state = federation(a=[node("n", cpu=1), POOL])
 
     answer = ask(state, job(2, cpu=3))
@@ -155,7 +155,7 @@ def test_a_cluster_that_can_add_a_node_is_no_start():
     assert not answer.verdicts
 
 
-def test_objects_with_the_same_name_are_different_pods():
+def test_templates_with_the_same_name_produce_different_pods():
     state = federation(a=[node("n", cpu=3)])
     first, second = (job(2, cpu=1)[0]._replace(metadata={"namespace": "default"}) for _ in "ab")
 
@@ -164,9 +164,9 @@ def test_objects_with_the_same_name_are_different_pods():
     assert [answer.starts for answer in answers] == [{"a": 2}, {"a": 1}]
 
 
-def test_a_pool_that_is_asked_later_or_is_full_could_run_it():
-    joined = [Cluster(name="a", nodes=(POOL,))]
-    later = Federation(joined, Policy(grow_after_s=60)).state
+def test_a_pod_that_fits_a_delayed_or_exhausted_node_pool_could_run_later():
+    joined = [ClusterDefinition(name="a", nodes=(POOL,))]
+    later = create_state(joined, Policy(grow_after_s=60))
     answer = ask(later, job(1, cpu=3))
     assert (answer.waiting, answer.grows, answer.ever) == (1, {}, True)
 
@@ -175,7 +175,7 @@ def test_a_pool_that_is_asked_later_or_is_full_could_run_it():
     assert not ask(federation(a=[POOL]), job(1, cpu=9)).ever
 
 
-def test_a_service_account_of_the_same_files_is_there_when_the_pods_are():
+def test_pods_can_use_a_service_account_from_the_same_manifests():
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "build"}}
     template = job(1, cpu=1)[0]
     template = template._replace(spec={**template.spec, "serviceAccountName": "build"})
@@ -187,7 +187,7 @@ def test_a_service_account_of_the_same_files_is_there_when_the_pods_are():
         assert ask(state, [template]).starts == {"a": 1}
 
 
-def test_devices_are_counted_by_the_claim_templates_of_the_same_files():
+def test_device_requests_come_from_claim_templates_in_the_same_manifests():
     name = "deviceclass.resource.kubernetes.io/gpu"
     request = {"name": "r", "exactly": {"deviceClassName": "gpu"}}
     claims = {
@@ -208,21 +208,21 @@ def test_devices_are_counted_by_the_claim_templates_of_the_same_files():
 
 
 def priced(policy=None):
-    """Clusters with these prices and cores, labelled as agents label them."""
+    """Create a state whose nodes have the `price` labels in `PRICES` and the cores in `CORES`."""
     clusters = []
     for name, price in PRICES.items():
-        machine = node("n", cpu=ROOM[name])
+        machine = node("n", cpu=CORES[name])
         machine.labels.update({CLUSTER_LABEL: name, "price": str(price)})
-        clusters.append(Cluster(name=name, nodes=(machine,)))
-    return Federation(clusters, policy or Policy()).state
+        clusters.append(ClusterDefinition(name=name, nodes=(machine,)))
+    return create_state(clusters, policy or Policy())
 
 
 def section(heading):
-    """A section's text."""
+    """Return the text of a section of docs/placement.md."""
     return PAGE.split(f"\n## {heading}\n")[1].split("\n## ")[0]
 
 
-def test_the_example_of_rules_prefers_a_cluster_and_limits_the_price():
+def test_the_documented_affinity_example_prefers_a_cluster_and_limits_the_price():
     (rules,) = re.findall(r"```yaml\n(.*?)```", section("Rules for clusters"), re.DOTALL)
     (template,) = job(7, cpu=1)
     chosen = template._replace(spec={**template.spec, **yaml.safe_load(rules)})
@@ -232,7 +232,7 @@ def test_the_example_of_rules_prefers_a_cluster_and_limits_the_price():
     assert (answer.starts, answer.waiting) == ({"onprem": 2, "aws": 4}, 1)
 
 
-def test_the_cheapest_cluster_with_room_is_next():
+def test_the_cheapest_policy_fills_clusters_in_order_of_price():
     assert "| `cheapest` | the cluster with the lowest `price`" in section("Policies")
 
     found = ask(priced(Policy(score="cheapest")), job(7, cpu=1), "gcp").starts

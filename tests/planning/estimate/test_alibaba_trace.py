@@ -1,10 +1,10 @@
-"""Reading lists of nodes and pods in the format of Alibaba's trace."""
+"""Tests of reading node and pod lists in the format of Alibaba's trace."""
 
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.alibaba_trace import GPU, MODEL, read
-from mcs.planning.playback import play
+from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read
+from mcs.planning.playback import simulate_workload
 
 NODES = """\
 sn,cpu_milli,memory_mib,gpu,model
@@ -34,66 +34,68 @@ def files(tmp_path):
     return write
 
 
-def loaded(paths, **options):
+def load(paths, **options):
     return read(paths, **{"clusters": 2, "seed": 0, **options})
 
 
 def test_nodes_have_their_milli_gpus_and_the_model_as_a_label(files):
-    nodes = {node.name: node for cluster in loaded(files()).clusters for node in cluster.nodes}
+    nodes = {node.name: node for cluster in load(files()).clusters for node in cluster.nodes}
 
     assert nodes["node-1"].allocatable == {
         "cpu": 96000,
         "memory": 393216 << 20,
-        GPU: 8000,
+        GPU_RESOURCE: 8000,
         "pods": 110,
     }
-    assert nodes["node-1"].labels == {MODEL: "G2"}
-    assert nodes["node-0"].allocatable[GPU] == 0
+    assert nodes["node-1"].labels == {GPU_MODEL_LABEL: "G2"}
+    assert nodes["node-0"].allocatable[GPU_RESOURCE] == 0
     assert nodes["node-0"].labels == {}
 
 
 def test_each_kind_of_node_is_distributed_over_the_clusters(files):
-    first, second = loaded(files()).clusters
+    first, second = load(files()).clusters
 
     assert {len(first.nodes), len(second.nodes)} == {2}
-    assert [any(n.labels.get(MODEL) == "G2" for n in c.nodes) for c in (first, second)] == [
-        True
-    ] * 2
+    assert [
+        any(n.labels.get(GPU_MODEL_LABEL) == "G2" for n in c.nodes) for c in (first, second)
+    ] == [True] * 2
 
 
 def test_pods_keep_their_requests_arrival_and_duration(files):
-    pods = {pod.name: pod for pod in loaded(files()).pods}
+    pods = {pod.name: pod for pod in load(files()).pods}
 
     shared = pods["pod-1"]
-    assert shared.shape.requests == {"cpu": 6000, "memory": 12288 << 20, GPU: 460}
-    assert shared.shape.selector == ((MODEL, ("P100", "T4")),)
-    assert (shared.arrival_s, shared.duration_s) == (100, 100)  # since the first pod; running only
+    assert shared.shape.requests == {"cpu": 6000, "memory": 12288 << 20, GPU_RESOURCE: 460}
+    assert shared.shape.selector == ((GPU_MODEL_LABEL, ("P100", "T4")),)
+    # Arrivals count from the first pod, and durations exclude the time spent waiting in the trace.
+    assert (shared.arrival_s, shared.duration_s) == (100, 100)
     assert (pods["pod-0"].arrival_s, pods["pod-0"].duration_s) == (0, 750)
-    assert pods["pod-2"].shape.requests[GPU] == 8000
-    assert pods["pod-2"].duration_s == 1  # shorter than a second
+    assert pods["pod-2"].shape.requests[GPU_RESOURCE] == 8000
+    # A duration of less than a second is rounded up.
+    assert pods["pod-2"].duration_s == 1
     assert pods["pod-0"].priority > pods["pod-2"].priority > shared.priority
 
 
 def test_pods_that_never_ran_are_left_out_with_a_note(files):
-    found = loaded(files())
+    workload = load(files())
 
-    assert "pod-3" not in {pod.name for pod in found.pods}
-    assert any("Left out: 1 pod " in note for note in found.notes)
+    assert "pod-3" not in {pod.name for pod in workload.pods}
+    assert any("Left out: 1 pod " in note for note in workload.notes)
 
 
-def test_priorities_do_not_depend_on_capitals_and_unknown_ones_are_noted(files):
-    found = loaded(files(pods=PODS.replace("LS", "ls").replace("BE", "production")))
+def test_qos_is_case_insensitive_and_unknown_values_get_a_note(files):
+    workload = load(files(pods=PODS.replace("LS", "ls").replace("BE", "production")))
 
-    pods = {pod.name: pod for pod in found.pods}
+    pods = {pod.name: pod for pod in workload.pods}
     assert pods["pod-0"].priority > pods["pod-2"].priority > pods["pod-1"].priority
-    assert "Unknown QoS production of 1 pod: it counts as BE." in found.notes
+    assert "Unknown QoS production of 1 pod: it counts as BE." in workload.notes
 
 
-def test_a_total_is_no_node(files):
-    found = loaded(files(NODES + "Total,288000,1310720,18,\n"))
+def test_a_row_of_totals_is_not_read_as_a_node(files):
+    workload = load(files(NODES + "Total,288000,1310720,18,\n"))
 
-    assert found.nodes == 4
-    assert "Left out: nodes.csv line 6, a total." in found.notes
+    assert workload.node_count == 4
+    assert "Left out: nodes.csv line 6, which is a total." in workload.notes
 
 
 def test_a_trace_may_last_for_weeks(files):
@@ -101,40 +103,41 @@ def test_a_trace_may_last_for_weeks(files):
         f"p{n},1,1,0,0,,LS,R,{n * 86_400},{n * 86_400 + 9},{n * 86_400}\n" for n in range(30)
     )
 
-    assert len(play(loaded(files(pods=f"{HEAD}\n{rows}")), "most-replicas").runs) == 30
+    assert len(simulate_workload(load(files(pods=f"{HEAD}\n{rows}")), "most-replicas").runs) == 30
 
 
 def test_sources_are_random_but_repeatable(files):
     rows = "".join(f"p{n},1,1,0,0,,LS,Running,{n},99,{n}\n" for n in range(50))
     paths = files(pods=PODS.splitlines(keepends=True)[0] + rows)
 
-    sources = [pod.source for pod in loaded(paths).pods]
+    sources = [pod.source for pod in load(paths).pods]
     assert set(sources) == {"cluster1", "cluster2"}
-    assert sources == [pod.source for pod in loaded(paths).pods]
-    assert sources != [pod.source for pod in loaded(paths, seed=1).pods]
+    assert sources == [pod.source for pod in load(paths).pods]
+    assert sources != [pod.source for pod in load(paths, seed=1).pods]
 
 
-def test_files_may_be_in_any_order_and_pods_limited(files):
+def test_files_can_be_in_any_order_and_the_pod_count_can_be_limited(files):
     nodes, pods = files()
-    found = loaded([pods, nodes], limit=1)
+    workload = load([pods, nodes], limit=1)
 
-    assert [pod.name for pod in found.pods] == ["pod-0"]
-    assert any("first 1 of 3" in note for note in found.notes)
+    assert [pod.name for pod in workload.pods] == ["pod-0"]
+    assert any("first 1 of 3" in note for note in workload.notes)
 
 
-def test_a_trace_is_played(files):
-    played = play(loaded(files()), "most-replicas")
+def test_simulating_a_trace_respects_gpu_models(files):
+    result = simulate_workload(load(files()), "most-replicas")
 
-    nodes = {run.pod.name: run.node for run in played.runs}
-    assert nodes["pod-1"] == "node-2"  # the only P100
+    nodes = {run.pod.name: run.node for run in result.runs}
+    # Only node-2 has a P100.
+    assert nodes["pod-1"] == "node-2"
     assert nodes["pod-2"] in {"node-1", "node-3"}
-    assert not played.unschedulable
+    assert not result.unschedulable
 
 
 HEAD = PODS.splitlines()[0]
 BAD_PODS = {
     "milliseconds": (
-        "line 2: it runs for 100000000000 s: are these",
+        "line 2: the pod runs for 100000000000 s: check",
         "p,1,1,0,0,,LS,R,0,100000000000,0",
     ),
     "thousands": (
@@ -144,17 +147,17 @@ BAD_PODS = {
     "x": ("pods.csv line 2: cpu_milli: 'x' is not a whole number", "p,x,1,0,0,,LS,R,1,2,1"),
     "negative": ("line 2: memory_mib: '-1' is not a whole number", "p,1,-1,0,0,,LS,R,1,2,1"),
     "empty": ("line 2: deletion_time: '' is not a whole number", "p,1,1,0,0,,LS,R,1,,1"),
-    "short": ("line 2: 3 columns, but the header has 11", "p,1,1"),
+    "short": ("line 2: the row has 3 columns, but the header has 11", "p,1,1"),
     "nameless": ("line 2: name is empty", ",1,1,0,0,,LS,R,1,2,1"),
     "twice": (
-        "line 3: p is there twice",
+        "line 3: duplicate name p",
         "p,1,1,0,0,,LS,R,1,2,1\np,1,1,0,0,,LS,R,1,2,1",
     ),
     "backwards": (
         "line 2: deletion_time 5 is before scheduled_time 9",
         "p,1,1,0,0,,LS,R,1,5,9",
     ),
-    "more than a GPU": ("line 2: gpu_milli: 1001 is more than a GPU", "p,1,1,1,1001,,LS,R,1,2,1"),
+    "more than a GPU": ("line 2: gpu_milli: 1001 is more than one GPU", "p,1,1,1,1001,,LS,R,1,2,1"),
     "quote": ("line 2: ", 'p,1,1,0,0,,"LS'),
 }
 
@@ -164,30 +167,30 @@ def test_a_bad_row_is_reported_with_file_and_line(files, case):
     message, rows = BAD_PODS[case]
 
     with pytest.raises(BadSettings) as error:
-        loaded(files(pods=f"{HEAD}\n{rows}\n"))
+        load(files(pods=f"{HEAD}\n{rows}\n"))
     assert message in str(error.value)
 
 
-def test_a_time_that_is_missing_in_a_real_trace_is_named(files):
+def test_creation_times_decades_apart_are_rejected_with_the_pod_names(files):
     paths = files(
         pods=f"{HEAD}\np,1,1,0,0,,LS,R,0,9,0\nq,1,1,0,0,,LS,R,1700000000,1700000009,1700000000\n"
     )
 
     with pytest.raises(BadSettings, match="p was created at 0 s, q at 1700000000 s"):
-        loaded(paths)
+        load(paths)
 
 
-def test_numbers_may_be_written_as_pandas_does(files):
+def test_whole_numbers_with_a_decimal_point_are_accepted(files):
     paths = files(pods=f"{HEAD}\np,1,1,0,0,,LS,R,1.0,3.0,1.0\n")
 
-    assert loaded(paths).pods[0].duration_s == 2
+    assert load(paths).pods[0].duration_s == 2
 
 
 @pytest.mark.parametrize(
     ("nodes", "pods", "message"),
     [
-        ("a,b\n1,2\n", PODS, "nodes.csv line 1: neither a list of nodes"),
-        ("", PODS, "nodes.csv line 1: neither"),
+        ("a,b\n1,2\n", PODS, "nodes.csv line 1: expected a list of nodes"),
+        ("", PODS, "nodes.csv line 1: expected"),
         (NODES.splitlines()[0], PODS, "no nodes in nodes.csv and pods.csv"),
         (NODES, HEAD, "no pods in"),
         ("\n".join(NODES.splitlines()[:2]), PODS, "1 nodes in .* are too few for 2 clusters"),
@@ -195,7 +198,7 @@ def test_numbers_may_be_written_as_pandas_does(files):
 )
 def test_files_of_another_format_are_refused(files, nodes, pods, message):
     with pytest.raises(BadSettings, match=message):
-        loaded(files(nodes, pods))
+        load(files(nodes, pods))
 
 
 def test_a_file_that_cannot_be_read_is_refused(files, tmp_path):
@@ -203,6 +206,6 @@ def test_a_file_that_cannot_be_read_is_refused(files, tmp_path):
     binary.write_bytes(b"\xff\xfe\x00")
 
     with pytest.raises(BadSettings, match="No such file"):
-        loaded([tmp_path / "none.csv"])
+        load([tmp_path / "none.csv"])
     with pytest.raises(BadSettings, match=r"binary\.csv is not a text file"):
-        loaded([binary])
+        load([binary])

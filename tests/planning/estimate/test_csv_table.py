@@ -1,9 +1,9 @@
-"""Tables are read as people and spreadsheets save them."""
+"""Tests of reading CSV files in the formats that people and spreadsheets produce."""
 
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.csv_table import read_table, whole_number
+from mcs.planning.estimate.csv_table import parse_whole_number, read_table
 
 KINDS = {"a list of nodes": ("sn", "cpu_milli", "model"), "one of pods": ("name", "qos")}
 PLAIN = 'sn,cpu_milli,model\nn1,32000,"G2, new"\nzwölf,96000,\n'
@@ -15,7 +15,9 @@ def rows(tmp_path, data):
     path.write_bytes(data if isinstance(data, bytes) else data.encode())
     table = read_table(path, KINDS)
     assert table.kind == "a list of nodes"
-    return [(row.name("sn"), row.count("cpu_milli"), row.cells["model"]) for row in table.rows]
+    return [
+        (row.get_text("sn"), row.get_number("cpu_milli"), row.cells["model"]) for row in table.rows
+    ]
 
 
 FORMS = {
@@ -42,29 +44,29 @@ FORMS = {
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_the_same_table_is_read_from_every_form(form, tmp_path):
+def test_the_same_table_is_read_from_every_encoding_and_layout(form, tmp_path):
     assert rows(tmp_path, FORMS[form]) == READ
 
 
-def test_totals_are_left_out_and_known(tmp_path):
+def test_rows_of_totals_are_skipped_and_their_lines_reported(tmp_path):
     (tmp_path / "nodes.csv").write_text(PLAIN + "\n,,\nTOTAL:,128000,\n")
 
-    assert read_table(tmp_path / "nodes.csv", KINDS).sums == (6,)
+    assert read_table(tmp_path / "nodes.csv", KINDS).total_lines == (6,)
 
 
 REFUSED = {
     "a spreadsheet": (b"PK\x03\x04", r"nodes\.csv is a spreadsheet or a zip file: save it as CSV"),
     "compressed": (b"\x1f\x8b\x08", "is compressed: unpack it"),
     "zero bytes": (PLAIN.replace("n1", "n\0"), "is not a text file: it has zero bytes"),
-    "a missing column": (PLAIN.replace("cpu_milli", "cpu"), "neither .*; line 1 lacks cpu_milli"),
-    "a column twice": (PLAIN.replace("model", "model,sn"), "line 1: two columns sn"),
-    "a long row": (PLAIN + "n3,1,,x\n", "line 4: 4 columns, but the header has 3"),
-    "a remark": (PLAIN + "as of June\n", "line 4: 1 columns, but the header has 3"),
+    "a missing column": (PLAIN.replace("cpu_milli", "cpu"), "expected .*; line 1 lacks cpu_milli"),
+    "a column twice": (PLAIN.replace("model", "model,sn"), "line 1: duplicate column sn"),
+    "a long row": (PLAIN + "n3,1,,x\n", "line 4: the row has 4 columns, but the header has 3"),
+    "a remark": (PLAIN + "as of June\n", "line 4: the row has 1 columns, but the header has 3"),
 }
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_what_is_refused_has_a_cause(case, tmp_path):
+def test_an_invalid_file_is_rejected_with_the_reason(case, tmp_path):
     data, message = REFUSED[case]
     with pytest.raises(BadSettings, match=message):
         rows(tmp_path, data)
@@ -82,9 +84,9 @@ def test_what_is_refused_has_a_cause(case, tmp_path):
         *(("9E+99", None), ("1_000", None), ("0x10", None), ("²", None)),
     ],
 )
-def test_a_number_is_what_it_says_or_is_refused(typed, number):
+def test_unambiguous_whole_numbers_are_parsed_and_all_others_rejected(typed, number):
     if number is None:
         with pytest.raises(ValueError, match=r"^(is|may be) "):
-            whole_number(typed)
+            parse_whole_number(typed)
     else:
-        assert whole_number(typed) == number
+        assert parse_whole_number(typed) == number

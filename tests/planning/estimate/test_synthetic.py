@@ -1,4 +1,4 @@
-"""Synthetic workloads, generated from a seed."""
+"""Tests of the synthetic workload models."""
 
 import pytest
 
@@ -15,29 +15,31 @@ def test_a_seed_gives_the_same_workload_again(model):
 
 @pytest.mark.parametrize("model", MODELS)
 def test_a_workload_has_the_given_size(model):
-    made = generate(model, SIZE, 1)
+    workload = generate(model, SIZE, 1)
 
-    assert [len(cluster.nodes) for cluster in made.clusters] == [4, 4, 4]
-    assert len({pod.name for pod in made.pods}) == 600
-    assert {pod.source for pod in made.pods} == {cluster.name for cluster in made.clusters}
-    assert list(made.pods) == sorted(made.pods, key=lambda pod: pod.arrival_s)
-    assert all(pod.duration_s >= 1 for pod in made.pods)
+    assert [len(cluster.nodes) for cluster in workload.clusters] == [4, 4, 4]
+    assert len({pod.name for pod in workload.pods}) == 600
+    assert {pod.source for pod in workload.pods} == {cluster.name for cluster in workload.clusters}
+    assert list(workload.pods) == sorted(workload.pods, key=lambda pod: pod.arrival_s)
+    assert all(pod.duration_s >= 1 for pod in workload.pods)
 
 
 @pytest.mark.parametrize("model", MODELS)
-def test_the_demand_is_the_stated_share_of_cpu(model):
-    made = generate(model, SIZE, 1)
+def test_cpu_demand_matches_the_configured_load(model):
+    workload = generate(model, SIZE, 1)
 
-    work = sum(pod.shape.requests["cpu"] * pod.duration_s for pod in made.pods)
-    assert work / made.capacity("cpu") / made.arrivals_last_s == pytest.approx(LOAD, rel=0.1)
+    work = sum(pod.shape.requests["cpu"] * pod.duration_s for pod in workload.pods)
+    assert work / workload.sum_capacity("cpu") / workload.arrival_span_s == pytest.approx(
+        LOAD, rel=0.1
+    )
 
 
 @pytest.mark.parametrize("model", MODELS)
 def test_every_pod_fits_an_empty_node(model):
-    made = generate(model, SIZE, 1)
-    node = made.clusters[0].nodes[0]
+    workload = generate(model, SIZE, 1)
+    node = workload.clusters[0].nodes[0]
 
-    assert all(pod.shape.fits(node.allocatable) for pod in made.pods)
+    assert all(pod.shape.fits(node.allocatable) for pod in workload.pods)
 
 
 def test_a_burst_arrives_at_once_in_one_cluster():
@@ -47,13 +49,13 @@ def test_a_burst_arrives_at_once_in_one_cluster():
     assert len(moments) < len(pods) / 5
 
 
-def test_clusters_have_their_day_at_different_times():
-    made = generate("diurnal", Size(clusters=2, nodes=4, pods=4000), 1)
-    day_s = made.arrivals_last_s / 3
+def test_diurnal_clusters_peak_at_different_times():
+    workload = generate("diurnal", Size(clusters=2, nodes=4, pods=4000), 1)
+    day_s = workload.arrival_span_s / 3
 
     def by_day(source):
-        """Share of a source's pods that arrive in the first half of a day."""
-        times = [pod.arrival_s % day_s < day_s / 2 for pod in made.pods if pod.source == source]
+        """Return the fraction of a cluster's pods that arrive in the first half of a day."""
+        times = [pod.arrival_s % day_s < day_s / 2 for pod in workload.pods if pod.source == source]
         return sum(times) / len(times)
 
     assert by_day("cluster1") > 0.7
@@ -61,7 +63,9 @@ def test_clusters_have_their_day_at_different_times():
 
 
 def test_a_heavy_tail_has_few_pods_with_most_of_the_work():
-    made = generate("heavy-tail", SIZE, 1)
+    workload = generate("heavy-tail", SIZE, 1)
 
-    work = sorted((pod.shape.requests["cpu"] * pod.duration_s for pod in made.pods), reverse=True)
+    work = sorted(
+        (pod.shape.requests["cpu"] * pod.duration_s for pod in workload.pods), reverse=True
+    )
     assert sum(work[: len(work) // 10]) > 0.5 * sum(work)

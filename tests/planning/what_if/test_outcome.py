@@ -1,4 +1,4 @@
-"""The figures of an outcome."""
+"""Tests of the statistics, comparison and timeline of what-if outcomes."""
 
 from mcs.events.decisions import Insufficient
 from mcs.planning.what_if.outcome import (
@@ -15,8 +15,8 @@ from tests.log_builder import node
 HOUR_MS = 3_600_000
 
 
-def outcome(*stays, **fields):
-    """Pods of 2 cores that arrive in c1 at once; one hour in two clusters."""
+def outcome(*stays, **fields) -> Outcome:
+    """Build a one-hour outcome in two clusters, with three 2-core pods that arrive in c1 at 0."""
     supply = [
         Supply("c1", node("n1", cpu=4000, labels={"price": "0.5"}), 0, HOUR_MS),
         Supply("c1", node("n2", cpu=4000, labels={"price": "cheap"}), HOUR_MS // 2, HOUR_MS),
@@ -36,7 +36,7 @@ A = Stay("a", "c1", "n1", 0, HOUR_MS)
 B = Stay("b", "c2", "n1", HOUR_MS // 2, HOUR_MS)
 
 
-def test_shares_are_of_nodes_while_they_were_there():
+def test_utilization_counts_a_node_only_while_it_existed():
     found = figures(outcome(A, B, waiting={"c": {"c1": Insufficient(resource="cpu")}}))
     assert found.used == {"cpu": 3 / 8}
     assert found.price == 2 * 0.5 + 1 * 3
@@ -45,15 +45,15 @@ def test_shares_are_of_nodes_while_they_were_there():
     assert found.waits.max_s == 1800
 
 
-def test_what_ran_elsewhere_is_counted_by_cluster():
+def test_moved_pods_are_counted_by_old_and_new_cluster():
     other = Stay("b", "c1", "n2", HOUR_MS // 2 + 1000, HOUR_MS)
     found = difference(outcome(A, B), outcome(A, other, Stay("c", "c1", "n1", 0, 1)))
     assert (found.both, found.same, found.moved) == (2, 1, [("c2", "c1", 1)])
     assert found.waits_differ_s == 0.5
 
 
-def test_the_time_line_has_what_ran_and_what_waited():
-    """`a` runs all the time, `b` waits first and has to begin again, `c` is deleted unplaced."""
+def test_the_timeline_counts_running_and_waiting_pods():
+    """Pod `a` always runs, `b` waits and later restarts, and `c` is deleted while waiting."""
     quarter = HOUR_MS // 4
     stays = (
         A,

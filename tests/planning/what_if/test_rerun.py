@@ -1,4 +1,4 @@
-"""A recorded log, decided again: as it was, and with changes."""
+"""Tests of simulating a recorded log, both unchanged and with changes."""
 
 import msgspec
 import pytest
@@ -16,20 +16,21 @@ from mcs.events.observations import (
 )
 from mcs.log.moments import find, parse_moment
 from mcs.log.reader import Ends, fold
-from mcs.planning.estimate.synthetic import Size, generate
-from mcs.planning.playback import play
+from mcs.planning.estimate.measures import compute_metrics
+from mcs.planning.estimate.synthetic import MODELS, Size, generate
+from mcs.planning.playback import simulate_workload
 from mcs.planning.what_if.outcome import difference, figures
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.recording import faster, recording_of
+from mcs.planning.what_if.recording import Recording, faster, recording_of
 from mcs.planning.what_if.rerun import Change, rerun
 from tests.log_builder import World, delegate, deleted, node, proxy
-from tests.planning.histories import Lagging, Working, busy
+from tests.planning.histories import LaggingWorld, Working, busy
 from tests.random_histories import RandomWorld
 from tests.stored_log import StoredLog
 
 
-async def recorded(world, at=""):
-    """What a log recorded, from its first message or a moment on."""
+async def record(world, at="") -> Recording:
+    """Create a recording of a log, from its first message or from the point in time `at`."""
     log, state = StoredLog.of(world), Recorder()
     ends, begin_ms = await Ends.of(log), world.observations[0][2] // 1_000_000
     if at:
@@ -42,8 +43,8 @@ async def recorded(world, at=""):
 
 
 @pytest.mark.parametrize("at", ["", "dec:70"])
-async def test_without_a_change_it_gives_what_happened(at):
-    recording = await recorded(busy(2, pods=100), at)
+async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
+    recording = await record(busy(2, pods=100), at)
     again = rerun(recording, Change())
     assert len(again.stays) > 40
     assert figures(again).waits.max_s > 20
@@ -52,29 +53,30 @@ async def test_without_a_change_it_gives_what_happened(at):
 
 
 @pytest.mark.parametrize("at", ["", "dec:40"])
-@pytest.mark.parametrize("seed", [*range(5), 18])  # 18: a pod ends in the moment of its binding
+# With seed 18, a pod finishes in the millisecond in which it is bound.
+@pytest.mark.parametrize("seed", [*range(5), 18])
 @pytest.mark.e2e
-async def test_it_gives_what_happened_although_real_parts_lag_and_choose_nodes(seed, at):
-    recording = await recorded(Lagging(seed, pods=120), at)
+async def test_the_recorded_outcome_is_reproduced_despite_lags_and_other_bindings(seed, at):
+    recording = await record(LaggingWorld(seed, pods=120), at)
     again = rerun(recording, Change())
     assert len(again.stays) > 60
     assert sorted(again.stays, key=str) == sorted(recording.outcome.stays, key=str)
 
 
-async def test_a_node_is_used_if_a_pod_ran_there_whatever_was_booked():
+async def test_node_usage_follows_the_binding_and_not_the_reservation():
     world = World()
     world.join("c1", node("n1"), node("n2"))
     world.proxies("c1", proxy("u1"), proxy("u2"))
     booked = world.cycle()
     running = (delegate(each.placement, phase=Phase.RUNNING, node="n2") for each in booked)
     world.delegates("c1", "c1", *running)
-    recording = await recorded(world)
+    recording = await record(world)
     assert {each.node for each in booked} == {"n1", "n2"}
     assert figures(recording.outcome).clusters["c1"].unused == 1
     assert figures(rerun(recording, Change())).clusters["c1"].unused == 1
 
 
-async def test_pods_wait_for_a_scheduler_that_was_away():
+async def test_simulated_pods_wait_during_a_recorded_scheduler_outage():
     world = Working()
     world.join("c1", node("n1"))
     world.lasts["u1"] = 10
@@ -82,22 +84,22 @@ async def test_pods_wait_for_a_scheduler_that_was_away():
     world.wait(30)
     world.settle()
     world.wait(20)
-    recording = await recorded(world)
+    recording = await record(world)
     for change in (Change(), Change(added={"c1": 1})):
         assert figures(rerun(recording, change)).waits.max_s == 30
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_any_log_gives_the_same_result_twice(seed):
+async def test_simulating_a_random_log_is_deterministic(seed):
     world = RandomWorld(seed).run(200)
     for at in ("", f"dec:{len(world.decisions) // 2}"):
-        recording = await recorded(world, at)
+        recording = await record(world, at)
         for change in (Change(), Change(policy="binpack", without=("c1",))):
             first, second = (msgspec.json.encode(rerun(recording, change)) for _ in range(2))
             assert first == second
 
 
-async def test_pods_of_a_cluster_without_nodes_run_elsewhere():
+async def test_pods_move_to_other_clusters_when_a_cluster_loses_its_nodes():
     world = Working()
     world.join("c1", node("n1", cpu=4000))
     world.join("c2", node("n2", cpu=1000))
@@ -105,7 +107,7 @@ async def test_pods_of_a_cluster_without_nodes_run_elsewhere():
     world.wait(10)
     world.submit("c1", ("late", 60, 500), ("large", 60, 2000))
     world.wait(100)
-    recording = await recorded(world, "dec:3")
+    recording = await record(world, "dec:3")
 
     without = rerun(recording, Change(without=("c1",)))
     assert {stay.uid: stay.target for stay in without.stays} == {"early": "c2", "late": "c2"}
@@ -114,10 +116,11 @@ async def test_pods_of_a_cluster_without_nodes_run_elsewhere():
 
     more = rerun(recording, Change(without=("c1",), added={"c2": 1}))
     assert figures(more).clusters["c2"].nodes == 2
-    assert more.waiting.keys() == {"large"}  # the new node is like the old one
+    # The added node is a copy of the existing node, so it is also too small.
+    assert more.waiting.keys() == {"large"}
 
 
-async def test_a_pod_that_never_ran_runs_as_long_as_others():
+async def test_a_pod_that_never_ran_gets_the_duration_of_other_pods():
     world = Working()
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("short", 10, 1000))
@@ -125,23 +128,23 @@ async def test_a_pod_that_never_ran_runs_as_long_as_others():
     world.submit("c1", ("long", 10_000, 1000))
     world.submit("c1", ("next", 99, 1000), ("then", 99, 1000))
     world.wait(30)
-    more = rerun(await recorded(world), Change(added={"c1": 1}))
+    more = rerun(await record(world), Change(added={"c1": 1}))
     begun = {stay.uid: stay.begin_ms // 1000 for stay in more.stays}
     assert begun == {"short": 0, "long": 20, "next": 20, "then": 30}
 
 
-async def test_added_nodes_come_with_their_cluster():
+async def test_added_nodes_count_only_from_when_their_cluster_joined():
     world = Working()
     world.join("c1", node("n1", cpu=1000))
     world.wait(1000)
     world.join("c2", node("n2", cpu=1000))
     world.submit("c2", ("first", 100, 1000), ("second", 100, 1000))
     world.wait(100)
-    more = rerun(await recorded(world), Change(without=("c1",), added={"c2": 1}))
+    more = rerun(await record(world), Change(without=("c1",), added={"c2": 1}))
     assert figures(more).used["cpu"] == pytest.approx(1, abs=0.01)
 
 
-async def test_a_pod_that_its_user_deleted_leaves_when_it_did():
+async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
     world = Working()
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("web", 10_000, 1000))
@@ -152,7 +155,7 @@ async def test_a_pod_that_its_user_deleted_leaves_when_it_did():
     ]
     world.proxies("c1", *(ProxyDeleting(**each, grace_s=0) for each in named))
     world.proxies("c1", *(ProxyGone(**each) for each in named))
-    recording = await recorded(world)
+    recording = await record(world)
     again = rerun(recording, Change())
     (web, waits) = again.stays
     assert (web.uid, web.end_ms // 1000) == ("web", 30)
@@ -161,7 +164,7 @@ async def test_a_pod_that_its_user_deleted_leaves_when_it_did():
 
 
 @pytest.mark.parametrize(("lost", "ends_s"), [(False, 90), (True, 60)])
-async def test_a_deleted_pod_keeps_its_room_for_as_long_as_it_did_in_a_live_cluster(lost, ends_s):
+async def test_the_recorded_termination_time_applies_unless_the_cluster_was_lost(lost, ends_s):
     world = Working(Policy(lost_after_s=40 if lost else 1000))
     world.join("c1", node("n1", cpu=1000))
     world.join("c2", node("n2", cpu=2000))
@@ -175,11 +178,11 @@ async def test_a_deleted_pod_keeps_its_room_for_as_long_as_it_did_in_a_live_clus
     gone = DelegateGone(placement="web.1", namespace="default", name="d", end=End.DELETED)
     world.delegates("c2", "c1", gone)
     world.wait(10)
-    (stay,) = rerun(await recorded(world), Change(without=("c2",))).stays
+    (stay,) = rerun(await record(world), Change(without=("c2",))).stays
     assert (stay.target, stay.end_ms // 1000) == ("c1", ends_s)
 
 
-async def test_a_pod_that_makes_room_begins_again():
+async def test_a_preempted_pod_restarts_with_its_full_duration():
     classes = [
         ObjectObserved(kind="PriorityClass", name=name, value=value)
         for name, value in (("urgent", "1000"), ("batch", "-10"))
@@ -193,13 +196,13 @@ async def test_a_pod_that_makes_room_begins_again():
         world.settle()
         world.wait(10)
     world.wait(90)
-    again = rerun(await recorded(world), Change())
+    again = rerun(await record(world), Change())
     seconds = [(s.uid, s.begin_ms // 1000, s.end_ms // 1000) for s in again.stays]
     assert seconds == [("batch", 0, 10), ("urgent", 10, 30), ("batch", 30, 60)]
     assert (figures(again).ran, figures(again).waits.max_s) == (2, 0)
 
 
-async def test_nodes_come_when_they_came():
+async def test_autoscaled_nodes_appear_at_their_recorded_time():
     world = Working()
     pool = NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 4000, "pods": 9})
     world.join("c1", node("n1", cpu=100), pool)
@@ -208,17 +211,30 @@ async def test_nodes_come_when_they_came():
     world.wait(60)
     world.capacity("c1", node("new", cpu=4000))
     world.wait(1)
-    (stay,) = rerun(await recorded(world), Change()).stays
+    (stay,) = rerun(await record(world), Change()).stays
     assert (stay.node, stay.begin_ms // 1000) == ("new", 60)
 
 
-def test_a_trace_gives_the_figures_of_an_estimate():
+@pytest.mark.parametrize("policy", ["most-replicas", "binpack"])
+@pytest.mark.parametrize("model", MODELS)
+def test_what_if_and_estimate_report_the_same_waits(model, policy):
+    workload = generate(model, Size(clusters=2, nodes=1, pods=80), 1).faster(3)
+
+    estimated = compute_metrics(simulate_workload(workload, policy))
+    simulated = figures(rerun(recording_of(workload), Change(policy=policy)))
+
+    assert estimated.waits.max_s > 0
+    assert simulated.waits == estimated.waits
+    assert (simulated.ran, simulated.remote) == (estimated.ran, estimated.remote)
+
+
+def test_what_if_and_estimate_start_each_pod_at_the_same_time_and_node():
     workload = generate("bursts", Size(clusters=3, nodes=2, pods=200), 1).faster(2)
-    played = play(workload, Policy().score)
+    estimate = simulate_workload(workload, Policy().score)
     outcome = rerun(recording_of(workload), Change())
     starts = {stay.uid: (stay.target, stay.node, stay.begin_ms) for stay in outcome.stays}
     assert starts == {
-        run.pod.name: (run.target, run.node, run.begin_s * 1000) for run in played.runs
+        run.pod.name: (run.target, run.node, run.begin_s * 1000) for run in estimate.runs
     }
     assert (
         figures(rerun(faster(recording_of(workload), 4), Change())).waits.mean_s

@@ -1,0 +1,391 @@
+"""Discrete-event simulation of a federation, with the scheduler's own decision code.
+
+The engine keeps a queue of timed events. In each step, it advances simulated time, handles the
+events that are due, and runs the scheduler. No agents and no log take part. The engine folds the
+observations that agents would report directly into the scheduler's state.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import count
+from typing import ClassVar, Final, Generic, TypeVar
+
+import msgspec
+
+from mcs.decisions.cycle import decide
+from mcs.events import subjects
+from mcs.events.decisions import (
+    Decision,
+    PlacementWithdrawn,
+    PodPlaced,
+    Policy,
+    PolicyActivated,
+    Verdict,
+)
+from mcs.events.frames import SCHEMA, ObservationFrame
+from mcs.events.observations import (
+    DelegateGone,
+    DelegateObserved,
+    End,
+    ObjectObserved,
+    Observation,
+    Phase,
+)
+from mcs.names import ALL_SOURCES, pool_to_grow
+from mcs.planning.workload import NAMESPACE, ClusterDefinition
+from mcs.projections.decision_folds import fold_decision, fold_decisions
+from mcs.projections.membership import Channel, Member
+from mcs.projections.observation_folds import OBSERVED
+from mcs.projections.placement import Placement
+from mcs.projections.state import RULES, State
+from mcs.runtime.timestamps import meta_time
+
+UNLIMITED: Final = 1 << 40
+"""Value for a limit or timeout of the policy that a simulation never reaches."""
+
+ProgressCallback = Callable[[int], None]
+"""Callback that receives the number of pods that have started since the previous call."""
+
+Time = TypeVar("Time", int, float)
+_Input = TypeVar("_Input")
+
+# Events with the same time are handled in the order of these ranks.
+_EARLY_INPUT: Final = 0
+_SCHEDULED: Final = 1
+_LATE_INPUT: Final = 2
+
+_NS_PER_MS: Final = 1_000_000
+_EMPTY_STATUS: Final = msgspec.Raw(b"{}")
+
+
+def create_state(clusters: Sequence[ClusterDefinition], policy: Policy) -> State:
+    """Create the state of a federation whose clusters have joined and run no pods yet."""
+    state = State()
+    fold_decision(state, PolicyActivated(rules=RULES, schema=SCHEMA, version="", policy=policy), 1)
+    members = [
+        Member(
+            name=cluster.name,
+            uid=cluster.name,
+            epoch=1,
+            roles=("source", "target"),
+            channels={subjects.CAPACITY: Channel(completed=1)},
+        )
+        for cluster in clusters
+    ]
+    state.membership.restore(members)
+    open_namespace = ObjectObserved(
+        kind="Namespace", name=NAMESPACE, namespace=NAMESPACE, value=ALL_SOURCES
+    )
+    for cluster in clusters:
+        observe(state, cluster.name, subjects.CAPACITY, open_namespace, *cluster.nodes)
+    return state
+
+
+def remove_limits(policy: Policy) -> Policy:
+    """Return the policy without cycle budgets, log compaction and heartbeat timeout.
+
+    A simulation has no log to protect, and its clusters send no heartbeats.
+    """
+    return msgspec.structs.replace(
+        policy,
+        lost_after_s=UNLIMITED,
+        cycle_bytes=UNLIMITED,
+        cycle_frames=UNLIMITED,
+        compact_every_s=0,
+    )
+
+
+def observe(state: State, cluster: str, channel: str, *events: Observation) -> None:
+    """Fold observations into the state, as if the cluster's agent had reported them."""
+    frame = ObservationFrame(cluster=cluster, channel=channel, events=events)
+    for event in events:
+        skip_reason = OBSERVED[type(event)](state, frame, 1, event)
+        assert skip_reason is None, skip_reason
+
+
+def decide_until_stable(state: State) -> list[Decision]:
+    """Run scheduling cycles until nothing is left to decide, and return the folded decisions."""
+    decisions: list[Decision] = []
+    while True:
+        events, complete = decide(state)
+        state.cycle += 1
+        fold_decisions(state, events, state.decided.sequence + 1)
+        decisions += events
+        # Pods beyond the minimum size of a pod group are placed one cycle after the group.
+        members_may_follow = state.backlog.queue.groups and any(
+            isinstance(event, PodPlaced) for event in events
+        )
+        if complete and not members_may_follow:
+            return decisions
+
+
+class SimulatedRun(msgspec.Struct, Generic[Time], gc=False):
+    """One uninterrupted run of a pod on a node.
+
+    Attributes:
+        end: The time at which the pod stopped, or None while it is running.
+        status: The pod status, as JSON, that is reported for the delegate.
+    """
+
+    uid: str
+    target: str
+    node: str
+    begin: Time
+    end: Time | None = None
+    status: msgspec.Raw = _EMPTY_STATUS
+
+
+class Engine(ABC, Generic[Time]):
+    """Event queue and pod lifecycle that estimates, what-if simulations and forecasts share.
+
+    A subclass supplies arrivals through `add_inputs` and durations through `get_duration`, and
+    then calls `run`. A pod starts as soon as it is placed, on the node that was reserved for it.
+
+    Attributes:
+        ms_per_time_unit: The length of one unit of simulated time. With None, the clocks of the
+            state stand still, so that no timeout or back-off expires.
+        reports_delegates: Whether the state is notified when a delegate starts and succeeds.
+            Otherwise, a running pod exists in the state only as a reservation.
+        evicts_victims: Whether the victims of a preemption stop running.
+        state: The scheduler's state, which the simulation modifies.
+        now: The simulated time since the start.
+        runs: All runs so far, in the order of their start.
+        running: The current run of each running pod, by uid.
+    """
+
+    ms_per_time_unit: ClassVar[int | None]
+    reports_delegates: ClassVar[bool] = True
+    evicts_victims: ClassVar[bool] = True
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+        self.now: Time = 0
+        self.runs: list[SimulatedRun[Time]] = []
+        self.running: dict[str, SimulatedRun[Time]] = {}
+        self._terminating: set[str] = set()
+        self._start_ns, self._start_elapsed_ms = state.now_ns, state.elapsed_ms
+        # This is a heap of (time, rank, tie breaker, serial number, action).
+        self._events: list[tuple[Time, int, str, int, Callable[[], object]]] = []
+        self._serial_numbers = count()
+
+    @abstractmethod
+    def get_duration(self, uid: str) -> Time | None:
+        """Return how long a starting pod will run, or None if it does not finish by itself."""
+
+    def get_step_size(self) -> int | None:
+        """Return how many events the next step handles, or None for all events of one instant."""
+        return None
+
+    def get_tie_breaker(self, placement_id: str) -> str:  # noqa: ARG002 (for subclasses)
+        """Return the sort key among pods that finish at the same time (default: start order)."""
+        return ""
+
+    def is_finished(self) -> bool:
+        """Return whether the simulation should stop although events remain."""
+        return False
+
+    def run_scheduler(self) -> Sequence[Decision]:
+        """Run the scheduler on the current state, and return the folded decisions."""
+        return decide_until_stable(self.state)
+
+    def on_placed(self, event: PodPlaced) -> None:
+        """Handle a placement by starting the pod on its reserved node."""
+        self.start_pod(event.uid, event.placement, event.target, event.node)
+
+    def on_finished(self, run: SimulatedRun[Time]) -> None:
+        """Handle a pod that has run for its full duration and has freed its capacity."""
+
+    def call_at(self, time: Time, action: Callable[[], object], tie_breaker: str = "") -> None:
+        """Schedule an action. Simultaneous actions run by `tie_breaker`, then oldest first."""
+        self._push(time, _SCHEDULED, tie_breaker, action)
+
+    def add_inputs(
+        self,
+        inputs: Iterable[tuple[Time, _Input]],
+        handle: Callable[[_Input], None],
+        *,
+        first: bool = False,
+    ) -> None:
+        """Schedule a stream of external events, such as pod arrivals.
+
+        Args:
+            inputs: Pairs of a time and an input, sorted by time. The stream may be endless,
+                because only its next input is in the event queue.
+            handle: The function to call with each input when it is due.
+            first: Whether an input is handled before other events with the same time, instead of
+                after them.
+        """
+        self._queue_next_input(iter(inputs), handle, _EARLY_INPUT if first else _LATE_INPUT)
+
+    @property
+    def queued_events(self) -> int:
+        """The number of events in the queue, including the next input of each stream."""
+        return len(self._events)
+
+    def run(self, until: float = math.inf, progress: ProgressCallback | None = None) -> None:
+        """Run the simulation to its end, and discard the events that are later than `until`."""
+        events = self._events
+        while events and events[0][0] <= until and not self.is_finished():
+            runs_before = len(self.runs)
+            size = self.get_step_size()
+            if size is None:
+                self._advance(events[0][0])
+                while events and events[0][0] <= self.now:
+                    heapq.heappop(events)[-1]()
+            else:
+                while events and size:
+                    self._advance(events[0][0])
+                    heapq.heappop(events)[-1]()
+                    size -= 1
+            self.schedule_pods()
+            if progress is not None:
+                progress(len(self.runs) - runs_before)
+        # The remaining actions refer to the engine. Dropping them lets its state be freed without
+        # waiting for the garbage collector.
+        events.clear()
+
+    def schedule_pods(self) -> None:
+        """Run the scheduler if any pod is waiting or leaving, and carry out its decisions."""
+        backlog = self.state.backlog
+        capacity_freed = True
+        while capacity_freed and (backlog.queue.count or backlog.leaving):
+            capacity_freed = False
+            for event in self.run_scheduler():
+                if isinstance(event, PodPlaced):
+                    if event.victims and self.evicts_victims:
+                        self._evict_victims(event)
+                        capacity_freed = True
+                    self.on_placed(event)
+                elif isinstance(event, PlacementWithdrawn) and event.uid not in self._terminating:
+                    self.remove_delegate(self.state.ledger.placements[event.placement], End.DELETED)
+                    capacity_freed = True
+
+    def start_pod(self, uid: str, placement_id: str, target: str, node: str) -> None:
+        """Start a placed pod on a node, and schedule its end."""
+        run = SimulatedRun(uid, target, node, self.now)
+        self.runs.append(run)
+        self.running[uid] = run
+        if (duration := self.get_duration(uid)) is not None:
+            finish = partial(self._finish, run)
+            self.call_at(self.now + duration, finish, self.get_tie_breaker(placement_id))
+        # A delegate cannot be bound to a prospective node, so such a pod keeps its reservation.
+        if self.reports_delegates and not pool_to_grow(node):
+            if self.ms_per_time_unit is not None:
+                # With a start time, the state adds the run to the history that forecasts use.
+                start_time = meta_time(self.state.now_ns // 1_000_000_000)
+                run.status = msgspec.Raw(b'{"startTime":"%s"}' % start_time.encode())
+            self._report_phase(self.state.ledger.placements[placement_id], run, Phase.RUNNING)
+
+    def end_pod(self, uid: str, cause: End) -> None:
+        """Remove a running or waiting pod from the state, and free its capacity."""
+        run = self._stop(uid)
+        self._terminating.discard(uid)
+        placement = self.state.ledger.live(uid)
+        if placement is not None:
+            if self.reports_delegates and run is not None and cause is End.SUCCEEDED:
+                self._report_phase(placement, run, Phase.SUCCEEDED)
+            self.state.ledger.apply(_build_gone_event(placement, cause))
+            self.state.inventory.discharge(placement.id)
+        self.state.backlog.remove(uid)
+
+    def delete_pod(self, uid: str, grace_period: Time) -> None:
+        """Delete a pod. A running pod keeps its capacity until the grace period is over."""
+        run = self.running.get(uid)
+        if run is not None and grace_period:
+            self._terminating.add(uid)
+            self.call_at(self.now + grace_period, partial(self._finish, run))
+        else:
+            self.end_pod(uid, End.DELETED)
+
+    def remove_delegate(self, placement: Placement, cause: End) -> None:
+        """Stop a delegate but keep its proxy. With `End.NEVER_CREATED`, the pod waits again."""
+        self._stop(placement.uid)
+        gone = _build_gone_event(placement, cause)
+        channel = subjects.delegate_channel(placement.source)
+        frame = ObservationFrame(cluster=placement.target, channel=channel, events=(gone,))
+        OBSERVED[DelegateGone](self.state, frame, 0, gone)
+
+    def get_waiting_reasons(self, uids: Iterable[str]) -> dict[str, Mapping[str, Verdict]]:
+        """Return the scheduler's verdicts, by cluster, for each of these pods that is waiting."""
+        proxies = self.state.backlog.proxies
+        return {
+            uid: proxies[uid].deferred or {}
+            for uid in uids
+            if uid in proxies and uid not in self.running
+        }
+
+    def _push(self, time: Time, rank: int, tie_breaker: str, action: Callable[[], object]) -> None:
+        heapq.heappush(self._events, (time, rank, tie_breaker, next(self._serial_numbers), action))
+
+    def _queue_next_input(
+        self, inputs: Iterator[tuple[Time, _Input]], handle: Callable[[_Input], None], rank: int
+    ) -> None:
+        upcoming = next(inputs, None)
+        if upcoming is None:
+            return
+
+        def deliver() -> None:
+            handle(upcoming[1])
+            self._queue_next_input(inputs, handle, rank)
+
+        self._push(upcoming[0], rank, "", deliver)
+
+    def _advance(self, time: Time) -> None:
+        """Set the simulated time, and the wall clock and log time of the state."""
+        self.now = time
+        if self.ms_per_time_unit is not None:
+            state, passed_ms = self.state, int(time * self.ms_per_time_unit)
+            state.now_ns = self._start_ns + passed_ms * _NS_PER_MS
+            state.elapsed_ms = self._start_elapsed_ms + passed_ms
+            state.backlog.queue.advance(state.elapsed_ms)
+
+    def _finish(self, run: SimulatedRun[Time]) -> None:
+        # The event stays in the queue when a pod is preempted or deleted before it is due.
+        if self.running.get(run.uid) is run:
+            self.end_pod(run.uid, End.SUCCEEDED)
+            self.on_finished(run)
+
+    def _stop(self, uid: str) -> SimulatedRun[Time] | None:
+        run = self.running.pop(uid, None)
+        if run is not None:
+            run.end = self.now
+        return run
+
+    def _evict_victims(self, event: PodPlaced) -> None:
+        """Evict the pods that a placement preempts.
+
+        An elected victim returns to the queue, as if its controller had replaced it.
+        """
+        for victim in event.victims:
+            placement = self.state.ledger.placements.get(victim)
+            if placement is None:
+                self.state.inventory.drop_pod(event.target, victim)
+            elif placement.uid in self._terminating:
+                self.end_pod(placement.uid, End.DELETED)
+            else:
+                self.remove_delegate(placement, End.NEVER_CREATED)
+
+    def _report_phase(self, placement: Placement, run: SimulatedRun[Time], phase: Phase) -> None:
+        event = DelegateObserved(
+            placement=placement.id,
+            namespace=placement.namespace,
+            name=placement.delegate,
+            uid=placement.id,
+            phase=phase,
+            node=run.node,
+            requests=placement.requests,
+            started=True,
+            status=run.status,
+        )
+        observe(self.state, run.target, subjects.delegate_channel(placement.source), event)
+
+
+def _build_gone_event(placement: Placement, cause: End) -> DelegateGone:
+    return DelegateGone(
+        placement=placement.id, namespace=placement.namespace, name=placement.name, end=cause
+    )
