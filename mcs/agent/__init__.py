@@ -1,3 +1,4 @@
-"""The agent: one process in each cluster. It elects a leader, joins the federation and runs the
-controllers.
+"""The agent, which connects one cluster to the federation.
+
+The replicas of an agent elect a leader. The leader joins the federation and runs the controllers.
 """

@@ -1,15 +1,16 @@
-"""The agent, one process in each cluster: it is elected leader, joins the federation, runs its
-controllers.
+"""Lifecycle of an agent process: leader election, joining the federation, running controllers.
 
-    standby    webhooks answer; another replica may lead
-    lead       this process holds the Lease, and the log is the one that was known
-    join       an append begins the epoch
-    serve      observer, executor, feedback, heartbeats
-    leave      the agent reports that it stops, so that no scheduler waits for its heartbeats
+A process goes through these stages:
 
-A lost Lease, a newer agent or a log that stays away too long ends the epoch, not the process, which
-becomes a standby again. A wrong log or a wrong cluster ends the process with an error that names
-the remedy: to continue would delete or duplicate pods.
+    standby    It serves the webhooks and waits for the Lease.
+    lead       It holds the Lease and verifies that the log is the one that earlier leaders read.
+    join       It appends a `ClusterJoined` event, which starts a new epoch.
+    serve      It runs the observer, the heartbeats and the controllers.
+    leave      It reports that it is stopping, so that the scheduler expects no more heartbeats.
+
+A lost Lease, a newer agent or a long outage of the log ends the epoch, and the process becomes a
+standby again. A wrong log or a wrong cluster ends the process with an error that names the remedy,
+because continuing would delete or duplicate pods.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ from mcs.agent.context import AgentContext, Controller
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.membership import (
     Epoch,
-    check_name,
+    check_cluster_name,
     cluster_uid,
-    end_when_removed,
+    end_epoch_on_removal,
     join,
     leave,
-    watch_succession,
+    watch_for_newer_agent,
 )
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.reporters.heartbeat import publish_heartbeats
@@ -47,27 +48,42 @@ from mcs.runtime.retry import retry
 from mcs.settings import AgentSettings
 
 T = TypeVar("T")
-_MAX_WAIT_BEATS: Final = 2  # heartbeat intervals between two terms
+# The longest pause between two terms as leader, in heartbeat intervals.
+_MAX_BACKOFF_HEARTBEATS: Final = 2
 _logger = logging.getLogger(__name__)
 
 
-def _leaves(group: BaseExceptionGroup[BaseException]) -> list[BaseException]:
-    """The exceptions in a group of groups."""
-    found: list[BaseException] = []
+def _flatten_errors(group: BaseExceptionGroup[BaseException]) -> list[BaseException]:
+    """Return the individual exceptions of a possibly nested exception group."""
+    errors: list[BaseException] = []
     for error in group.exceptions:
-        found += _leaves(error) if isinstance(error, BaseExceptionGroup) else [error]
-    return found
+        errors += _flatten_errors(error) if isinstance(error, BaseExceptionGroup) else [error]
+    return errors
 
 
 class _StoppedError(McsError):
-    """``Agent.stop`` was called."""
+    """Raised internally to interrupt a wait after `Agent.stop` was called."""
 
 
 class Agent:
-    """One agent process. ``controllers`` run while it leads, each with the role that needs it;
-    ``always`` runs on standbys, too. ``draw_id`` gives random identities. ``context`` is set while
-    it leads. ``streams``: another connection than ``requests``, for what may be long.
-    ``servers``: serve virtual nodes, if API servers can reach this process.
+    """An agent process, which alternates between being a standby and the leader of its cluster.
+
+    Args:
+        settings: The settings of the process.
+        cluster: The API server of this cluster.
+        log: The event log.
+        requests: The connection for requests to and from other agents and the scheduler.
+        streams: A separate connection for long transfers such as pod logs. Defaults to `requests`.
+        servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
+            this process.
+        sealing: Encrypts the messages between agents.
+        clock: The source of time.
+        draw_id: Returns a new random identifier.
+        controllers: Pairs of a role and a controller. The leader runs the controllers of its roles.
+        always: Tasks that run on standbys as well as on the leader.
+
+    Attributes:
+        context: The state of the current epoch, or None while this process is not the leader.
     """
 
     def __init__(
@@ -98,23 +114,28 @@ class Agent:
         self._controllers = [run for role, run in controllers if role in settings.roles]
         self._always = always
         self._stopping = asyncio.Event()
-        self._wait_s = settings.retry_s
+        self._backoff_s = settings.retry_s
         identity = f"{settings.cluster}-{draw_id()}"
         self._lease = LeaderElector(cluster, clock, Keys(settings.domain), settings.lease, identity)
 
     def stop(self) -> None:
-        """Leave the federation in good order, then return from ``run``. (Cancelling is a crash.)"""
+        """Request a graceful shutdown, in which `run` leaves the federation and returns.
+
+        Cancelling `run` instead has the same effect as a crash.
+        """
         self._stopping.set()
 
     async def run(self) -> None:
-        """Be a standby or the leader, until stopped.
+        """Run as a standby or as the leader until `stop` is called.
 
-        Raises (in an exception group):
-            LogLost: the log is another one, or lost messages.
-            BadSettings: the cluster's name belongs to another cluster.
+        Errors may be wrapped in an exception group.
+
+        Raises:
+            LogLost: The log was replaced or has lost messages.
+            BadSettings: The cluster name belongs to another cluster.
         """
         with contextlib.suppress(_StoppedError):
-            await self._unless_stopped(self._check_name())
+            await self._await_unless_stopped(self._check_name())
         async with EndlessTasks() as tasks:
             always = [tasks.create_task(run()) for run in self._always]
             while not self._stopping.is_set():
@@ -123,56 +144,65 @@ class Agent:
                 task.cancel()
 
     async def _check_name(self) -> None:
-        """Check the cluster's name before the election: with a wrong kubeconfig, the Lease may be
-        held by another cluster's agent, and ``join``, which checks as well, is never reached.
+        """Verify that the cluster name does not belong to another cluster.
+
+        `join` checks this too, but that can be too late. With a wrong kubeconfig, the agent of
+        another
+        cluster may hold the Lease, so this process would never reach `join`.
         """
 
         async def check() -> None:
             uid = await cluster_uid(self._cluster)
-            await check_name(self._log, self.settings.cluster, uid)
+            await check_cluster_name(self._log, self.settings.cluster, uid)
 
         errors = Unavailable, ClusterError
         wait_s = self.settings.retry_s
-        await retry(check, self._clock, on=errors, what="cannot start yet", wait_s=wait_s)
+        await retry(
+            check, self._clock, on=errors, what="cannot verify the cluster name yet", wait_s=wait_s
+        )
 
     async def _term(self) -> None:
-        """Wait for the Lease, lead until that ends, then wait: longer each time if it ends soon."""
-        settings, begun_s = self.settings, self._clock.monotonic()
+        """Acquire the Lease, lead until the term ends, then back off before the next attempt."""
+        settings, started_s = self.settings, self._clock.monotonic()
         try:
-            await self._unless_stopped(self._lease.acquire())
+            await self._await_unless_stopped(self._lease.acquire())
             await self._lead()
         except* _StoppedError:
             pass
         except* (LeadershipLost, Unavailable, ClusterError) as group:
-            for error in dict.fromkeys(map(str, _leaves(group))):
-                _logger.warning("%s no longer leads: %s", self._lease.identity, error)
+            for error in dict.fromkeys(map(str, _flatten_errors(group))):
+                _logger.warning("%s is no longer the leader: %s", self._lease.identity, error)
         except* LogLost:
-            await self._lease.save()  # or the next leader would not know what is missing
+            # Save the known log positions, or the next leader could not detect the loss.
+            await self._lease.save()
             raise
         finally:
             self.context = None
-        # Not released when cancelled, or when an error ends the process: the Lease expires then.
+        # This line is not reached after a cancellation or a fatal error. The Lease then expires.
         await self._lease.release()
-        if self._clock.monotonic() - begun_s > settings.retry_max_s:
-            self._wait_s = settings.retry_s
+        # The back-off keeps growing only while terms end quickly.
+        if self._clock.monotonic() - started_s > settings.retry_max_s:
+            self._backoff_s = settings.retry_s
         with contextlib.suppress(_StoppedError):
-            await self._unless_stopped(self._clock.sleep(self._wait_s))
-        # The cluster sends no heartbeats between two terms, so a longer wait could get it lost.
-        longest_s = min(settings.retry_max_s, _MAX_WAIT_BEATS * settings.heartbeat_s)
-        self._wait_s = min(2 * self._wait_s, max(settings.retry_s, longest_s))
+            await self._await_unless_stopped(self._clock.sleep(self._backoff_s))
+        # The cluster sends no heartbeats between two terms. After a longer pause, the scheduler
+        # could declare it lost.
+        longest_s = min(settings.retry_max_s, _MAX_BACKOFF_HEARTBEATS * settings.heartbeat_s)
+        self._backoff_s = min(2 * self._backoff_s, max(settings.retry_s, longest_s))
 
     async def _lead(self) -> None:
-        """Lead until an error ends it, or the agent is stopped."""
+        """Run one epoch as the leader, until an error occurs or the agent is stopped."""
         async with EndlessTasks() as term:
             renewing = term.create_task(self._lease.renew())
             reset = f"delete the Lease {self._lease.name} and start again"
-            logs = CheckedLog(
+            checked_log = CheckedLog(
                 self._log, self._clock, reset=reset, partial=True, known=self._lease.known
             )
-            await logs.check()
-            epoch = await self._unless_stopped(self._join(logs))
+            # Verify the log before joining, so that nothing is appended to a wrong one.
+            await checked_log.check()
+            epoch = await self._await_unless_stopped(self._join(checked_log))
             publisher = Publisher(
-                logs.append,
+                checked_log.append,
                 self._clock,
                 self.settings.cluster,
                 epoch.number,
@@ -184,18 +214,18 @@ class Agent:
                 publisher,
                 self.settings,
                 cluster=self._cluster,
-                log=logs,
+                log=checked_log,
                 requests=self._requests,
                 sealed=SealedRequests(
                     self.settings.cluster,
-                    log=logs,
+                    log=checked_log,
                     requests=self._requests,
                     sealing=self._sealing,
                     draw_id=self._draw_id,
                 ),
                 streams=SealedStreams(
                     self.settings.cluster,
-                    log=logs,
+                    log=checked_log,
                     requests=self._streams,
                     sealing=self._sealing,
                     clock=self._clock,
@@ -205,18 +235,20 @@ class Agent:
                 clock=self._clock,
                 lease=self._lease,
             )
-            serving = term.create_task(self._serve(self.context, epoch, logs))
+            serving = term.create_task(self._serve(self.context, epoch, checked_log))
             await self._stopping.wait()
+            # Stop the controllers first, so that `ClusterLeft` is the last event of the epoch.
             serving.cancel()
             await asyncio.wait({serving})
             with contextlib.suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(self.settings.leave_s):
                     await leave(publisher, "stopped")
-                    await logs.check()  # so that the Lease has the position of the last event
+                    # This records the position of the last event, which is then saved in the Lease.
+                    await checked_log.check()
             publishing.cancel()
             renewing.cancel()
 
-    async def _join(self, logs: CheckedLog) -> Epoch:
+    async def _join(self, checked_log: CheckedLog) -> Epoch:
         event = ClusterJoined(
             id=self._draw_id(),
             uid=await cluster_uid(self._cluster),
@@ -225,14 +257,14 @@ class Agent:
             kubernetes=await self._cluster.version(),
             version=mcs.__version__,
         )
-        return await join(logs, self._clock, self.settings.cluster, event)
+        return await join(checked_log, self._clock, self.settings.cluster, event)
 
-    async def _serve(self, context: AgentContext, epoch: Epoch, logs: CheckedLog) -> None:
-        """Run everything that a leader runs."""
-        end_when_removed(context.cluster_status, context.name, epoch)
+    async def _serve(self, context: AgentContext, epoch: Epoch, checked_log: CheckedLog) -> None:
+        """Run the observer, the shared informers and the controllers until cancelled."""
+        end_epoch_on_removal(context.cluster_status, context.name, epoch)
         async with EndlessTasks() as tasks:
-            tasks.create_task(watch_succession(logs, context.name, epoch))
-            tasks.create_task(logs.watch(self.settings.heartbeat_s))
+            tasks.create_task(watch_for_newer_agent(checked_log, context.name, epoch))
+            tasks.create_task(checked_log.watch(self.settings.heartbeat_s))
             tasks.create_task(publish_heartbeats(context, kubernetes=epoch.join.kubernetes))
             tasks.create_task(
                 answer_resyncs(self._requests, context.name, context.observer.request_resync)
@@ -244,10 +276,16 @@ class Agent:
             tasks.create_task(context.cluster_status.run())
             if context.placements is not None:
                 tasks.create_task(context.placements.run())
-            tasks.create_task(context.observer.run())  # last: by now the others have subscribed
+            # The observer starts the node and pod informers. It must start last, so that all
+            # controllers have added their event handlers by then.
+            tasks.create_task(context.observer.run())
 
-    async def _unless_stopped(self, work: Coroutine[Any, Any, T]) -> T:
-        """The result of ``work``. Raises _StoppedError if ``stop`` is called first."""
+    async def _await_unless_stopped(self, work: Coroutine[Any, Any, T]) -> T:
+        """Await `work` and return its result.
+
+        Raises:
+            _StoppedError: `stop` was called first. `work` is then cancelled.
+        """
         task, stop = asyncio.create_task(work), asyncio.create_task(self._stopping.wait())
         try:
             await asyncio.wait({task, stop}, return_when=asyncio.FIRST_COMPLETED)

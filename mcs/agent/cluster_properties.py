@@ -1,4 +1,4 @@
-"""Reads what a cluster says of itself in ClusterProperty objects (sigs.k8s.io/about-api)."""
+"""Cluster labels that come from ClusterProperty objects (sigs.k8s.io/about-api)."""
 
 from __future__ import annotations
 
@@ -14,8 +14,11 @@ _logger = logging.getLogger(__name__)
 
 
 async def read_properties(cluster: Cluster, clock: Clock) -> dict[str, str]:
-    """The labels that these objects give to a cluster; none where there is no such kind, or where
-    an administrator withheld the right. Waits for the API server.
+    """Return the cluster labels that ClusterProperty objects define.
+
+    Retries while the API server is unreachable. The result is empty if the ClusterProperty CRD is
+    not
+    installed or the agent has no permission to list the objects.
     """
     for kind in PROPERTIES:
         try:
@@ -29,10 +32,14 @@ async def read_properties(cluster: Cluster, clock: Clock) -> dict[str, str]:
             )
             return property_labels(listed.items)
         except NotFound:
+            # The cluster may serve another version of the API.
             continue
         except Forbidden:
             break
         except ClusterError as error:
-            _logger.warning("the cluster has only the labels of its agent: %s", error)
+            _logger.warning(
+                "cannot list ClusterProperty objects, so only the agent's own labels are used: %s",
+                error,
+            )
             break
     return {}

@@ -1,4 +1,4 @@
-"""What an agent's controllers share while it leads its cluster."""
+"""The clients, informers and state that the controllers of a leading agent share."""
 
 from __future__ import annotations
 
@@ -25,13 +25,24 @@ from mcs.settings import SOURCE, TARGET, AgentSettings
 
 
 class AgentContext:
-    """One epoch of one cluster's agent; everything in it ends with the epoch.
+    """The objects that controllers share during one epoch. None of them outlives the epoch.
 
-    ``name`` is the cluster's, ``cluster`` its API server: a write there ends the epoch, and is not
-    sent, if this process leads no more. ``placements`` are those in this cluster; None without the
-    role target. The observer runs ``pods``, ``nodes`` and ``objects``, the agent ``recorder``,
-    ``namespaces``, ``cluster_status`` and ``placements``: subscribe before the first ``await``, and
-    wait for ``synced`` and ``caught_up``.
+    Controllers do not start the shared informers and log readers. The observer runs `pods`, `nodes`
+    and `objects`. The agent runs `recorder`, `namespaces`, `cluster_status` and `placements`. To
+    miss
+    no event, a controller must subscribe before its first `await`. It must then wait for `synced`
+    or
+    `caught_up` before it acts on their content.
+
+    Attributes:
+        name: The name of this cluster.
+        cluster: The API server. Once this process has lost the Lease, a write is not sent and
+            raises `LeadershipLost`, which ends the epoch.
+        sealed: Encrypted requests to and from other agents.
+        streams: Encrypted streams to and from other agents.
+        servers: Opens ports for virtual nodes and the gateway. None if API servers cannot reach
+            this process.
+        placements: The placements in this cluster. None if the cluster is not a target.
     """
 
     def __init__(
@@ -92,4 +103,4 @@ class AgentContext:
 
 
 Controller = Callable[[AgentContext], Coroutine[Any, Any, None]]
-"""A task of an agent that leads: runs until cancelled. What it raises ends the epoch."""
+"""A task that the leader runs until it is cancelled. An exception from it ends the epoch."""

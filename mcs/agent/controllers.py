@@ -1,6 +1,7 @@
-"""The controllers that an agent runs while it leads, by role.
+"""The controllers that a leading agent runs, by role.
 
-Each subscribes at once, before the observer starts the informers, so it misses no change.
+Each controller subscribes to events before its first `await`. The observer starts the informers
+after that, so no controller misses a change.
 """
 
 from __future__ import annotations
@@ -35,14 +36,16 @@ from mcs.settings import SOURCE, TARGET
 
 
 async def open_namespaces(context: AgentContext) -> None:
-    """Give this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
+    """Grant this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
     user = await whoami(context.cluster, context.clock)
     await NamespaceAccess(context.cluster, context.clock, user).run()
 
 
-async def feed_back(context: AgentContext) -> None:
-    """Bind the proxy pods of this source cluster, show their delegates' status, evict and release
-    them, and send targets the pods, with the ConfigMaps, Secrets and Services that they use.
+async def run_proxy_controllers(context: AgentContext) -> None:
+    """Run the controllers that manage the proxies of this source.
+
+    They bind, update, evict and release proxies. They also send targets the pod manifests, and the
+    ConfigMaps, Secrets and Services that the pods use.
     """
     feedback = Feedback(context)
     originals = Originals(context, feedback.ledger)
@@ -57,10 +60,14 @@ async def feed_back(context: AgentContext) -> None:
         tasks.create_task(context.sealed.answer(SERVICES, services.answer))
 
 
-async def keep_virtual_nodes(context: AgentContext) -> None:
-    """Keep a virtual Node and a ClusterProfile for each target in this source cluster, and quotas
-    that follow what the targets have. ``kubectl logs`` and others work on its pods if API servers
-    can reach this agent.
+async def run_virtual_node_controllers(context: AgentContext) -> None:
+    """Run the controllers that represent each target in this source.
+
+    They maintain a virtual node and a ClusterProfile for each target, and adjust Kueue quotas to
+    the
+    capacity of the targets. If API servers can reach this agent, they also serve the kubelet API
+    for
+    commands such as `kubectl logs`.
     """
     targets, endpoint_of = TargetHeartbeats(context.log), None
     async with EndlessTasks() as tasks:
@@ -70,8 +77,8 @@ async def keep_virtual_nodes(context: AgentContext) -> None:
             kubelets = KubeletServers(context.cluster, context.servers, api)
             tasks.create_task(kubelets.run())
             endpoint_of = kubelets.endpoint
-        virtual = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
-        tasks.create_task(virtual.run())
+        node_controller = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
+        tasks.create_task(node_controller.run())
         tasks.create_task(QueueQuotas(context, targets).run())
         tasks.create_task(ClusterProfiles(context, targets).run())
 
@@ -84,7 +91,7 @@ CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
     (TARGET, lambda context: ResultReader(context).run()),
     (TARGET, lambda context: PodStreams(context).run()),
     (TARGET, lambda context: UsageReporter(context).run()),
-    (SOURCE, feed_back),
-    (SOURCE, keep_virtual_nodes),
+    (SOURCE, run_proxy_controllers),
+    (SOURCE, run_virtual_node_controllers),
 )
-"""Every controller, with the role that needs it."""
+"""All controllers, each paired with the cluster role that requires it."""

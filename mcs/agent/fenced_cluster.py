@@ -1,4 +1,4 @@
-"""Fences the writes of an agent's controllers: none of them has to ask whether it still leads."""
+"""Fencing of API server writes, so that controllers need not check leadership themselves."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ T = TypeVar("T")
 
 
 class FencedCluster:
-    """``cluster``, where each write raises LeadershipLost once ``is_leader`` returns False: another
-    process may write there by now.
+    """A `Cluster` that allows writes only while this process is the leader.
+
+    Once `is_leader` returns False, every write raises `LeadershipLost`, because another process may
+    already have taken over. Reads are not restricted.
     """
 
     def __init__(self, cluster: Cluster, is_leader: Callable[[], bool]) -> None:
@@ -22,11 +24,11 @@ class FencedCluster:
         self.version, self.exchange = cluster.version, cluster.exchange
         self.list, self.watch = cluster.list, cluster.watch
         self.get, self.read = cluster.get, cluster.read
-        self.create = self._fenced(cluster.create)
-        self.patch = self._fenced(cluster.patch)
-        self.delete = self._fenced(cluster.delete)
+        self.create = self._fence(cluster.create)
+        self.patch = self._fence(cluster.patch)
+        self.delete = self._fence(cluster.delete)
 
-    def _fenced(
+    def _fence(
         self, write: Callable[P, Coroutine[Any, Any, T]]
     ) -> Callable[P, Coroutine[Any, Any, T]]:
         async def fenced(*arguments: P.args, **options: P.kwargs) -> T:

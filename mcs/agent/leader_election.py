@@ -1,12 +1,12 @@
-"""Leader election by a Lease, as client-go does it (``tools/leaderelection``).
+"""Leader election with a Lease, modeled on client-go's `tools/leaderelection`.
 
-No two clocks are compared. A candidate waits until the Lease has not changed for its whole
-duration by the candidate's own clock; the leader stops earlier, by its own clock, counted from
-before it sent its last successful renewal. Each write carries the resourceVersion that was read, so
-of two candidates one wins.
+The clocks of different processes are never compared. A candidate waits until, by its own clock,
+the Lease has not changed for its full duration. The leader gives up earlier, counting from just
+before it sent its last successful renewal. Each write carries the resourceVersion that was read,
+so only one of two competing candidates wins.
 
-The Lease also keeps what this cluster's agents know of the two streams (``KnownLog``): so the next
-leader detects another log, or one that lost messages.
+An annotation of the Lease also stores the last known position in both streams (`KnownLog`). With
+it, the next leader detects a log that was replaced or has lost messages.
 """
 
 from __future__ import annotations
@@ -26,14 +26,17 @@ from mcs.runtime.timestamps import timestamp
 from mcs.settings import LeaseSettings
 
 _logger = logging.getLogger(__name__)
-_LOGS: Final = "logs"  # the annotation's word
+# The name of the annotation with the log positions. It is stored in clusters and must not change.
+_LOG_POSITIONS_ANNOTATION: Final = "logs"
 
 
 class LeaderElector:
-    """One candidate in ``cluster``; ``identity`` is unique to the process.
+    """A candidate for the Lease that elects the leading agent of a cluster.
 
-    ``known`` is, after ``acquire``, what earlier leaders knew of the streams. The leader updates
-    it, and each renewal writes it to the Lease.
+    Attributes:
+        identity: The holder identity, which is unique to this process.
+        known: The last known position in each stream. `acquire` loads it from the Lease. The leader
+            updates it, and each renewal writes it back.
     """
 
     def __init__(
@@ -44,20 +47,23 @@ class LeaderElector:
         self._cluster = cluster
         self._clock = clock
         self._settings = settings
-        self._annotation = keys.key(_LOGS)
-        self._uid = ""  # the Lease's
-        self._renewed_s: float | None = None  # monotonic, before the renewal was sent
-        self._observed: tuple[LeaseSpec, float] | None = None  # another's record, since when
+        self._annotation = keys.key(_LOG_POSITIONS_ANNOTATION)
+        self._lease_uid = ""
+        # The monotonic time just before the last successful renewal was sent.
+        self._renewed_s: float | None = None
+        # The last Lease spec of another holder, and the monotonic time when it was first seen.
+        self._observed: tuple[LeaseSpec, float] | None = None
         self._holder = ""
-        self._unknown: dict[str, KnownLog] = {}
+        # Positions in streams that only a newer version knows. They are written back unchanged.
+        self._unknown_streams: dict[str, KnownLog] = {}
 
     @property
     def name(self) -> str:
-        """Namespace and name of the Lease."""
+        """The `namespace/name` of the Lease."""
         return f"{self._settings.namespace}/{self._settings.name}"
 
     def is_leader(self) -> bool:
-        """Whether this process still leads, by its own clock."""
+        """Return whether this process is still the leader, according to its own clock."""
         if self._renewed_s is None:
             return False
         return self._clock.monotonic() < self._renewed_s + self._settings.renew_s
@@ -70,29 +76,34 @@ class LeaderElector:
         _logger.info("%s became leader", self.identity)
 
     async def renew(self) -> None:
-        """Renew the Lease until cancelled.
+        """Renew the Lease periodically until cancelled.
 
         Raises:
-            LeadershipLost: another process holds the Lease, or it could not be renewed in time.
+            LeadershipLost: Another process holds the Lease, or a renewal came too late.
         """
         while True:
             await self._clock.sleep(self._settings.retry_s)
-            expired = not self.is_leader()  # another may have led meanwhile: ``known`` is stale
+            # If the deadline passed during the sleep, another process may have led in between.
+            # `known` is then stale, so the term must end even if this renewal succeeds.
+            expired = not self.is_leader()
             renewed = await self._try_acquire_or_renew(load_known=False)
             if not renewed and self._holder not in {"", self.identity}:
                 self._renewed_s = None
-                raise LeadershipLost(f"{self._holder} leads now")
+                raise LeadershipLost(f"{self._holder} has taken over the Lease")
             if expired or not self.is_leader():
                 self._renewed_s = None
                 raise LeadershipLost(f"the Lease was not renewed for {self._settings.renew_s} s")
 
     async def save(self) -> None:
-        """Write ``known`` to the Lease now, for the next leader. Raises nothing."""
+        """Write `known` to the Lease immediately, for the next leader. Failures are only logged."""
         if self.is_leader():
             await self._try_acquire_or_renew(load_known=False)
 
     async def release(self) -> None:
-        """Give the Lease up, so that another may lead at once. Raises nothing: it expires, too."""
+        """Release the Lease, so that another process can take over immediately.
+
+        A failure is only logged, because the Lease expires anyway.
+        """
         if not self.is_leader():
             return
         self._renewed_s = None
@@ -101,11 +112,13 @@ class LeaderElector:
             if lease.spec.holder_identity == self.identity:
                 await self._write(lease, {"holderIdentity": None, "leaseDurationSeconds": 1})
         except ClusterError as error:
-            _logger.warning("Lease %s is not released: %s", self.name, error)
+            _logger.warning("cannot release Lease %s: %s", self.name, error)
 
     async def _try_acquire_or_renew(self, *, load_known: bool) -> bool:
-        """Make one attempt; returns whether it succeeded. ``load_known``: also load ``known`` from
-        the Lease.
+        """Try once to acquire or renew the Lease, and return whether that succeeded.
+
+        Args:
+            load_known: Whether to also load `known` from the Lease.
         """
         sent_s = self._clock.monotonic()
         try:
@@ -113,8 +126,10 @@ class LeaderElector:
                 if not await self._update(load_known=load_known):
                     return False
         except (ClusterError, TimeoutError) as error:
-            _logger.warning("Lease %s: %s", self.name, str(error) or "no answer")
+            _logger.warning("cannot update Lease %s: %s", self.name, str(error) or "timed out")
             return False
+        # Count from before the request. Other candidates start counting only after the write, so
+        # this process always gives up before one of them takes over.
         self._renewed_s = sent_s
         self._holder = self.identity
         return True
@@ -124,47 +139,54 @@ class LeaderElector:
             lease = await self._read()
         except NotFound:
             if load_known:
-                self.known = {}  # an operator deletes the Lease to have another log accepted
+                # An operator deletes the Lease to make the agent accept a different log.
+                self.known = {}
             await self._create()
             return True
         self._holder = lease.spec.holder_identity or ""
-        if self._holder not in {"", self.identity} and not self._expired(lease.spec):
+        if self._holder not in {"", self.identity} and not self._is_expired(lease.spec):
             return False
         if load_known:
-            self._read_known(lease)
-        self._uid = lease.metadata.uid
-        await self._write(lease, self._spec(lease.spec))
+            self._load_positions(lease)
+        self._lease_uid = lease.metadata.uid
+        await self._write(lease, self._build_spec(lease.spec))
         return True
 
-    def _expired(self, spec: LeaseSpec) -> bool:
+    def _is_expired(self, spec: LeaseSpec) -> bool:
+        """Return whether the Lease has been unchanged for its duration, by the local clock."""
         now_s = self._clock.monotonic()
         if self._observed is None or self._observed[0] != spec:
             self._observed = spec, now_s
         duration_s = spec.lease_duration_seconds or self._settings.duration_s
         return now_s >= self._observed[1] + duration_s
 
-    def _read_known(self, lease: Lease) -> None:
-        """Load ``known`` from the Lease. Of the positions that this process knows from an earlier
-        term, later ones are kept, unless an operator has deleted the Lease since.
+    def _load_positions(self, lease: Lease) -> None:
+        """Load `known` from the annotation of the Lease.
+
+        If this process remembers a later position from an earlier term, that position is kept,
+        unless an
+        operator has deleted the Lease since then.
         """
         text = (lease.metadata.annotations or {}).get(self._annotation, "{}")
         try:
-            found = msgspec.json.decode(text, type=dict[str, KnownLog])
+            positions = msgspec.json.decode(text, type=dict[str, KnownLog])
         except (msgspec.DecodeError, RecursionError) as error:
             raise BadSettings(
-                f"the log positions in the Lease {self.name} cannot be read ({error}), so a loss "
-                "of messages would go unnoticed: start the version that wrote them; or, if "
-                f"`mcs verify` finds nothing, remove the annotation {self._annotation}"
+                f"cannot parse the log positions in Lease {self.name} ({error}), so lost messages "
+                "could not be detected: run the version of mcs that wrote them, or remove the "
+                f"annotation {self._annotation} if `mcs verify` reports no problems"
             ) from error
-        known = {stream: found.pop(stream) for stream in Stream if stream in found}
-        self._unknown = found  # of a newer version
-        for stream, mine in self.known.items() if lease.metadata.uid == self._uid else ():
-            theirs = known.setdefault(stream, mine)
-            if theirs.identity == mine.identity and theirs.position < mine.position:
-                known[stream] = mine
+        known = {stream: positions.pop(stream) for stream in Stream if stream in positions}
+        self._unknown_streams = positions
+        for stream, remembered in (
+            self.known.items() if lease.metadata.uid == self._lease_uid else ()
+        ):
+            stored = known.setdefault(stream, remembered)
+            if stored.identity == remembered.identity and stored.position < remembered.position:
+                known[stream] = remembered
         self.known = known
 
-    def _spec(self, before: LeaseSpec) -> dict[str, object]:
+    def _build_spec(self, before: LeaseSpec) -> dict[str, object]:
         now = timestamp(self._clock.now())
         spec: dict[str, object] = {
             "holderIdentity": self.identity,
@@ -185,7 +207,7 @@ class LeaderElector:
             "apiVersion": LEASES.api,
             "kind": LEASES.name,
             "metadata": {"name": settings.name, "namespace": settings.namespace},
-            "spec": self._spec(LeaseSpec()) | {"leaseTransitions": 0},
+            "spec": self._build_spec(LeaseSpec()) | {"leaseTransitions": 0},
         }
         await self._cluster.create(LEASES, manifest, namespace=settings.namespace)
 
@@ -193,7 +215,7 @@ class LeaderElector:
         metadata = {
             "resourceVersion": lease.metadata.resource_version,
             "annotations": {
-                self._annotation: msgspec.json.encode(self._unknown | self.known).decode()
+                self._annotation: msgspec.json.encode(self._unknown_streams | self.known).decode()
             },
         }
         await self._cluster.patch(

@@ -1,9 +1,10 @@
-"""A cluster's membership in the federation: join, succession, removal, leave.
+"""Membership of a cluster in the federation: joining, leaving, being replaced or removed.
 
-A join is an append, and its sequence is the epoch: all observations of this agent carry it, and a
-newer join of the same cluster ends it. A cluster is identified by the uid of its ``kube-system``
-namespace, so an agent with a wrong kubeconfig neither takes over another cluster's name nor acts on
-another cluster's decisions.
+An agent joins by appending a `ClusterJoined` event, whose sequence becomes the epoch number. All
+observations of the agent carry that number. A newer join of the same cluster ends the epoch.
+
+A cluster is identified by the uid of its `kube-system` namespace. An agent with a wrong kubeconfig
+therefore cannot take over the name of another cluster or act on that cluster's decisions.
 """
 
 from __future__ import annotations
@@ -29,13 +30,20 @@ from mcs.ports import Clock, Cluster, EventLog, Stored, Stream
 from mcs.runtime.retry import retry
 from mcs.runtime.timestamps import timestamp
 
-HOME: Final = "kube-system"  # every cluster has it, and it cannot be deleted
+# The uid of this namespace identifies a cluster, because it always exists and cannot be deleted.
+IDENTITY_NAMESPACE: Final = "kube-system"
 
 _logger = logging.getLogger(__name__)
 
 
 class Epoch(NamedTuple):
-    """The time in which one agent writes for its cluster; ``digest`` is the join frame's."""
+    """The period in which one agent process writes observations for its cluster.
+
+    Attributes:
+        number: The sequence of the join frame in the observation stream.
+        join: The event that started the epoch.
+        digest: The digest of the join frame, to which the next frame is chained.
+    """
 
     number: int
     join: ClusterJoined
@@ -43,38 +51,43 @@ class Epoch(NamedTuple):
 
 
 async def cluster_uid(cluster: Cluster) -> str:
-    """The uid that identifies a cluster. Raises ``ClusterError``."""
-    return (await cluster.get(NAMESPACES, HOME)).metadata.uid
-
-
-async def check_name(log: EventLog, cluster: str, uid: str) -> None:
-    """Check that no other cluster uses the name ``cluster``; ``uid`` is that of this one.
+    """Return the uid of the `kube-system` namespace, which identifies the cluster.
 
     Raises:
-        BadSettings: another one does.
-        Unavailable: the log does not answer.
+        ClusterError: The namespace cannot be read.
+    """
+    return (await cluster.get(NAMESPACES, IDENTITY_NAMESPACE)).metadata.uid
+
+
+async def check_cluster_name(log: EventLog, cluster: str, uid: str) -> None:
+    """Verify that the name `cluster` is unused or belongs to the cluster with this `uid`.
+
+    Raises:
+        BadSettings: The name belongs to another cluster.
+        Unavailable: The log is unreachable.
     """
     known = await known_cluster(log, cluster)
     if known is None or known.uid == uid or not known.epoch:
         return
-    if await _removed(log, cluster, known.epoch):
+    if await _was_removed(log, cluster, known.epoch):
         return
     raise BadSettings(
-        f"the name {cluster} belongs to a cluster whose {HOME} namespace has uid {known.uid}; "
-        f"this one's has {uid}. Is it the right kubeconfig and context? Else choose another name. "
-        "Only if the other cluster is gone for good, since its pods would run twice: "
-        f"mcs cluster remove {cluster}"
+        f"the name {cluster} belongs to a cluster whose {IDENTITY_NAMESPACE} namespace has uid {known.uid}, "
+        f"but this cluster has uid {uid}. Check the kubeconfig and context, or choose another "
+        "name. Remove the other cluster only if it is permanently gone, because its pods would "
+        f"otherwise run twice: mcs cluster remove {cluster}"
     )
 
 
 async def join(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) -> Epoch:
-    """Append the join that makes this agent the writer of ``cluster``; waits for the log without
-    limit.
+    """Append the join event that makes this agent the writer for `cluster`, and return the epoch.
+
+    Retries indefinitely while the log is unavailable.
 
     Raises:
-        BadSettings: the name belongs to a cluster with another uid.
+        BadSettings: The name belongs to a cluster with another uid.
     """
-    backoff = functools.partial(
+    with_retries = functools.partial(
         retry,
         clock=clock,
         on=(Uncertain, Unavailable),
@@ -82,69 +95,80 @@ async def join(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) 
         wait_s=BACKOFF_S,
         max_wait_s=MAX_BACKOFF_S,
     )
-    before = (await backoff(lambda: log.info(Stream.OBSERVATIONS))).last
-    await backoff(lambda: check_name(log, cluster, event.uid))
+    before = (await with_retries(lambda: log.info(Stream.OBSERVATIONS))).last
+    await with_retries(lambda: check_cluster_name(log, cluster, event.uid))
     subject = subjects.observation(cluster, subjects.CLUSTER)
     at = timestamp(clock.now())
     frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, at=at, events=(event,))
     data = codec.encode(frame)
-    await backoff(lambda: log.append([(subject, data)]))
-    number = await _first(log, subject, before, data)
+    await with_retries(lambda: log.append([(subject, data)]))
+    number = await _find_first_sequence(log, subject, before, data)
     _logger.info("%s joined: epoch %d", cluster, number)
     return Epoch(number, event, digest(subject, data))
 
 
-async def watch_succession(log: EventLog, cluster: str, epoch: Epoch) -> None:
-    """Wait for a newer join of this cluster.
+async def watch_for_newer_agent(log: EventLog, cluster: str, epoch: Epoch) -> None:
+    """Watch the log until a newer agent of this cluster joins.
 
     Raises:
-        LeadershipLost: there is one.
+        LeadershipLost: A newer agent has joined.
     """
 
-    def judge(stored: Stored, frame: ObservationFrame) -> None:
+    def check_frame(stored: Stored, frame: ObservationFrame) -> None:
         for event in frame.events:
+            # A join with this agent's own id is a retry that was stored late.
             if not isinstance(event, ClusterJoined) or event.id == epoch.join.id:
                 continue
             if event.uid == epoch.join.uid:
-                raise LeadershipLost(f"a newer agent joined as {cluster} at {stored.sequence}")
-            _logger.error("another cluster (uid %s) tries to join as %s", event.uid, cluster)
+                raise LeadershipLost(
+                    f"a newer agent joined as {cluster} at sequence {stored.sequence}"
+                )
+            _logger.error(
+                "another cluster (uid %s) is trying to join as %s: check its agent's kubeconfig",
+                event.uid,
+                cluster,
+            )
 
     subject = subjects.observation(cluster, subjects.CLUSTER)
-    await StreamConsumer(log, Stream.OBSERVATIONS, subject, after=epoch.number).run(judge)
+    await StreamConsumer(log, Stream.OBSERVATIONS, subject, after=epoch.number).run(check_frame)
 
 
-def end_when_removed(cluster_status: ClusterStatus, cluster: str, epoch: Epoch) -> None:
-    """Have ``cluster_status.run`` raise LeadershipLost when an operator removes the cluster as
-    dead: it is not, so its agent has to join again.
+def end_epoch_on_removal(cluster_status: ClusterStatus, cluster: str, epoch: Epoch) -> None:
+    """Make `cluster_status.run` raise `LeadershipLost` if an operator removes this cluster.
+
+    A removal declares the cluster dead. This agent is evidently alive, so it has to join again.
     """
 
-    def judge(changed: str) -> None:
+    def check_removal(changed: str) -> None:
         removal = cluster_status.removed.get(cluster)
+        # A removal that was decided before the scheduler read this join applies to an older epoch.
         if changed == cluster and removal is not None and removal.based_on >= epoch.number:
             raise LeadershipLost(f"{cluster} was removed from the federation")
 
-    cluster_status.subscribe(judge)
+    cluster_status.subscribe(check_removal)
 
 
 async def leave(publisher: Publisher, reason: str) -> None:
-    """Append, after all other observations, that the cluster has no agent until the next join."""
+    """Publish that the agent is stopping, after all observations that are already queued."""
     await publisher.publish(subjects.CLUSTER, ClusterLeft(reason=reason))
 
 
-async def _first(log: EventLog, subject: str, after: int, data: bytes) -> int:
-    """The first of equal messages: an append without an answer may have stored one, too, and of
-    joins with one id the first counts.
+async def _find_first_sequence(log: EventLog, subject: str, after: int, data: bytes) -> int:
+    """Return the sequence of the first stored message that equals `data`.
+
+    An append that got no response may still have been stored, so a join can be in the log more than
+    once. Readers use the first copy.
     """
-    found = read_range(log, Stream.OBSERVATIONS, after=after, upto=sys.maxsize, subject=subject)
-    async with aclosing(found):
-        async for stored in found:
+    messages = read_range(log, Stream.OBSERVATIONS, after=after, upto=sys.maxsize, subject=subject)
+    async with aclosing(messages):
+        async for stored in messages:
             if stored.data == data:
                 return stored.sequence
-    raise AssertionError("it was appended")
+    raise AssertionError("the join was appended but is not in the log")
 
 
-async def _removed(log: EventLog, cluster: str, since: int) -> bool:
-    """Whether a decision based on ``since`` or later removed the cluster."""
+async def _was_removed(log: EventLog, cluster: str, since: int) -> bool:
+    """Return whether a decision based on observation `since` or later removed the cluster."""
     info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
     before = max(info.first - 1, 0)
     decisions = read_range(log, Stream.DECISIONS, after=before, upto=info.last, subject=subject)
@@ -152,12 +176,12 @@ async def _removed(log: EventLog, cluster: str, since: int) -> bool:
         async for stored in decisions:
             with suppress(BadFrame):
                 frame, _ = codec.decode_decision(stored.subject, stored.data)
-                if frame.based_on >= since and _removes(frame, cluster):
+                if frame.based_on >= since and _has_removal(frame, cluster):
                     return True
     return False
 
 
-def _removes(frame: DecisionFrame, cluster: str) -> bool:
+def _has_removal(frame: DecisionFrame, cluster: str) -> bool:
     return any(
         isinstance(event, ClusterRemoved) and event.cluster == cluster for event in frame.events
     )

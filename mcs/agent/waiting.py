@@ -1,7 +1,8 @@
-"""What an agent waits for, as ``/debug/placements`` shows it: an answer that needs no NATS.
+"""The content of `/debug/placements`, which shows what an agent is waiting for.
 
-Whoever reaches the port may read it. So it names clusters, pods and their workloads, but quotes
-neither them nor an API server; the agent's output does.
+The endpoint works without NATS. Anyone who can reach its port can read it, so it names clusters,
+pods and workloads but never quotes pod content or API server messages. Those details are in the
+agent's log.
 """
 
 from __future__ import annotations
@@ -13,40 +14,45 @@ from mcs.runtime.workqueue import QUEUES
 
 
 def what_waits(context: AgentContext | None, lacks: str = "") -> Json:
-    """What the agent itself waits for, the placements that wait here, by id, and its work queues.
-    ``context`` is None while it does not lead; ``lacks``: what the process lacks.
+    """Return why the agent and its placements are waiting, and the state of its work queues.
+
+    Args:
+        context: The context of the agent, or None if it is not the leader.
+        lacks: Why the process itself is not ready, such as a missing connection to NATS.
     """
     queues: Json = {}
     for name, queue in sorted(QUEUES.items()):
         oldest, waited_s = queue.oldest or ("", 0.0)
         queues[name] = {"depth": queue.depth, "oldest": oldest, "waited_s": round(waited_s, 1)}
     return {
-        "waits_for": lacks or _begins(context),
-        "placements": _placements(context.placements) if context and context.placements else {},
+        "waits_for": lacks or _describe_startup_wait(context),
+        "placements": _describe_placements(context.placements)
+        if context and context.placements
+        else {},
         "queues": queues,
     }
 
 
-def _begins(context: AgentContext | None) -> str:
-    """What must happen before the agent acts; empty if it does."""
+def _describe_startup_wait(context: AgentContext | None) -> str:
+    """Return the startup step that the agent is waiting for, or "" if it is fully running."""
     if context is None:
-        return "the Lease: ask the agent of this cluster that has it"
+        return "the Lease: this replica is a standby, so query the leader instead"
     ledger = context.placements
-    read = [context.cluster_status.caught_up]
-    read += [ledger.decisions.caught_up, ledger.observations.caught_up] if ledger else []
-    if not all(each.is_set() for each in read):
-        return "the log, to read it to its end"
-    return "" if context.pods.synced.is_set() else "its API server, to list the pods"
+    readers_done = [context.cluster_status.caught_up]
+    readers_done += [ledger.decisions.caught_up, ledger.observations.caught_up] if ledger else []
+    if not all(done.is_set() for done in readers_done):
+        return "the initial read of the event log"
+    return "" if context.pods.synced.is_set() else "the initial list of pods from the API server"
 
 
-def _placements(placements: PlacementLedger) -> Json:
+def _describe_placements(placements: PlacementLedger) -> Json:
     return {
         id: {
-            "pod": f"{found.namespace}/{found.name}",
-            "source": found.source,
-            "delegate": found.delegate,
+            "pod": f"{placement.namespace}/{placement.name}",
+            "source": placement.source,
+            "delegate": placement.delegate,
             "reason": reason,
         }
         for id, reason in placements.waiting.items()
-        if (found := placements.ledger.placements.get(id))
+        if (placement := placements.ledger.placements.get(id))
     }

@@ -368,7 +368,7 @@ async def test_a_controller_that_asks_nothing_writes_nothing_once_the_lease_is_l
 
         assert written_s == list(range(int(SETTINGS.lease.renew_s)))
         assert agent.context is None
-        assert caplog.text.count("no longer leads") == 1
+        assert caplog.text.count("is no longer the leader") == 1
 
 
 async def test_decisions_that_come_once_the_lease_is_lost_are_not_carried_out():

@@ -184,7 +184,7 @@ async def test_another_holder_in_the_lease_ends_leadership():
         await world.cluster.patch(LEASES, SETTINGS.name, {"spec": spec}, namespace="default")
         await world.clock.advance(2)
 
-        with pytest.raises(LeadershipLost, match="thief leads now"):
+        with pytest.raises(LeadershipLost, match="thief has taken over the Lease"):
             await holding
         assert not first.is_leader()
 

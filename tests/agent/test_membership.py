@@ -6,10 +6,10 @@ import pytest
 
 from mcs.agent.membership import (
     cluster_uid,
-    end_when_removed,
+    end_epoch_on_removal,
     join,
     leave,
-    watch_succession,
+    watch_for_newer_agent,
 )
 from mcs.agent.observer.publisher import Publisher
 from mcs.errors import BadSettings, LeadershipLost
@@ -47,11 +47,11 @@ class Bench(Log):
         return self.broker.store([(SUBJECT, codec.encode(frame))])
 
     def watch(self, epoch):
-        return asyncio.create_task(watch_succession(self.connection, "c1", epoch))
+        return asyncio.create_task(watch_for_newer_agent(self.connection, "c1", epoch))
 
     def watch_removal(self, epoch):
         cluster_status = ClusterStatus(self.connection)
-        end_when_removed(cluster_status, "c1", epoch)
+        end_epoch_on_removal(cluster_status, "c1", epoch)
         return asyncio.create_task(cluster_status.run())
 
 
@@ -142,10 +142,10 @@ async def test_a_join_of_another_cluster_with_the_same_name_does_not_end_leaders
 async def test_the_wrong_kubeconfig_does_not_join():
     bench = Bench()
     first = await bench.join(uid="home")
-    with pytest.raises(BadSettings, match="right kubeconfig"):
+    with pytest.raises(BadSettings, match="Check the kubeconfig"):
         await bench.join(id="two", uid="elsewhere")
     bench.observe("c1", "cluster", ClusterHeartbeat(), epoch=first.number)
-    with pytest.raises(BadSettings, match="right kubeconfig"):
+    with pytest.raises(BadSettings, match="Check the kubeconfig"):
         await bench.join(id="two", uid="elsewhere")
 
     assert len(bench.observations) == 2

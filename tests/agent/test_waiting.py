@@ -14,7 +14,10 @@ from tools.polling import eventually
 
 
 def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
-    assert what_waits(None)["waits_for"] == "the Lease: ask the agent of this cluster that has it"
+    assert (
+        what_waits(None)["waits_for"]
+        == "the Lease: this replica is a standby, so query the leader instead"
+    )
     assert what_waits(None, "no NATS")["waits_for"] == "no NATS"
 
 
@@ -44,9 +47,9 @@ async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
     connection.read = later
     working = asyncio.create_task(agent.run())
     try:
-        await says("the log, to read it to its end")
+        await says("the initial read of the event log")
         log.set()
-        await says("its API server, to list the pods")
+        await says("the initial list of pods from the API server")
         pods.set()
         await says("")
     finally:
