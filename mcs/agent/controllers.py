@@ -10,10 +10,10 @@ from typing import Final
 
 from mcs.agent.context import AgentContext, Controller
 from mcs.agent.copies.messages import TOPIC
-from mcs.agent.copies.namespace_access import NamespaceAccess
-from mcs.agent.copies.originals import Originals
+from mcs.agent.copies.namespace_access import NamespaceAccessController
+from mcs.agent.copies.originals import ObjectResponder
 from mcs.agent.copies.shared_services import TOPIC as SERVICES
-from mcs.agent.copies.shared_services import ServiceController, ServiceOriginals
+from mcs.agent.copies.shared_services import ServiceController, ServiceResponder
 from mcs.agent.executor.executor import Executor
 from mcs.agent.feedback.feedback import Feedback
 from mcs.agent.peers.evictions import ProxyEvictor
@@ -38,7 +38,7 @@ from mcs.settings import SOURCE, TARGET
 async def open_namespaces(context: AgentContext) -> None:
     """Grant this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
     user = await whoami(context.cluster, context.clock)
-    await NamespaceAccess(context.cluster, context.clock, user).run()
+    await NamespaceAccessController(context.cluster, context.clock, user).run()
 
 
 async def run_proxy_controllers(context: AgentContext) -> None:
@@ -48,16 +48,16 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     ConfigMaps, Secrets and Services that the pods use.
     """
     feedback = Feedback(context)
-    originals = Originals(context, feedback.ledger)
+    originals = ObjectResponder(context, feedback.ledger)
     manifests = ProxyManifests(context, feedback.ledger)
-    services = ServiceOriginals(context, feedback.ledger, feedback.services, feedback.ready)
+    services = ServiceResponder(context, feedback.ledger, feedback.services, feedback.ready)
     feedback.subscribe(manifests.on_event)
     async with EndlessTasks() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(ProxyEvictor(context).run())
-        tasks.create_task(context.sealed.answer(TOPIC, originals.answer))
+        tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
         tasks.create_task(context.sealed.answer(MANIFESTS, manifests.answer))
-        tasks.create_task(context.sealed.answer(SERVICES, services.answer))
+        tasks.create_task(context.sealed.answer(SERVICES, services.handle_request))
 
 
 async def run_virtual_node_controllers(context: AgentContext) -> None:

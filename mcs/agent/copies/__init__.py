@@ -1,8 +1,8 @@
-"""ConfigMaps and Secrets follow a pod into the cluster where it runs.
+"""Copying of ConfigMaps, Secrets and Services to the cluster where a pod runs.
 
-The target asks for what its delegates use (``copy_controller``), and the source answers
-(``originals``), by confidential requests (``mcs.agent.sealed.requests``). Nothing of their
-content is in the log, in a log line or in an error (I10).
+The target requests the objects that its delegates use (`copy_controller`), and the source responds
+(`originals`). The requests are encrypted (`mcs.agent.sealed.requests`). The content of an object
+never appears in the event log, in a log line or in an error (invariant I10).
 
-Services go where the pods run that they select (``shared_services``), in the same way.
+A Service is copied in the same way to each target that runs pods it selects (`shared_services`).
 """

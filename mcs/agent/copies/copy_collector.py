@@ -1,7 +1,8 @@
-"""Finds copies of ConfigMaps and Secrets that nothing uses any more, by mark and sweep.
+"""Garbage collection of unused ConfigMap and Secret copies, by mark and sweep.
 
-A copy is deleted when two passes found no user. The next pass looks only into namespaces where a
-copy has lost its last user; now and then, one looks into all, for what earlier processes left.
+A copy is deleted after two consecutive passes have found it unused. Most passes check only the
+namespaces in which a copy has lost its last user. An occasional full pass checks all namespaces,
+to find copies that earlier agent processes left behind.
 """
 
 from __future__ import annotations
@@ -17,54 +18,68 @@ from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import ClusterError
 from mcs.kubernetes.objects.copies import KINDS
 
-EVERY_S: Final = 10.0  # between two passes
-EVERYWHERE: Final = 30  # every so many passes, all namespaces
+# The interval between two garbage collection passes.
+EVERY_S: Final = 10.0
+# One in this many passes checks all namespaces, starting with the first pass.
+FULL_PASS_EVERY: Final = 30
 
 _logger = logging.getLogger(__name__)
 
 
 class CopyCollector:
-    """Calls ``found`` with each source that has unused copies; then call ``delete_unused``."""
+    """A garbage collector for copies that no delegate uses.
+
+    `run` only finds the copies. It calls `on_unused` with the name of their source, and the worker
+    of
+    that source then calls `delete_unused`.
+    """
 
     def __init__(
         self,
         context: AgentContext,
         writer: CopyWriter,
         table: CopyTable,
-        found: Callable[[str], None],
+        on_unused: Callable[[str], None],
     ) -> None:
         self._writer = writer
         self._table = table
         self._namespaces = context.namespaces
         self._clock = context.clock
-        self._found = found
-        self._failures: dict[str, str] = {}  # the last error in each namespace, logged once
-        self._unused: dict[str, dict[CopyKey, str]] = {}  # uids of copies to delete, by source
+        self._on_unused = on_unused
+        # The last error in each namespace, so that a repeated error is logged only once.
+        self._failures: dict[str, str] = {}
+        # The uids of the copies to delete, by source.
+        self._unused: dict[str, dict[CopyKey, str]] = {}
 
     async def run(self) -> None:
-        """Look for unused copies, until cancelled."""
-        before: dict[CopyKey, str] = {}
+        """Search for unused copies periodically until cancelled."""
+        previously_unused: dict[CopyKey, str] = {}
         for number in itertools.count():
             await self._clock.sleep(EVERY_S)
-            left, self._table.left = self._table.left, set()
-            places = left if number % EVERYWHERE else self._namespaces.enabled()
+            pending, self._table.namespaces_to_collect = self._table.namespaces_to_collect, set()
+            namespaces = pending if number % FULL_PASS_EVERY else self._namespaces.enabled()
             unused = {
                 key: uid
-                for namespace in sorted(places)
-                for key, uid in (await self._uids(namespace)).items()
+                for namespace in sorted(namespaces)
+                for key, uid in (await self._list_uids(namespace)).items()
                 if not self._table.is_used(key)
             }
             for key, uid in unused.items():
-                if before.get(key) == uid:
+                # Comparing uids gives a copy that was recreated in between two passes of its own.
+                if previously_unused.get(key) == uid:
                     self._unused.setdefault(key.source, {})[key] = uid
-                    self._found(key.source)
+                    self._on_unused(key.source)
                 else:
-                    self._table.left.add(key.namespace)
-            before = unused
+                    # Check this namespace again in the next pass.
+                    self._table.namespaces_to_collect.add(key.namespace)
+            previously_unused = unused
 
     async def delete_unused(self, source: str) -> None:
-        """Delete the copies found, unless they are used again. No other write of copies of this
-        source may run meanwhile: a delegate could start that counts on them.
+        """Delete the unused copies from a source, except those that are in use again.
+
+        The caller must ensure that no other write to this source's copies runs concurrently.
+        Otherwise a
+        delegate could start with a copy that is just being deleted.
         """
         for key, uid in self._unused.pop(source, {}).items():
             if self._table.is_used(key):
@@ -72,21 +87,23 @@ class CopyCollector:
             try:
                 await self._writer.delete(key, uid)
             except ClusterError as error:
-                _logger.info("an unused copy is not deleted yet: %s", error)
-                self._table.left.add(key.namespace)
+                _logger.info("cannot delete an unused copy, will retry: %s", error)
+                self._table.namespaces_to_collect.add(key.namespace)
 
-    async def _uids(self, namespace: str) -> dict[CopyKey, str]:
-        """The uids of all copies in a namespace."""
-        found: dict[CopyKey, str] = {}
+    async def _list_uids(self, namespace: str) -> dict[CopyKey, str]:
+        """Return the uids of all copies in a namespace."""
+        uids: dict[CopyKey, str] = {}
         try:
             for kind in KINDS:
                 copies = await self._writer.list(namespace, kind)
-                found |= {key: metadata.uid for key, metadata in copies.items()}
+                uids |= {key: metadata.uid for key, metadata in copies.items()}
         except ClusterError as error:
             if self._failures.get(namespace) != str(error):
-                _logger.warning("unused copies in %s are not deleted yet: %s", namespace, error)
+                _logger.warning(
+                    "cannot search namespace %s for unused copies: %s", namespace, error
+                )
             self._failures[namespace] = str(error)
-            self._table.left.add(namespace)
+            self._table.namespaces_to_collect.add(namespace)
         else:
             self._failures.pop(namespace, None)
-        return found
+        return uids

@@ -1,10 +1,11 @@
-"""Keeps copies of the ConfigMaps and Secrets that the delegates in this target use.
+"""The controller for copies of the ConfigMaps and Secrets that delegates in this target use.
 
-Before a delegate is created, its source confirms the copies, so that a new pod never starts with
-older content than at home. While it runs, the source is asked again every ``POLL_S`` seconds. A
-copy is deleted when two passes of the collector found no delegate that runs, or will, with it.
+Before a delegate is created, its source confirms that the copies are current. A new remote pod
+therefore never starts with older content than a local pod would. While the delegate runs, the
+source is polled every `POLL_S` seconds. `CopyCollector` deletes the copies that no running or
+pending delegate uses.
 
-Each source is asked by a worker of its own: one that does not answer delays no other (I8).
+Each source has its own worker, so an unresponsive source does not delay others (invariant I8).
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
 from mcs.agent.copies.copy_collector import CopyCollector
-from mcs.agent.copies.copy_table import Copy, CopyKey, CopyTable
+from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
-from mcs.agent.copies.messages import Original, State, Wanted, together
-from mcs.agent.copies.own_objects import OwnObjects
+from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
+from mcs.agent.copies.own_objects import TargetObjects
 from mcs.agent.sealed.requests import ask_each
 from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
@@ -34,41 +35,54 @@ from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import Fields
 from mcs.runtime.workqueue import WorkQueue
 
-BATCH: Final = 500  # objects in one question, which must fit into a NATS message
-SOURCES: Final = 64  # asked at the same time
-POLL_S: Final = 20.0  # between questions about copies in use: kubelets refresh every minute
-RETRY_S: Final = 1.0  # after a source did not answer
-GRANT_S: Final = 5.0  # access to a namespace that opted in just now may take so long
-MAX_TEXT: Final = 1024  # of what a source says about an object
+# The maximum number of objects in one request, which must fit into a NATS message.
+BATCH_SIZE: Final = 500
+# The number of sources that can be polled concurrently.
+WORKERS: Final = 64
+# How often copies in use are refreshed. Kubelets update mounted volumes only about once a minute.
+POLL_S: Final = 20.0
+# The delay before a failed request to a source is retried.
+RETRY_S: Final = 1.0
+# How long permission errors are retried. After a namespace opts in, the agent's RoleBinding can
+# take this long to become effective.
+GRANT_S: Final = 5.0
+# A longer error message from a source is truncated to this many characters.
+MAX_MESSAGE_LENGTH: Final = 1024
 
 _logger = logging.getLogger(__name__)
 
 
 class CopyController:
-    """Runs with the executor of a target, which has read the log and listed all pods."""
+    """A controller that creates and refreshes the ConfigMap and Secret copies in a target.
+
+    The executor runs it after reading the log and listing all pods. Any earlier, copies that are in
+    use would appear unused.
+    """
 
     def __init__(self, context: AgentContext) -> None:
-        self._asker = context.sealed
+        self._sealed = context.sealed
         self._clock = clock = context.clock
         self._keys = context.keys
         self._notify: Callable[[str], None] = lambda _: None
         self._table = CopyTable()
         self._writer = CopyWriter(context.cluster, context.keys)
-        self._own = OwnObjects(context.cluster, context.keys)
-        self._waiting: dict[str, float] = {}  # since when each placement waits for its copies
-        self._silent: dict[str, str] = {}  # why a source does not answer
+        self._target_objects = TargetObjects(context.cluster, context.keys)
+        # The monotonic time at which each placement started waiting for its copies.
+        self._waiting_since_s: dict[str, float] = {}
+        # The last error of each unresponsive source.
+        self._source_errors: dict[str, str] = {}
         self._queue = WorkQueue(
-            self._follow, clock, name="copies", workers=SOURCES, describe=_describe
+            self._sync_source, clock, name="copies", workers=WORKERS, describe=_describe
         )
         self._collector = CopyCollector(context, self._writer, self._table, self._queue.add)
         context.pods.add_event_handler(self._on_pod)
 
     def subscribe(self, notify: Callable[[str], None]) -> None:
-        """Call ``notify`` with each placement that ``prepare`` let wait, to prepare it again."""
+        """Register a callback that receives the id of a waiting placement to `prepare` again."""
         self._notify = notify
 
     async def run(self) -> None:
-        """Keep copies up to date, until cancelled."""
+        """Keep the copies up to date until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._queue.run())
             tasks.create_task(self._collector.run())
@@ -76,17 +90,28 @@ class CopyController:
     def prepare(
         self, placement: Placement, annotations: Mapping[str, str]
     ) -> DelegateRejected | bool:
-        """Whether all copies are there that a delegate with these annotations uses. If not, they
-        are made; a rejection names what cannot be.
+        """Check the copies that a delegate needs, and request those that are not confirmed yet.
+
+        Args:
+            placement: The placement of the delegate.
+            annotations: The annotations of the delegate, one of which lists its copies.
+
+        Returns:
+            True if all copies are current, False if the delegate has to wait, or a rejection if a
+            required copy cannot be made.
         """
-        named = decoded(annotations.get(self._keys.copies, ""))
-        if not named:
+        dependencies = decoded(annotations.get(self._keys.copies, ""))
+        if not dependencies:
             return True
-        is_new = placement.id not in self._waiting
-        since_s = self._waiting.setdefault(placement.id, self._clock.monotonic())
-        copies = self._table.use(placement.id, placement.source, placement.namespace, named)
+        is_new = placement.id not in self._waiting_since_s
+        since_s = self._waiting_since_s.setdefault(placement.id, self._clock.monotonic())
+        copies = self._table.add_user(
+            placement.id, placement.source, placement.namespace, dependencies
+        )
         for copy in copies:
             copy.needed_s = max(copy.needed_s, since_s)
+        # An existing copy is not enough. The source must confirm it after this placement started
+        # waiting, because the user may have changed the original just before creating the pod.
         if any(copy.confirmed_s < since_s for copy in copies):
             if is_new:
                 self._queue.add(placement.source)
@@ -95,19 +120,19 @@ class CopyController:
                 # the source at once would therefore repeat a failing attempt without any pause.
                 self._queue.add_after(placement.source, RETRY_S)
             return False
-        for copy, each in zip(copies, named, strict=True):
-            if copy.problem and not (copy.absent and each.optional):
+        for copy, dependency in zip(copies, dependencies, strict=True):
+            if copy.problem and not (copy.absent and dependency.optional):
                 return rejections.of_dependency(placement, copy.problem)
         return True
 
-    def failure(self, placement: Placement) -> str:
-        """Why copies that a placement uses cannot be made now; empty if nothing failed."""
-        failures = (copy.failure for copy in self._table.used_by(placement.id))
-        return self._silent.get(placement.source) or next(filter(None, failures), "")
+    def get_failure(self, placement: Placement) -> str:
+        """Return why the copies for a placement cannot be made now, or "" if nothing failed."""
+        failures = (copy.failure for copy in self._table.list_used_copies(placement.id))
+        return self._source_errors.get(placement.source) or next(filter(None, failures), "")
 
     def forget(self, placement: str) -> None:
-        """A placement is over: it uses nothing."""
-        self._waiting.pop(placement, None)
+        """Release the copies of a placement that has ended."""
+        self._waiting_since_s.pop(placement, None)
         self._table.release(placement)
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -117,126 +142,158 @@ class CopyController:
         if event.after is None or phase_of(event.after).ended:
             self.forget(placement)
         elif event.before is None:
-            self._use(event.after, source, placement)
+            self._mark_used(event.after, source, placement)
 
-    def _use(self, pod: Pod, source: str, placement: str) -> None:
-        """Keep the copies that a delegate names; all of its source, if that cannot be read."""
+    def _mark_used(self, pod: Pod, source: str, placement: str) -> None:
+        """Mark the copies that a delegate's annotation lists as used.
+
+        If the annotation cannot be parsed, all copies from that source in the namespace are kept.
+        """
         metadata = pod.metadata
-        named = decoded((metadata.annotations or {}).get(self._keys.copies, ""))
-        if named:
-            self._waiting.pop(placement, None)
-            self._table.use(placement, source, metadata.namespace, named)
+        dependencies = decoded((metadata.annotations or {}).get(self._keys.copies, ""))
+        if dependencies:
+            self._waiting_since_s.pop(placement, None)
+            self._table.add_user(placement, source, metadata.namespace, dependencies)
             self._queue.add(source)
-        elif named is None:
-            self._table.use_unknown(placement, source, metadata.namespace)
+        elif dependencies is None:
+            self._table.add_user_of_all(placement, source, metadata.namespace)
             _logger.warning(
-                "the annotation %s of pod %s/%s cannot be read: copies from %s there are kept",
+                "cannot parse annotation %s of pod %s/%s: keeping the namespace's copies from %s",
                 self._keys.copies,
                 metadata.namespace,
                 metadata.name,
                 source,
             )
 
-    async def _follow(self, source: str) -> float | None:
-        """Bring the copies of one source up to date, and delete those without users."""
+    async def _sync_source(self, source: str) -> float | None:
+        """Delete the unused copies from one source, and refresh a batch of the others."""
+        # The queue never runs two workers for one source, so these deletions cannot race with the
+        # writes below.
         await self._collector.delete_unused(source)
-        asked_s, copies = self._clock.monotonic(), self._table.of(source)
-        since_s = asked_s - POLL_S
+        requested_s, copies = self._clock.monotonic(), self._table.get_source_copies(source)
+        since_s = requested_s - POLL_S
         due = [(key, copy) for key, copy in copies.items() if copy.is_due(since_s)]
-        batch = dict(sorted(due, key=lambda item: item[1].asked_s)[:BATCH])
+        # Take the least recently requested copies, so that failing ones cannot starve the rest.
+        batch = dict(sorted(due, key=lambda item: item[1].requested_s)[:BATCH_SIZE])
         if not batch:
             return POLL_S if copies else None
         try:
-            answers = await self._ask(source, batch)
+            responses = await self._fetch(source, batch)
         except Unavailable as error:
-            if self._silent.get(source) != str(error):
-                _logger.warning("%s does not send its ConfigMaps and Secrets: %s", source, error)
-            self._silent[source] = str(error)
+            if self._source_errors.get(source) != str(error):
+                _logger.warning(
+                    "cannot fetch ConfigMaps and Secrets from cluster %s: %s", source, error
+                )
+            self._source_errors[source] = str(error)
             return RETRY_S
-        self._silent.pop(source, None)
-        await together(
-            functools.partial(self._apply, asked_s),
-            zip(batch.items(), answers, strict=True),
+        self._source_errors.pop(source, None)
+        await map_concurrently(
+            functools.partial(self._apply, requested_s),
+            zip(batch.items(), responses, strict=True),
         )
         for placement in dict.fromkeys(user for copy in batch.values() for user in copy.users):
-            if placement in self._waiting:
+            if placement in self._waiting_since_s:
                 self._notify(placement)
-        progress = any(copy.confirmed_s == asked_s for copy in batch.values())
+        progress = any(copy.confirmed_s == requested_s for copy in batch.values())
         return 0.0 if progress else RETRY_S
 
-    async def _ask(self, source: str, copies: Mapping[CopyKey, Copy]) -> list[Original]:
-        """What the copies should be: as this cluster has it for itself, or as their source answers.
-        A deleted or changed copy is requested again.
+    async def _fetch(
+        self, source: str, copies: Mapping[CopyKey, CopyRecord]
+    ) -> list[ObjectResponse]:
+        """Return the desired state of each copy, in the order of `copies`.
+
+        It comes from the source, unless an object of this cluster overrides it (`TargetObjects`).
 
         Raises:
-            Unavailable: the source does not answer.
+            Unavailable: The source does not respond.
         """
         present: dict[CopyKey, Metadata] = {}
         listed = {(key.namespace, key.kind) for key, copy in copies.items() if copy.version}
-        for place in sorted(listed):
+        for scope in sorted(listed):
             try:
-                present |= await self._writer.list(*place, source)
+                present |= await self._writer.list(*scope, source)
             except ClusterError:
-                listed.discard(place)  # its copies count as unchanged
+                # Without a list, assume that these copies are unchanged.
+                listed.discard(scope)
         for key, copy in copies.items():
-            copy.asked_s = self._clock.monotonic()
-            if (key.namespace, key.kind) in listed and _identity(present.get(key)) != copy.written:
+            copy.requested_s = self._clock.monotonic()
+            if (key.namespace, key.kind) in listed and _get_revision(
+                present.get(key)
+            ) != copy.written:
+                # Another client changed or deleted the copy. Without a version in the request, the
+                # source sends the full content again.
                 copy.version = ""
-        own = await self._own.answers(copies)
-        wanted = [
-            Wanted(copy.proxy, key.namespace, key.kind, key.name, copy.version)
+        overrides = await self._target_objects.find_overrides(copies)
+        requests = [
+            ObjectRequest(copy.proxy, key.namespace, key.kind, key.name, copy.version)
             for key, copy in copies.items()
-            if key not in own
+            if key not in overrides
         ]
-        answers: list[Original] = []
-        if wanted:
-            answers = await ask_each(self._asker, source, messages.TOPIC, wanted, messages.answer)
-        others = iter(answers)
-        return [own[key] if key in own else next(others) for key in copies]
+        responses: list[ObjectResponse] = []
+        if requests:
+            responses = await ask_each(
+                self._sealed, source, messages.TOPIC, requests, messages.response_decoder
+            )
+        from_source = iter(responses)
+        return [overrides[key] if key in overrides else next(from_source) for key in copies]
 
-    async def _apply(self, asked_s: float, answered: tuple[tuple[CopyKey, Copy], Original]) -> None:
-        """Make a copy as its source has answered. One that fails is tried again."""
-        (key, copy), answer = answered
-        problem, absent = answer.text[:MAX_TEXT], answer.state is State.MISSING
+    async def _apply(
+        self,
+        requested_s: float,
+        copy_and_response: tuple[tuple[CopyKey, CopyRecord], ObjectResponse],
+    ) -> None:
+        """Write or delete one copy according to the response of its source.
+
+        A copy that is left unconfirmed here stays due, so it is requested again.
+        """
+        (key, copy), response = copy_and_response
+        problem, absent = response.text[:MAX_MESSAGE_LENGTH], response.state is ObjectStatus.MISSING
         try:
-            match answer.state:
-                case State.FOUND:
-                    written = await self._writer.write(key, content(answer.content))
+            match response.state:
+                case ObjectStatus.FOUND:
+                    written = await self._writer.write(key, content(response.content))
                     if isinstance(written, str):
                         problem = written
                     else:
-                        copy.version, copy.written = answer.version, _identity(written)
-                case State.MISSING if not copy.absent:
+                        copy.version, copy.written = response.version, _get_revision(written)
+                case ObjectStatus.MISSING if not copy.absent:
                     await self._writer.delete(key)
                     copy.version = ""
-                case State.LATER:
+                case ObjectStatus.LATER:
                     return
-                case State.UNKNOWN:
-                    copy.unknown += 1
+                case ObjectStatus.UNKNOWN:
+                    # The source may not have read the placement yet, or the proxy may be gone. The
+                    # next request names another proxy. A waiting delegate keeps waiting, and
+                    # running delegates keep the copy as it is.
+                    copy.unknown_count += 1
                     if copy.confirmed_s < copy.needed_s:
                         return
                     problem, absent = copy.problem, copy.absent
         except ClusterError as error:
             if copy.failure != str(error):
-                _logger.warning("no copy of %s %s/%s: %s", key.kind, key.namespace, key.name, error)
+                _logger.warning(
+                    "cannot copy %s %s/%s: %s", key.kind, key.namespace, key.name, error
+                )
             copy.failure = str(error)
             return
         copy.failure = ""
         if problem and not absent:
-            copy.refused_s = asked_s if copy.refused_s is None else copy.refused_s
-            if asked_s < copy.refused_s + GRANT_S:
+            # Do not reject the delegate yet, because the permission may still be propagating.
+            copy.refused_s = requested_s if copy.refused_s is None else copy.refused_s
+            if requested_s < copy.refused_s + GRANT_S:
                 return
         else:
             copy.refused_s = None
         if problem and problem != copy.problem:
             _logger.info("%s", problem)
-        copy.problem, copy.absent, copy.confirmed_s = problem, absent, asked_s
+        copy.problem, copy.absent, copy.confirmed_s = problem, absent, requested_s
         if not copy.users:
-            self._table.left.add(key.namespace)  # its last user has gone meanwhile
+            # The last user ended during the request, so the collector must check this namespace.
+            self._table.namespaces_to_collect.add(key.namespace)
 
 
-def _identity(metadata: Metadata | None) -> tuple[str, str]:
-    """What changes when an object is written or created again."""
+def _get_revision(metadata: Metadata | None) -> tuple[str, str]:
+    """Return the uid and resourceVersion, which change when an object is updated or recreated."""
     return (metadata.uid, metadata.resource_version) if metadata else ("", "")
 
 

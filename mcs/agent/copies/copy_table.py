@@ -1,4 +1,4 @@
-"""Which copies the delegates of a target use, and what is known of each copy."""
+"""The in-memory record of the copies in a target and the placements that use them."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ _NEVER: Final = float("-inf")
 
 
 class CopyKey(NamedTuple):
-    """The original of a copy: object ``name`` in cluster ``source``. The copy's namespace has the
-    same name.
+    """The identity of a copy, given as the cluster, namespace, kind and name of its original.
+
+    The copy is in the target's namespace of the same name.
     """
 
     source: str
@@ -25,88 +26,109 @@ class CopyKey(NamedTuple):
     name: str
 
     @property
-    def copy(self) -> str:
-        """The copy's name."""
+    def copy_name(self) -> str:
+        """The name of the copy in the target."""
         return copy_name(self.source, self.name)
 
 
 @dataclass(kw_only=True, slots=True)
-class Copy:
-    """What this process knows of a copy. Times are those of the clock that never jumps."""
+class CopyRecord:
+    """The state of one copy, as far as this process knows it. All times are monotonic.
 
-    users: dict[str, None] = field(default_factory=dict)  # ids of placements
-    unknown: int = 0  # how often the source did not know the user that it was asked for
-    needed_s: float = _NEVER  # a delegate must not start with content older than this
-    asked_s: float = _NEVER  # when the source was last asked
-    confirmed_s: float = _NEVER  # the source was asked then, and the copy is as it answered
-    version: str = ""  # of the original, as written into the copy
-    written: tuple[str, str] = ("", "")  # the copy's uid and resourceVersion after that
-    refused_s: float | None = None  # since when it cannot be read or written
-    failure: str = ""  # of the last attempt to write it
-    problem: str = ""  # why there is no copy
-    absent: bool = False  # because there is no original
+    Attributes:
+        users: The ids of the placements that use the copy, oldest first.
+        unknown_count: How often the source did not recognize the proxy named in a request.
+        needed_s: The copy must be confirmed at or after this time before waiting delegates can
+            start.
+        requested_s: When the object was last requested from the source.
+        confirmed_s: The time of the last request whose response was fully applied.
+        version: The version of the original that the copy contains.
+        written: The uid and resourceVersion of the copy after the last write.
+        refused_s: When reading the original or writing the copy started to be refused.
+        failure: The transient error of the last attempt to write the copy.
+        problem: Why the copy cannot be made. It becomes the message of a rejection.
+        absent: Whether the problem is a missing original, which optional references tolerate.
+    """
+
+    users: dict[str, None] = field(default_factory=dict)
+    unknown_count: int = 0
+    needed_s: float = _NEVER
+    requested_s: float = _NEVER
+    confirmed_s: float = _NEVER
+    version: str = ""
+    written: tuple[str, str] = ("", "")
+    refused_s: float | None = None
+    failure: str = ""
+    problem: str = ""
+    absent: bool = False
 
     @property
     def proxy(self) -> str:
-        """The uid of a proxy that names the original: the newest, or another one if the source did
-        not know that. Empty if there is none any more.
+        """The uid of a proxy that references the original, or "" if the copy has no users.
+
+        This is the newest user at first. Each time the source does not recognize the proxy, the
+        next older
+        user is tried.
         """
         users = tuple(self.users)
         if not users:
             return ""
-        return split_placement(users[-1 - self.unknown % len(users)])[0]
+        return split_placement(users[-1 - self.unknown_count % len(users)])[0]
 
     def is_due(self, since_s: float) -> bool:
-        """Whether to ask the source; content confirmed before ``since_s`` is too old."""
+        """Return whether to request the object again, if content before `since_s` is stale."""
         return bool(self.users) and self.confirmed_s < max(since_s, self.needed_s)
 
 
 class CopyTable:
-    """All copies by source, and their users. ``left``: namespaces in which a copy has lost its last
-    user.
+    """An index of the copies in a target, by source and by the placements that use them.
+
+    Attributes:
+        namespaces_to_collect: The namespaces in which a copy has lost its last user.
     """
 
     def __init__(self) -> None:
-        self.left: set[str] = set()
-        self._copies: defaultdict[str, dict[CopyKey, Copy]] = defaultdict(dict)
+        self.namespaces_to_collect: set[str] = set()
+        self._copies: defaultdict[str, dict[CopyKey, CopyRecord]] = defaultdict(dict)
         self._used: dict[str, tuple[CopyKey, ...]] = {}
-        self._unknown: dict[str, tuple[str, str]] = {}  # source and namespace, by placement
+        # The source and namespace of each placement whose list of copies cannot be parsed.
+        self._unparsed: dict[str, tuple[str, str]] = {}
 
-    def use(
-        self, placement: str, source: str, namespace: str, named: Iterable[Dependency]
-    ) -> tuple[Copy, ...]:
-        """Record that a placement uses copies; returns them in the order of ``named``."""
-        keys = tuple(CopyKey(source, namespace, each.kind, each.name) for each in named)
+    def add_user(
+        self, placement: str, source: str, namespace: str, dependencies: Iterable[Dependency]
+    ) -> tuple[CopyRecord, ...]:
+        """Record that a placement uses these dependencies, and return their copies in order."""
+        keys = tuple(CopyKey(source, namespace, item.kind, item.name) for item in dependencies)
         self._used[placement] = keys
-        copies = tuple(self._copies[source].setdefault(key, Copy()) for key in keys)
+        copies = tuple(self._copies[source].setdefault(key, CopyRecord()) for key in keys)
         for copy in copies:
             copy.users[placement] = None
         return copies
 
-    def use_unknown(self, placement: str, source: str, namespace: str) -> None:
+    def add_user_of_all(self, placement: str, source: str, namespace: str) -> None:
         """Record that a placement may use any copy of its source in its namespace."""
-        self._unknown[placement] = source, namespace
+        self._unparsed[placement] = source, namespace
 
     def release(self, placement: str) -> None:
-        """A placement uses no copies any more."""
-        if place := self._unknown.pop(placement, None):
-            self.left.add(place[1])
+        """Record that a placement has stopped using its copies."""
+        if scope := self._unparsed.pop(placement, None):
+            self.namespaces_to_collect.add(scope[1])
         for key in self._used.pop(placement, ()):
             copy = self._copies[key.source][key]
             copy.users.pop(placement, None)
             if not copy.users:
                 del self._copies[key.source][key]
-                self.left.add(key.namespace)
+                self.namespaces_to_collect.add(key.namespace)
 
-    def used_by(self, placement: str) -> list[Copy]:
-        """The copies that a placement uses."""
+    def list_used_copies(self, placement: str) -> list[CopyRecord]:
+        """Return the copies that a placement uses."""
         return [self._copies[key.source][key] for key in self._used.get(placement, ())]
 
-    def of(self, source: str) -> dict[CopyKey, Copy]:
-        """The copies of a source that have users."""
+    def get_source_copies(self, source: str) -> dict[CopyKey, CopyRecord]:
+        """Return the copies from a source that are in use."""
         return self._copies[source]
 
     def is_used(self, key: CopyKey) -> bool:
-        """Whether a placement uses the copy, or may do so."""
-        unknown = (key.source, key.namespace) in self._unknown.values()
-        return unknown or key in self._copies[key.source]
+        """Return whether any placement uses, or may use, the copy."""
+        may_be_used = (key.source, key.namespace) in self._unparsed.values()
+        return may_be_used or key in self._copies[key.source]

@@ -1,7 +1,8 @@
-"""Writes copies of ConfigMaps and Secrets into the target.
+"""Writing of ConfigMap and Secret copies to the API server of the target.
 
-What an API server says about a refused object may quote its content. So no error of a write leaves
-this module: only its type and the request it answers, and the words of quotas and permissions.
+When an API server refuses an object, its error message may quote the object's content. So `write`
+reports only the type of an error and the failed request. Messages about quotas and RBAC
+permissions are the exception, because they contain no content.
 """
 
 from __future__ import annotations
@@ -20,51 +21,57 @@ from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.names import Keys
 from mcs.ports import Cluster, Patch
 
-_HARMLESS: Final = ("exceeded quota", "cannot create resource", "cannot patch resource")
+# An API server message that contains one of these phrases is safe to pass on.
+_SAFE_PHRASES: Final = ("exceeded quota", "cannot create resource", "cannot patch resource")
 
 
 class CopyWriter:
-    """Creates, updates, lists and deletes copies in one cluster."""
+    """A client that creates, updates, lists and deletes copies in one cluster."""
 
     def __init__(self, cluster: Cluster, keys: Keys) -> None:
         self._cluster = cluster
         self._keys = keys
 
     async def write(self, key: CopyKey, content: Json) -> Metadata | str:
-        """Create the copy, or give it this content; returns its metadata, or why it is refused.
+        """Create or update a copy with the given content.
+
+        Returns:
+            The metadata of the copy, or a message that explains why the write was refused.
 
         Raises:
-            ClusterError: try again.
+            ClusterError: The request failed, and a retry may succeed.
         """
         manifest = copy_manifest(content, self._keys, source=key.source, name=key.name)
         kind = KINDS[key.kind]
         try:
             with contextlib.suppress(AlreadyExists):
-                made = await self._cluster.create(kind, manifest, namespace=key.namespace)
-                return made.metadata
-            found = await self._read_copy(key)
-            if found is None:
+                written = await self._cluster.create(kind, manifest, namespace=key.namespace)
+                return written.metadata
+            existing = await self._read_copy(key)
+            if existing is None:
                 return (
-                    f"{key.kind} {key.copy} in namespace {key.namespace} is not a copy of mcs: "
-                    "delete it in the target, or rename the original"
+                    f"{key.kind} {key.copy_name} in namespace {key.namespace} "
+                    "is not managed by mcs: delete it in the target, or rename the original"
                 )
             with contextlib.suppress(Invalid):
-                patch = copy_patch(manifest, found)
-                made = await self._cluster.patch(
-                    kind, key.copy, patch, namespace=key.namespace, type=Patch.STRATEGIC
+                patch = copy_patch(manifest, existing)
+                written = await self._cluster.patch(
+                    kind, key.copy_name, patch, namespace=key.namespace, type=Patch.STRATEGIC
                 )
-                return made.metadata
-            # An immutable one, or a Secret of another type: as its original, it is made anew.
-            await self._delete_unchanged(key, found)
-            made = await self._cluster.create(kind, manifest, namespace=key.namespace)
+                return written.metadata
+            # The patch is invalid if the copy is immutable or the Secret's type has changed. The
+            # original must have been recreated, so recreate the copy too.
+            await self._delete_unchanged(key, existing)
+            written = await self._cluster.create(kind, manifest, namespace=key.namespace)
         except (Forbidden, Invalid) as error:
-            harmless = any(words in error.message for words in _HARMLESS)
-            reason = error.message if harmless else type(error).__name__
-            return f"the copy of {key.kind} {key.name} is refused: {reason}"
+            is_safe = any(phrase in error.message for phrase in _SAFE_PHRASES)
+            reason = error.message if is_safe else type(error).__name__
+            return f"the target refused the copy of {key.kind} {key.name}: {reason}"
         except ClusterError as error:
-            answer = f" (HTTP {error.code})" if error.code else ""
-            raise type(error)(f"no copy was written{answer}", where=error.where) from None
-        return made.metadata
+            status = f" (HTTP {error.code})" if error.code else ""
+            # `from None` keeps the original message out of tracebacks.
+            raise type(error)(f"cannot write the copy{status}", where=error.where) from None
+        return written.metadata
 
     async def delete(self, key: CopyKey, uid: str = "") -> None:
         """Delete the copy, unless the target has taken it over or it has another ``uid``.
@@ -73,39 +80,45 @@ class CopyWriter:
             ClusterError: The request failed, or the copy has just changed. Try again.
         """
         with contextlib.suppress(NotFound):
-            found = await self._read_copy(key)
-            if found is not None and uid in {"", found.uid}:
-                await self._delete_unchanged(key, found)
+            existing = await self._read_copy(key)
+            if existing is not None and uid in {"", existing.uid}:
+                await self._delete_unchanged(key, existing)
 
     async def list(self, namespace: str, kind: str, source: str = "") -> dict[CopyKey, Metadata]:
-        """The copies of a kind, of all sources or of one. Raises ClusterError."""
+        """Return the metadata of the copies of one kind in a namespace, optionally for one source.
+
+        Raises:
+            ClusterError: The objects cannot be listed.
+        """
         labels = f"{self._keys.source}={source}" if source else self._keys.source
         try:
             listed = await self._cluster.list(KINDS[kind], namespace=namespace, labels=labels)
         except (Forbidden, NotFound):
-            if kind == CLAIM_TEMPLATE:  # an older Kubernetes, or older manifests: there are none
+            # An older Kubernetes lacks this kind, and older mcs manifests grant no access to it. In
+            # both cases, no such copies exist.
+            if kind == CLAIM_TEMPLATE:
                 return {}
             raise
-        found = {}
+        copies = {}
         for item in listed.items:
             origin = (item.metadata.labels or {})[self._keys.source]
             name = (item.metadata.annotations or {}).get(self._keys.copy_of, "")
             key = CopyKey(origin, namespace, kind, name)
-            if item.metadata.name == key.copy:
-                found[key] = item.metadata
-        return found
+            if item.metadata.name == key.copy_name:
+                copies[key] = item.metadata
+        return copies
 
     async def _read_copy(self, key: CopyKey) -> Metadata | None:
         """Return the metadata of the copy, or None if the object belongs to the target."""
-        found = await self._cluster.read(KINDS[key.kind], key.copy, namespace=key.namespace)
-        metadata = msgspec.convert(found["metadata"], ManagedMetadata)
+        existing = await self._cluster.read(KINDS[key.kind], key.copy_name, namespace=key.namespace)
+        metadata = msgspec.convert(existing["metadata"], ManagedMetadata)
         return metadata if is_copy(metadata, self._keys, source=key.source, name=key.name) else None
 
-    async def _delete_unchanged(self, key: CopyKey, found: Metadata) -> None:
+    async def _delete_unchanged(self, key: CopyKey, existing: Metadata) -> None:
         await self._cluster.delete(
             KINDS[key.kind],
-            key.copy,
+            key.copy_name,
             namespace=key.namespace,
-            uid=found.uid,
-            resource_version=found.resource_version,
+            uid=existing.uid,
+            resource_version=existing.resource_version,
         )

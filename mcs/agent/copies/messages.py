@@ -1,4 +1,8 @@
-"""What a target asks about ConfigMaps and Secrets, and what the source answers."""
+"""The messages with which a target requests ConfigMaps and Secrets from a source.
+
+Agents of different versions exchange these messages, so the topic, the order of fields and the
+enum values must not change.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +19,16 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 TOPIC: Final = "dependency"
-TOGETHER: Final = 16  # objects in transfer, of 1 MiB each
+# The number of objects that are read or written concurrently. Each can be as large as 1 MiB.
+MAX_CONCURRENT_OBJECTS: Final = 16
 
 
-class Wanted(msgspec.Struct, frozen=True, array_like=True):
-    """An object that the delegate of ``proxy`` (a uid) uses. ``version``: the one that the target
-    has, if any.
+class ObjectRequest(msgspec.Struct, frozen=True, array_like=True):
+    """A target's request for one object that a delegate uses.
+
+    Attributes:
+        proxy: The uid of a proxy that references the object, which authorizes the request.
+        version: The version that the target already has, or "" if it has none.
     """
 
     proxy: str
@@ -30,37 +38,51 @@ class Wanted(msgspec.Struct, frozen=True, array_like=True):
     version: str = ""
 
 
-class State(IntEnum):
-    """What the source answers about an object."""
+class ObjectStatus(IntEnum):
+    """The outcome of a request for one object.
 
-    SAME = 0  # the target has the present version
-    FOUND = 1  # here is its content
-    MISSING = 2  # it does not exist, or stays in its cluster
-    UNREADABLE = 3  # the source's agent may not read it
-    LATER = 4  # the answer is full: ask again
-    UNKNOWN = 5  # no proxy placed there names it, as far as the source has read the log
+    Attributes:
+        SAME: The target already has the current version.
+        FOUND: The response contains the object's content.
+        MISSING: The object does not exist, or must not leave its cluster.
+        UNREADABLE: The source's agent has no permission to read the object.
+        LATER: The object could not be included this time and must be requested again.
+        UNKNOWN: As far as the source has read the log, no proxy placed in the target references the
+            object.
+    """
+
+    SAME = 0
+    FOUND = 1
+    MISSING = 2
+    UNREADABLE = 3
+    LATER = 4
+    UNKNOWN = 5
 
 
-class Original(msgspec.Struct, frozen=True, array_like=True):
-    """The answer about one object. ``text``: why it is not there."""
+class ObjectResponse(msgspec.Struct, frozen=True, array_like=True):
+    """A source's response for one requested object.
 
-    state: State
+    Attributes:
+        text: Why the object is missing or unreadable.
+    """
+
+    state: ObjectStatus
     version: str = ""
     content: Json = {}
     text: str = ""
 
 
-async def together(work: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
-    """The results of ``work`` for each item, at most ``TOGETHER`` at the same time."""
-    gate = asyncio.Semaphore(TOGETHER)
+async def map_concurrently(work: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
+    """Call `work` on all items with limited concurrency, and return the results in order."""
+    semaphore = asyncio.Semaphore(MAX_CONCURRENT_OBJECTS)
 
-    async def one(item: T) -> R:
-        async with gate:
+    async def run_one(item: T) -> R:
+        async with semaphore:
             return await work(item)
 
-    return await asyncio.gather(*map(one, items))
+    return await asyncio.gather(*map(run_one, items))
 
 
-question: Final = msgspec.msgpack.Decoder(list[Wanted])
-answer: Final = msgspec.msgpack.Decoder(list[Original])
+request_decoder: Final = msgspec.msgpack.Decoder(list[ObjectRequest])
+response_decoder: Final = msgspec.msgpack.Decoder(list[ObjectResponse])
 encode: Final = msgspec.msgpack.Encoder().encode

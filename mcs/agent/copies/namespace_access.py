@@ -1,8 +1,8 @@
-"""Gives the agent access to ConfigMaps and Secrets in namespaces that opted in, and nowhere else.
+"""RoleBindings that limit the agent's access to ConfigMaps and Secrets to opted-in namespaces.
 
-The manifests have the ClusterRole ``mcs-copies`` and no binding of it. The agent binds itself to
-it in each labelled namespace, and removes the binding with the label. An admission policy refuses
-its bindings in all other namespaces, so a stolen token does not reach further either.
+The manifests define the ClusterRole `mcs-copies` but do not bind it. The agent binds the role to
+itself in each labeled namespace, and deletes the binding when the label is removed. An admission
+policy denies such bindings in all other namespaces, so a stolen token cannot gain more access.
 """
 
 from __future__ import annotations
@@ -22,16 +22,17 @@ from mcs.runtime.informers.namespaces import NamespaceInformer
 from mcs.runtime.retry import retry
 from mcs.runtime.workqueue import WorkQueue
 
-GROUP: Final = "rbac.authorization.k8s.io"
-BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{GROUP}/v1")
+RBAC_GROUP: Final = "rbac.authorization.k8s.io"
+BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1")
 RETRY_S: Final = 2.0
-FORBIDDEN_S: Final = 300.0  # after a refusal: nothing tells when the right is there
+# The retry delay after a Forbidden error. No event announces that a permission was granted.
+FORBIDDEN_RETRY_S: Final = 300.0
 
 _logger = logging.getLogger(__name__)
 
 
-class NamespaceAccess:
-    """Keeps a RoleBinding for ``user`` in each namespace that opted in."""
+class NamespaceAccessController:
+    """A controller that maintains a RoleBinding for `user` in each namespace that opted in."""
 
     def __init__(self, cluster: Cluster, clock: Clock, user: str) -> None:
         self._cluster = cluster
@@ -48,12 +49,12 @@ class NamespaceAccess:
         )
 
     async def run(self) -> None:
-        """Bind and unbind, until cancelled."""
+        """Create and delete RoleBindings until cancelled."""
         listed = await retry(
             lambda: self._cluster.list(BINDINGS, fields=f"metadata.name={COPIES_ROLE}"),
             self._clock,
             on=ClusterError,
-            what=f"the bindings of {COPIES_ROLE} (is `mcs manifests agent` applied?)",
+            what=f"cannot list {COPIES_ROLE} RoleBindings (was `mcs manifests agent` applied?)",
             wait_s=RETRY_S,
             max_wait_s=60.0,
         )
@@ -66,30 +67,35 @@ class NamespaceAccess:
         if after is not None:
             self._queue.add(after.metadata.name)
         elif before is not None:
-            self._bound.discard(before.metadata.name)  # the binding has gone with the namespace
+            # The RoleBinding was deleted together with its namespace.
+            self._bound.discard(before.metadata.name)
 
     async def _reconcile(self, namespace: str) -> float | None:
-        known = self._namespaces.get(namespace)
-        wanted = known is not None and takes_delegates(known)
-        if known is not None and known.metadata.deletion_timestamp is not None:
+        cached = self._namespaces.get(namespace)
+        wanted = cached is not None and takes_delegates(cached)
+        if cached is not None and cached.metadata.deletion_timestamp is not None:
             wanted = False
         if wanted == (namespace in self._bound):
             return None
         try:
             if wanted:
                 with contextlib.suppress(AlreadyExists):
-                    await self._cluster.create(BINDINGS, self._binding(), namespace=namespace)
+                    await self._cluster.create(BINDINGS, self._build_binding(), namespace=namespace)
                 self._bound.add(namespace)
             else:
                 with contextlib.suppress(NotFound):
                     await self._cluster.delete(BINDINGS, COPIES_ROLE, namespace=namespace)
                 self._bound.discard(namespace)
         except Forbidden as error:
-            _logger.warning("%s; apply `mcs manifests agent` again", error)
-            return FORBIDDEN_S
+            _logger.warning(
+                "cannot update the RoleBinding in %s (%s): apply `mcs manifests agent` again",
+                namespace,
+                error,
+            )
+            return FORBIDDEN_RETRY_S
         return None
 
-    def _binding(self) -> Json:
-        role = {"apiGroup": GROUP, "kind": "ClusterRole", "name": COPIES_ROLE}
-        user = {"apiGroup": GROUP, "kind": "User", "name": self._user}
+    def _build_binding(self) -> Json:
+        role = {"apiGroup": RBAC_GROUP, "kind": "ClusterRole", "name": COPIES_ROLE}
+        user = {"apiGroup": RBAC_GROUP, "kind": "User", "name": self._user}
         return {"metadata": {"name": COPIES_ROLE}, "roleRef": role, "subjects": [user]}

@@ -1,7 +1,7 @@
-"""Answers targets that ask for the ConfigMaps and Secrets of this cluster's proxies.
+"""The source's side of copying, which serves ConfigMaps and Secrets to targets.
 
-A target gets only what a proxy that was placed there names in its own namespace: what the proxy's
-containers may read anyway.
+A target receives an object only if a proxy that is placed in that target references it, in the
+proxy's own namespace. The containers of that pod could read the object anyway.
 """
 
 from __future__ import annotations
@@ -11,17 +11,21 @@ from typing import Final, cast
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
-from mcs.agent.copies.messages import Original, State, Wanted, together
+from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
 from mcs.errors import BadManifest, Forbidden, Invalid, NotFound
 from mcs.kubernetes.objects.copies import KINDS, TOKEN_TYPE, content, with_copies
 from mcs.kubernetes.pods.user_pod import user_pod
 from mcs.projections.ledger import Ledger
 
-ANSWER_BYTES: Final = 4 * 1024 * 1024  # both sides have an answer in memory
+# The soft size limit of one response, which both agents hold in memory.
+MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 
 
-class Originals:
-    """Reads objects of this cluster; ``ledger`` has the placements of its proxies."""
+class ObjectResponder:
+    """A handler for the requests of targets for the ConfigMaps and Secrets of this cluster.
+
+    `ledger` holds the placements of this cluster's proxies, which authorize the requests.
+    """
 
     def __init__(self, context: AgentContext, ledger: Ledger) -> None:
         self._name = context.name
@@ -29,89 +33,103 @@ class Originals:
         self._keys = context.keys
         self._pods = context.pods
         self._ledger = ledger
-        self._named: dict[str, frozenset[tuple[str, str]]] = {}  # kind and name, by proxy
+        # A cache of the kinds and names that each proxy references, by proxy uid.
+        self._references: dict[str, frozenset[tuple[str, str]]] = {}
 
-    async def answer(self, asker: str, question: bytes) -> bytes:
-        """Answer a list of ``Wanted`` by one of ``Original``.
+    async def handle_request(self, requester: str, payload: bytes) -> bytes:
+        """Return an encoded list with one `ObjectResponse` for each encoded `ObjectRequest`.
 
         Raises:
-            ClusterError: the API server does not answer.
+            ClusterError: A request to the API server failed.
         """
-        wanted = messages.question.decode(question)
-        self._named = {uid: self._named[uid] for uid in self._named if uid in self._pods.proxies}
-        concerned = {item for item in wanted if self._concerns(asker, item)}
-        versions = await self._versions(concerned)
+        requests = messages.request_decoder.decode(payload)
+        self._references = {
+            uid: self._references[uid] for uid in self._references if uid in self._pods.proxies
+        }
+        authorized = {item for item in requests if self._is_authorized(requester, item)}
+        versions = await self._list_versions(authorized)
         size = 0
 
-        async def original(item: Wanted) -> Original:
+        async def respond(item: ObjectRequest) -> ObjectResponse:
             nonlocal size
-            if item not in concerned:
-                return Original(State.UNKNOWN)
+            if item not in authorized:
+                return ObjectResponse(ObjectStatus.UNKNOWN)
             if (
                 item.version
                 and versions.get((item.namespace, item.kind, item.name)) == item.version
             ):
-                return Original(State.SAME)
-            if size > ANSWER_BYTES:
-                return Original(State.LATER)
-            found = await self._read(item)
-            size += len(messages.encode(found))
-            return found
+                return ObjectResponse(ObjectStatus.SAME)
+            if size > MAX_RESPONSE_BYTES:
+                return ObjectResponse(ObjectStatus.LATER)
+            response = await self._read(item)
+            size += len(messages.encode(response))
+            return response
 
-        return messages.encode(await together(original, wanted))
+        return messages.encode(await map_concurrently(respond, requests))
 
-    async def _versions(self, wanted: Iterable[Wanted]) -> dict[tuple[str, str, str], str]:
-        """The versions of all objects beside those that the target has: one small list for each
-        namespace and kind, in place of one request for each object.
+    async def _list_versions(
+        self, requests: Iterable[ObjectRequest]
+    ) -> dict[tuple[str, str, str], str]:
+        """Return the current versions of the objects that the target already has a copy of.
+
+        One list request for each namespace and kind replaces one get request for each object. The
+        result
+        therefore includes the other objects of those namespaces and kinds.
         """
-        found = {}
+        versions = {}
         for namespace, kind in sorted(
-            {(each.namespace, each.kind) for each in wanted if each.version}
+            {(request.namespace, request.kind) for request in requests if request.version}
         ):
             try:
                 listed = await self._cluster.list(KINDS[kind], namespace=namespace)
             except Forbidden:
-                continue  # each is read by itself
+                # Without permission to list them, the objects are read individually.
+                continue
             for item in listed.items:
                 metadata = item.metadata
-                found[namespace, kind, metadata.name] = _version(
+                versions[namespace, kind, metadata.name] = _format_version(
                     metadata.uid, metadata.resource_version
                 )
-        return found
+        return versions
 
-    def _concerns(self, asker: str, item: Wanted) -> bool:
-        """Whether a proxy that was placed in cluster ``asker`` names the object."""
+    def _is_authorized(self, requester: str, item: ObjectRequest) -> bool:
+        """Return whether a proxy that is placed in the requesting cluster references the object."""
         proxy, latest = self._pods.proxies.get(item.proxy), self._ledger.latest(item.proxy)
         if proxy is None or proxy.metadata.namespace != item.namespace:
             return False
-        if latest is None or latest.target != asker or not latest.live:
+        if latest is None or latest.target != requester or not latest.live:
             return False
-        if item.proxy not in self._named:
+        if item.proxy not in self._references:
             try:
-                _, named = with_copies(user_pod(proxy, self._keys).spec, self._name)
+                _, dependencies = with_copies(user_pod(proxy, self._keys).spec, self._name)
             except BadManifest:
                 return False
-            self._named[item.proxy] = frozenset((each.kind, each.name) for each in named)
-        return (item.kind, item.name) in self._named[item.proxy]
+            self._references[item.proxy] = frozenset(
+                (request.kind, request.name) for request in dependencies
+            )
+        return (item.kind, item.name) in self._references[item.proxy]
 
-    async def _read(self, item: Wanted) -> Original:
-        what = f'{item.kind} "{item.name}"'
-        where = f"in namespace {item.namespace} of {self._name}"
+    async def _read(self, item: ObjectRequest) -> ObjectResponse:
+        subject = f'{item.kind} "{item.name}"'
+        location = f"in namespace {item.namespace} of {self._name}"
         try:
-            found = await self._cluster.read(KINDS[item.kind], item.name, namespace=item.namespace)
-        except (NotFound, Invalid):  # Invalid: nothing can have this name
-            return Original(State.MISSING, text=f"{what} does not exist {where}")
+            manifest = await self._cluster.read(
+                KINDS[item.kind], item.name, namespace=item.namespace
+            )
+        # The API server returns Invalid for a name that no object can have.
+        except (NotFound, Invalid):
+            return ObjectResponse(ObjectStatus.MISSING, text=f"{subject} does not exist {location}")
         except Forbidden as error:
-            text = f"the agent of {self._name} cannot read {what} {where}: {error.message}"
-            return Original(State.UNREADABLE, text=text)
-        if found.get("type") == TOKEN_TYPE:
-            text = f"{what} {where} is a service-account token, which stays in its cluster"
-            return Original(State.MISSING, text=text)
-        metadata = cast(dict[str, str], found["metadata"])
-        version = _version(metadata["uid"], metadata["resourceVersion"])
-        return Original(State.FOUND, version=version, content=content(found))
+            text = f"the agent of {self._name} cannot read {subject} {location}: {error.message}"
+            return ObjectResponse(ObjectStatus.UNREADABLE, text=text)
+        if manifest.get("type") == TOKEN_TYPE:
+            text = f"{subject} {location} is a service-account token, which mcs never copies"
+            return ObjectResponse(ObjectStatus.MISSING, text=text)
+        metadata = cast(dict[str, str], manifest["metadata"])
+        version = _format_version(metadata["uid"], metadata["resourceVersion"])
+        return ObjectResponse(ObjectStatus.FOUND, version=version, content=content(manifest))
 
 
-def _version(uid: str, resource_version: str) -> str:
-    """Identifies the content of an object, also if it was deleted and created again."""
+def _format_version(uid: str, resource_version: str) -> str:
+    """Return a version string that changes when an object is updated or recreated."""
     return f"{uid}/{resource_version}"

@@ -1,7 +1,8 @@
-"""What each cluster has for itself under one name, such as the authority of its mesh.
+"""Objects that differ in every cluster, such as the CA certificate of a service mesh.
 
-Containers in this target reach its own API server and Services, so they need its own authorities.
-A copy then has the content of the object here, and not that of its source.
+A delegate connects to the API server and Services of its target, so it needs the target's CA
+certificates. The copy of such an object gets the content of the target's object with the same
+name, instead of the content from the source.
 """
 
 from __future__ import annotations
@@ -10,8 +11,8 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
-from mcs.agent.copies.copy_table import Copy, CopyKey
-from mcs.agent.copies.messages import Original, State
+from mcs.agent.copies.copy_table import CopyKey, CopyRecord
+from mcs.agent.copies.messages import ObjectResponse, ObjectStatus
 from mcs.errors import ClusterError, Forbidden
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.objects.copies import KINDS, content
@@ -19,68 +20,83 @@ from mcs.kubernetes.objects.dependencies import CONFIG_MAP
 from mcs.names import Keys
 from mcs.ports import Cluster
 
-NAMES: Final = frozenset({"istio-ca-root-cert", "istio-ca-crl", "openshift-service-ca.crt"})
-"""Istio and OpenShift write these ConfigMaps into every namespace, without a mark."""
+CA_BUNDLE_NAMES: Final = frozenset(
+    {"istio-ca-root-cert", "istio-ca-crl", "openshift-service-ca.crt"}
+)
+"""The ConfigMaps that Istio and OpenShift write into every namespace without a marker."""
 
-MARKS: Final = frozenset(
+CA_BUNDLE_MARKERS: Final = frozenset(
     {
-        "trust.cert-manager.io/bundle",  # a label of trust-manager
-        "config.openshift.io/inject-trusted-cabundle",  # a label
-        "service.beta.openshift.io/inject-cabundle",  # an annotation
+        # trust-manager sets this label on the bundles that it distributes.
+        "trust.cert-manager.io/bundle",
+        # OpenShift injects a CA bundle into ConfigMaps with this label or the annotation below.
+        "config.openshift.io/inject-trusted-cabundle",
+        "service.beta.openshift.io/inject-cabundle",
     }
 )
-_LATER: Final = Original(State.LATER)
+"""Label and annotation keys that mark a ConfigMap as a CA bundle of its cluster."""
+_LATER: Final = ObjectResponse(ObjectStatus.LATER)
 
 
-class OwnObjects:
-    """ConfigMaps and Secrets of this cluster that take the place of those with the same name in a
-    source.
-    """
+class TargetObjects:
+    """The ConfigMaps and Secrets of this target that override a source's of the same name."""
 
     def __init__(self, cluster: Cluster, keys: Keys) -> None:
         self._cluster = cluster
         self._keys = keys
 
-    async def answers(self, copies: Mapping[CopyKey, Copy]) -> dict[CopyKey, Original]:
-        """What this cluster has for some of the copies, as a source would answer."""
-        places = {(key.namespace, key.kind) for key in copies}
-        listed = dict(zip(places, await asyncio.gather(*map(self._list, places)), strict=True))
-        found = {}
+    async def find_overrides(
+        self, copies: Mapping[CopyKey, CopyRecord]
+    ) -> dict[CopyKey, ObjectResponse]:
+        """Return responses for the copies that this cluster overrides, in the source's format."""
+        scopes = {(key.namespace, key.kind) for key in copies}
+        listed = dict(zip(scopes, await asyncio.gather(*map(self._list, scopes)), strict=True))
+        overrides = {}
         for key, copy in copies.items():
-            here = listed[key.namespace, key.kind]
-            if here is None:
-                found[key] = _LATER
-            elif version := here.get(key.name):
+            versions = listed[key.namespace, key.kind]
+            if versions is None:
+                # An override may exist, so the content from the source must not be used yet.
+                overrides[key] = _LATER
+            elif version := versions.get(key.name):
                 same = version == copy.version
-                found[key] = Original(State.SAME) if same else await self._read(key, version)
-        return found
+                overrides[key] = (
+                    ObjectResponse(ObjectStatus.SAME) if same else await self._read(key, version)
+                )
+        return overrides
 
-    async def _list(self, place: tuple[str, str]) -> dict[str, str] | None:
-        """The version of each such object in a namespace, by name; None: not known now."""
-        namespace, kind = place
+    async def _list(self, scope: tuple[str, str]) -> dict[str, str] | None:
+        """Return the versions of a namespace's overriding objects by name, or None on failure."""
+        namespace, kind = scope
         try:
             items = (await self._cluster.list(KINDS[kind], namespace=namespace)).items
         except Forbidden:
-            return {}  # no copy can be written either, which is reported
+            # Writing the copy will be forbidden too, and that error is reported to the user.
+            return {}
         except ClusterError:
             return None
         return {
             item.metadata.name: f"{item.metadata.uid}/{item.metadata.resource_version}"
             for item in items
-            if self._is_own(kind, item.metadata)
+            if self._is_override(kind, item.metadata)
         }
 
-    def _is_own(self, kind: str, metadata: Metadata) -> bool:
-        """Whether pods of other clusters get this object: Secrets only if somebody says so."""
+    def _is_override(self, kind: str, metadata: Metadata) -> bool:
+        """Return whether delegates get this object instead of the one from their source.
+
+        A Secret qualifies only if it has the explicit mcs label.
+        """
         labels = metadata.labels or {}
         if self._keys.own in labels:
             return True
-        marks = {*labels, *(metadata.annotations or {})}
-        return kind == CONFIG_MAP and (metadata.name in NAMES or not MARKS.isdisjoint(marks))
+        markers = {*labels, *(metadata.annotations or {})}
+        return kind == CONFIG_MAP and (
+            metadata.name in CA_BUNDLE_NAMES or not CA_BUNDLE_MARKERS.isdisjoint(markers)
+        )
 
-    async def _read(self, key: CopyKey, version: str) -> Original:
+    async def _read(self, key: CopyKey, version: str) -> ObjectResponse:
         try:
-            found = await self._cluster.read(KINDS[key.kind], key.name, namespace=key.namespace)
-        except ClusterError:  # it changes just now
+            manifest = await self._cluster.read(KINDS[key.kind], key.name, namespace=key.namespace)
+        # The object may have been deleted since it was listed.
+        except ClusterError:
             return _LATER
-        return Original(State.FOUND, version=version, content=content(found))
+        return ObjectResponse(ObjectStatus.FOUND, version=version, content=content(manifest))

@@ -1,9 +1,11 @@
-"""Services exist in each target where pods run that they select.
+"""Copying of Services to each target that runs pods they select.
 
-A target asks each source whose delegates run here, again and again: a Service may come later than
-its pods, and change. The source answers with all Services that select pods placed there. The target
-writes those, and deletes what it wrote before and is not among them. What it has under the same
-name for itself stays as it is, and so does a copy that the target has taken over.
+A target polls each source whose delegates it runs, because a Service can be created after its pods
+and can change. The source responds with all Services that select pods placed in that target. The
+target writes those Services and deletes its earlier copies that are not in the response.
+
+The target's own Services are never changed, even if they have the same name. The same applies to
+a copy that another client in the target has taken over.
 """
 
 from __future__ import annotations
@@ -37,8 +39,10 @@ from mcs.runtime.log_fields import Fields
 from mcs.runtime.workqueue import WorkQueue
 
 TOPIC: Final = "services"
-SOURCES: Final = 64  # asked at the same time
-SOON_S: Final = 0.2  # after a delegate was created: of many, one question is enough
+# The number of sources that can be polled concurrently.
+WORKERS: Final = 64
+# The delay between a change and the next sync, so that a burst of delegates causes one request.
+SOON_S: Final = 0.2
 POLL_S: Final = 20.0
 # Each copy takes a cluster IP and a name. The limit for one source in one namespace grows with its
 # pods, because tools such as Kubeflow and JupyterHub create a Service for each pod.
@@ -48,27 +52,30 @@ COPIES_PER_POD: Final = 4
 _logger = logging.getLogger(__name__)
 
 
-class Place(NamedTuple):
-    """Namespace and name of a Service."""
+class ServiceKey(NamedTuple):
+    """The namespace and name of a Service."""
 
     namespace: str
     name: str
 
 
-class Shared(msgspec.Struct, frozen=True, array_like=True):
-    """A Service that selects pods which run in the asker's cluster."""
+class SharedService(msgspec.Struct, frozen=True, array_like=True):
+    """A Service that selects pods in the requesting target, as it is sent between agents."""
 
     namespace: str
     name: str
     spec: ServiceSpec
 
 
-_shared: Final = msgspec.msgpack.Decoder(list[Shared])
+_services_decoder: Final = msgspec.msgpack.Decoder(list[SharedService])
 
 
-class ServiceOriginals:
-    """Answers by the ``services`` of this cluster; ``ledger`` has the placements of its proxies.
-    Before ``ready``, both may lack some, and a target would delete what its pods still use.
+class ServiceResponder:
+    """A handler for the requests of targets for the Services that select their delegates.
+
+    It responds only after `ready` is set. Until then, `services` and `ledger` may be incomplete,
+    and a
+    target would delete Services that its pods still use.
     """
 
     def __init__(
@@ -83,26 +90,27 @@ class ServiceOriginals:
         self._services = services
         self._ready = ready
 
-    async def answer(self, asker: str, _question: bytes) -> bytes:
-        """The Services that select proxies placed in cluster ``asker``, as a list of ``Shared``."""
+    async def handle_request(self, requester: str, _payload: bytes) -> bytes:
+        """Return the encoded list of Services that select proxies placed in `requester`."""
         await self._ready.wait()
-        pods: defaultdict[str, list[Mapping[str, str]]] = defaultdict(list)  # labels, by namespace
-        for placement in self._ledger.living.get(asker, ()):
+        # The labels of the proxies that are placed in the requesting cluster, by namespace.
+        pods: defaultdict[str, list[Mapping[str, str]]] = defaultdict(list)
+        for placement in self._ledger.living.get(requester, ()):
             placed = self._ledger.placements[placement]
             proxy = self._pods.proxies.get(placed.uid)
             if proxy is not None and placed.holds:
                 pods[proxy.metadata.namespace].append(proxy.metadata.labels or {})
         return msgspec.msgpack.encode(
             [
-                Shared(namespace, name, spec)
+                SharedService(namespace, name, spec)
                 for namespace, labels in pods.items()
                 for name, spec in self._services.selecting_any(namespace, labels)
             ]
         )
 
 
-class _Known(NamedTuple):
-    """A Service of this cluster; ``source`` is empty unless it is a copy."""
+class _CachedService(NamedTuple):
+    """The cached fields of a Service in this cluster. `source` is "" unless it is a copy."""
 
     uid: str
     resource_version: str
@@ -112,7 +120,7 @@ class _Known(NamedTuple):
 
 
 class ServiceController:
-    """Keeps copies of Services in a target."""
+    """A controller that maintains the copies of Services in a target."""
 
     def __init__(self, context: AgentContext) -> None:
         self._name = context.name
@@ -123,30 +131,37 @@ class ServiceController:
         self._recorder = context.recorder
         self._keys = context.keys
         self._running: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        """Namespaces of the delegates that run, or will, by source and placement."""
-        self._silent: dict[str, str] = {}  # why a source does not answer
-        self._warned: defaultdict[str, set[Place]] = defaultdict(set)  # by source
+        """The namespace of each running or pending delegate, by source and placement id."""
+        # The last error of each unresponsive source.
+        self._source_errors: dict[str, str] = {}
+        # The Services for which a warning was already recorded, by source.
+        self._warned: defaultdict[str, set[ServiceKey]] = defaultdict(set)
         self._services = Informer(
-            context.cluster, SERVICES, context.clock, keep=self._known, on_change=self._on_service
+            context.cluster,
+            SERVICES,
+            context.clock,
+            keep=self._to_cached,
+            on_change=self._on_service,
         )
         self._queue = WorkQueue(
-            self._follow, context.clock, name="services", workers=SOURCES, describe=_describe
+            self._sync_source, context.clock, name="services", workers=WORKERS, describe=_describe
         )
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Keep them, until cancelled."""
+        """Keep the copies of Services up to date until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._services.run())
             await self._pods.synced.wait()
             await self._services.synced.wait()
-            for source in {*self._running, *(each.source for each in self._copies().values())}:
+            # Include sources that have copies but no delegates, to delete what earlier agents left.
+            for source in {*self._running, *(copy.source for copy in self._get_copies().values())}:
                 self._queue.add(source)
             await self._queue.run()
 
-    def _known(self, service: Service) -> _Known:
+    def _to_cached(self, service: Service) -> _CachedService:
         metadata = service.metadata
-        return _Known(
+        return _CachedService(
             uid=metadata.uid,
             resource_version=metadata.resource_version,
             source=copied_from(service, self._keys),
@@ -154,19 +169,19 @@ class ServiceController:
             has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
         )
 
-    def _on_service(self, _before: _Known | None, after: _Known | None) -> None:
+    def _on_service(self, _before: _CachedService | None, after: _CachedService | None) -> None:
         # Sources with delegates are polled. For any other source, this is the only retry of a
         # deletion that conflicted with a harmless change.
         if after is not None and after.source and not self._running[after.source]:
             self._queue.add_after(after.source, SOON_S)
 
-    def _copies(self, source: str = "") -> dict[Place, _Known]:
-        """The copies from one source, or from all."""
+    def _get_copies(self, source: str = "") -> dict[ServiceKey, _CachedService]:
+        """Return the copies from one source, or from all sources if `source` is empty."""
         return {
-            Place(namespace, name): known
+            ServiceKey(namespace, name): cached
             for namespace, named in self._services.objects.items()
-            for name, known in named.items()
-            if known.source and source in ("", known.source)
+            for name, cached in named.items()
+            if cached.source and source in ("", cached.source)
         }
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -180,136 +195,157 @@ class ServiceController:
             running[placement] = event.after.metadata.namespace
             self._queue.add_after(source, SOON_S)
 
-    async def _follow(self, source: str) -> float | None:
-        """Bring the copies from one source up to date."""
+    async def _sync_source(self, source: str) -> float | None:
+        """Create, update and delete the copies from one source."""
         namespaces = set(self._running[source].values())
         try:
-            wanted = await self._wanted(source) if namespaces else {}
+            wanted = await self._fetch_services(source) if namespaces else {}
         except Unavailable as error:
-            if self._silent.get(source) != str(error):
-                _logger.warning("%s does not send its Services: %s", source, error)
-            self._silent[source] = str(error)
+            if self._source_errors.get(source) != str(error):
+                _logger.warning("cannot fetch Services from cluster %s: %s", source, error)
+            self._source_errors[source] = str(error)
             return POLL_S
-        self._silent.pop(source, None)
-        copies = self._copies(source)
+        self._source_errors.pop(source, None)
+        copies = self._get_copies(source)
         self._warned[source] &= wanted.keys() | copies.keys()
         allowed = self._select_allowed(source, wanted, copies)
-        for place, known in copies.items():
-            if place not in allowed:
-                await self._delete(place, known)
-        for place, spec in wanted.items():
-            if place in allowed and place.namespace in namespaces:
-                await self._write(source, place, spec)
+        for key, cached in copies.items():
+            if key not in allowed:
+                await self._delete(key, cached)
+        for key, spec in wanted.items():
+            if key in allowed and key.namespace in namespaces:
+                await self._write(source, key, spec)
         return POLL_S if namespaces else None
 
     def _select_allowed(
-        self, source: str, wanted: Mapping[Place, ServiceSpec], copies: Mapping[Place, _Known]
-    ) -> set[Place]:
+        self,
+        source: str,
+        wanted: Mapping[ServiceKey, ServiceSpec],
+        copies: Mapping[ServiceKey, _CachedService],
+    ) -> set[ServiceKey]:
         """Return the Services that may be copied, and warn about the others."""
         pods, counts = Counter(self._running[source].values()), Counter[str]()
         allowed = set()
         # Existing copies come first, so that a new Service never displaces one that is in use.
-        for place in sorted(wanted, key=lambda place: (place not in copies, place)):
-            if is_reserved_name(place.name):
-                why = "its name is reserved, because pods use it to find the API server. Rename it"
-                self._warn(source, place, wanted[place], why)
+        for key in sorted(wanted, key=lambda key: (key not in copies, key)):
+            if is_reserved_name(key.name):
+                reason = (
+                    "its name is reserved, because pods use it to find the API server. Rename it"
+                )
+                self._warn(source, key, wanted[key], reason)
                 continue
-            limit = BASE_COPIES + COPIES_PER_POD * pods[place.namespace]
-            counts[place.namespace] += 1
-            if counts[place.namespace] <= limit:
-                allowed.add(place)
-            elif counts[place.namespace] == limit + 1:
-                why = (
+            limit = BASE_COPIES + COPIES_PER_POD * pods[key.namespace]
+            counts[key.namespace] += 1
+            if counts[key.namespace] <= limit:
+                allowed.add(key)
+            elif counts[key.namespace] == limit + 1:
+                reason = (
                     f"the pods of {source} in this namespace have reached the limit of {limit} "
                     "copied Services. Select them with fewer Services"
                 )
-                self._warn(source, place, wanted[place], why)
+                self._warn(source, key, wanted[key], reason)
         return allowed
 
-    async def _wanted(self, source: str) -> dict[Place, ServiceSpec]:
-        """What the source shares with this cluster. Raises Unavailable."""
-        answer = await self._sealed.ask(source, TOPIC, b"")
+    async def _fetch_services(self, source: str) -> dict[ServiceKey, ServiceSpec]:
+        """Fetch the Services that a source shares with this cluster.
+
+        Raises:
+            Unavailable: The source does not respond, or its response is malformed.
+        """
+        response = await self._sealed.ask(source, TOPIC, b"")
         try:
-            shared = _shared.decode(answer)
+            shared = _services_decoder.decode(response)
         except msgspec.DecodeError as error:
-            raise NoAnswer("its answer is unreadable") from error
-        found = {}
-        for each in shared:
-            if spec := portable(each.spec):
-                found[Place(each.namespace, each.name)] = narrowed(spec, source, self._keys)
-        return found
+            raise NoAnswer("the response is malformed") from error
+        specs = {}
+        for service in shared:
+            if spec := portable(service.spec):
+                specs[ServiceKey(service.namespace, service.name)] = narrowed(
+                    spec, source, self._keys
+                )
+        return specs
 
-    async def _write(self, source: str, place: Place, spec: ServiceSpec) -> None:
-        known = self._services.objects.get(place.namespace, {}).get(place.name)
-        if known is None:
-            await self._create(source, place, spec)
-        elif known.source != source:
-            own = known.spec.selector if known.spec else None
-            why = "it has a Service of that name for other pods. Rename one of the two"
-            self._warn(source, place, spec, why, but=own)
-        elif known.spec is None or known.spec.cluster_ip != spec.cluster_ip:
+    async def _write(self, source: str, key: ServiceKey, spec: ServiceSpec) -> None:
+        cached = self._services.objects.get(key.namespace, {}).get(key.name)
+        if cached is None:
+            await self._create(source, key, spec)
+        elif cached.source != source:
+            own_selector = cached.spec.selector if cached.spec else None
+            reason = "a Service with that name already selects other pods. Rename one of the two"
+            self._warn(source, key, spec, reason, existing_selector=own_selector)
+        elif cached.spec is None or cached.spec.cluster_ip != spec.cluster_ip:
             # The cluster IP is immutable, so the next pass creates the copy again.
-            if await self._delete(place, known):
+            if await self._delete(key, cached):
                 self._queue.add_after(source, SOON_S)
-        elif known.spec != spec or not known.has_last_applied:
-            manifest = copy_manifest(place.name, spec, source, self._keys)
-            version = known.resource_version
-            patch = copy_patch(manifest, known.spec, uid=known.uid, resource_version=version)
+        elif cached.spec != spec or not cached.has_last_applied:
+            manifest = copy_manifest(key.name, spec, source, self._keys)
+            version = cached.resource_version
+            patch = copy_patch(manifest, cached.spec, uid=cached.uid, resource_version=version)
             try:
-                await self._cluster.patch(SERVICES, place.name, patch, namespace=place.namespace)
+                await self._cluster.patch(SERVICES, key.name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
-                pass  # the informer will show it
-            except (Forbidden, Invalid) as error:  # as in ``_create``
-                self._warn(source, place, spec, error.message)
+                # The cache is stale. The next sync uses the Service that the informer reports.
+                pass
+            # A refusal applies to this Service only, so it must not abort the sync of the others.
+            except (Forbidden, Invalid) as error:
+                self._warn(source, key, spec, error.message)
 
-    async def _create(self, source: str, place: Place, spec: ServiceSpec) -> None:
-        manifest = copy_manifest(place.name, spec, source, self._keys)
+    async def _create(self, source: str, key: ServiceKey, spec: ServiceSpec) -> None:
+        manifest = copy_manifest(key.name, spec, source, self._keys)
         try:
-            await self._cluster.create(SERVICES, manifest, namespace=place.namespace)
+            await self._cluster.create(SERVICES, manifest, namespace=key.namespace)
         except AlreadyExists:
-            pass  # the informer will show it
-        except (Forbidden, Invalid) as error:  # by a quota or policy, which concerns no other one
-            self._warn(source, place, spec, error.message)
+            # The cache is stale. The next sync uses the Service that the informer reports.
+            pass
+        # A quota or policy refused this Service. That must not abort the sync of the others.
+        except (Forbidden, Invalid) as error:
+            self._warn(source, key, spec, error.message)
 
-    async def _delete(self, place: Place, known: _Known) -> bool:
-        """Delete a copy; False if that is refused."""
+    async def _delete(self, key: ServiceKey, cached: _CachedService) -> bool:
+        """Delete a copy unless it has changed. Return False if the deletion is forbidden."""
         try:
             await self._cluster.delete(
                 SERVICES,
-                place.name,
-                namespace=place.namespace,
-                uid=known.uid,
-                resource_version=known.resource_version,
+                key.name,
+                namespace=key.namespace,
+                uid=cached.uid,
+                resource_version=cached.resource_version,
             )
         except (NotFound, Conflict):
-            pass  # the informer will show it
-        except Forbidden as error:  # as in a namespace that takes delegates no longer
-            if place not in self._warned[known.source]:
-                self._warned[known.source].add(place)
-                _logger.warning("the copy of Service %s remains: %s", "/".join(place), error)
+            # The Service has changed or is gone. The informer will report its new state.
+            pass
+        # This happens, for example, after the namespace has stopped accepting delegates.
+        except Forbidden as error:
+            if key not in self._warned[cached.source]:
+                self._warned[cached.source].add(key)
+                _logger.warning("cannot delete the copy of Service %s: %s", "/".join(key), error)
             return False
         return True
 
     def _warn(
         self,
         source: str,
-        place: Place,
+        key: ServiceKey,
         spec: ServiceSpec,
-        why: str,
-        but: Mapping[str, str] | None = None,
+        reason: str,
+        existing_selector: Mapping[str, str] | None = None,
     ) -> None:
-        """Say once why there is no copy, on a delegate that the Service selects. ``but``: those
-        with these labels do without.
+        """Record one warning Event that explains why a Service is missing or outdated.
+
+        The Event is attached to a delegate that the Service selects. Delegates that match
+        `existing_selector` are skipped, because the target's own Service already selects them.
         """
-        for placement in self._running[source] if place not in self._warned[source] else ():
+        for placement in self._running[source] if key not in self._warned[source] else ():
             pod = self._pods.delegates.get(placement)
-            if pod is None or pod.metadata.namespace != place.namespace:
+            if pod is None or pod.metadata.namespace != key.namespace:
                 continue
             labels = pod.metadata.labels or {}
-            if selects(spec.selector or {}, labels) and not (but and selects(but, labels)):
-                self._warned[source].add(place)
-                state = "is out of date" if place in self._copies(source) else "does not exist"
-                message = f"Service {place.name} {state} in cluster {self._name}: {why}"
+            if selects(spec.selector or {}, labels) and not (
+                existing_selector and selects(existing_selector, labels)
+            ):
+                self._warned[source].add(key)
+                state = "is out of date" if key in self._get_copies(source) else "does not exist"
+                message = f"Service {key.name} {state} in cluster {self._name}: {reason}"
                 self._recorder.warn(pod, "ServiceNotCopied", message)
                 return
 

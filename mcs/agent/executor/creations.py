@@ -211,7 +211,7 @@ class DelegateCreator:
         if isinstance(prepared, DelegateRejected):
             return prepared
         if not prepared:
-            failure = self.copies.failure(placement)
+            failure = self.copies.get_failure(placement)
             return Blocked(
                 "its ConfigMaps and Secrets are being copied",
                 PATIENCE_S,

@@ -21,7 +21,7 @@ from contextlib import AsyncExitStack
 from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
-from mcs.agent.copies.shared_services import Place
+from mcs.agent.copies.shared_services import ServiceKey
 from mcs.agent.gateway.clients import Clients
 from mcs.agent.gateway.pod_connections import Pace, connect, join
 from mcs.agent.gateway.slices import ServiceSlices
@@ -112,9 +112,9 @@ class ServiceGateway:
         self._pace = Pace(context.clock, RATE)
         self._pods: defaultdict[str, dict[str, _Remote]] = defaultdict(dict)  # by namespace, uid
         self._ways: dict[Way, str] = {}  # why each cannot be used; empty: it can
-        self._listening: dict[Place, _Listening] = {}
+        self._listening: dict[ServiceKey, _Listening] = {}
         self._left = set[int]()  # ports by which nodes may still connect to what an agent served
-        self._offered = set[Place]()  # Services whose slice is written
+        self._offered = set[ServiceKey]()  # Services whose slice is written
         self._queue = WorkQueue(self._follow, context.clock, name="gateway", workers=WORKERS)
         self._slices = ServiceSlices(context, self._queue.add)
         self._trying = WorkQueue(self._try, context.clock, name="gateway ways", workers=WORKERS)
@@ -146,7 +146,7 @@ class ServiceGateway:
     def on_service(self, service: Served) -> None:
         """A Service changed."""
         if self._servers is not None:
-            self._queue.add_after(Place(service.namespace, service.name), SOON_S)
+            self._queue.add_after(ServiceKey(service.namespace, service.name), SOON_S)
 
     def unready(self, proxy: Pod, target: str) -> Condition | None:
         """The condition ``Ready`` of a proxy that is ready in ``target``, while a Service that
@@ -155,7 +155,7 @@ class ServiceGateway:
         namespace = proxy.metadata.namespace
         why = self._ways.get(Way(namespace, target))
         for name in self._services.selecting(proxy):
-            place = Place(namespace, name)
+            place = ServiceKey(namespace, name)
             ports = self._services.objects[namespace][name].spec.ports or ()
             if self._servers is None:
                 return unreachable(name, target, join_networks(target))
@@ -196,10 +196,10 @@ class ServiceGateway:
             and phase_of(pod) is Phase.RUNNING
         )
 
-    def _served(self, place: Place) -> Served | None:
+    def _served(self, place: ServiceKey) -> Served | None:
         return self._services.objects.get(place.namespace, {}).get(place.name)
 
-    def _ports(self, place: Place) -> tuple[ServicePort, ...]:
+    def _ports(self, place: ServiceKey) -> tuple[ServicePort, ...]:
         """The ports of a Service that the gateway can serve."""
         served = self._served(place)
         return forwarded(served.spec) if served else ()
@@ -210,14 +210,14 @@ class ServiceGateway:
             if selects(served.spec.selector or {}, pod.metadata.labels or {}):
                 yield served
 
-    def _selected(self, place: Place) -> Iterator[_Remote]:
+    def _selected(self, place: ServiceKey) -> Iterator[_Remote]:
         """The pods elsewhere that a Service selects."""
         if served := self._served(place):
             for each in self._pods.get(place.namespace, {}).values():
                 if selects(served.spec.selector or {}, each.pod.metadata.labels or {}):
                     yield each
 
-    def _able(self, place: Place) -> list[_Remote]:
+    def _able(self, place: ServiceKey) -> list[_Remote]:
         """Those that can take a connection."""
         pods = self._selected(place) if self._ports(place) else ()
         return [
@@ -264,7 +264,7 @@ class ServiceGateway:
         for each in pods:
             self._changed(each.pod.metadata.uid)
 
-    async def _follow(self, place: Place) -> float | None:
+    async def _follow(self, place: ServiceKey) -> float | None:
         """Offer the gateway to a Service while it reaches one of its pods."""
         pods = [*self._selected(place)]
         if self._ports(place):
@@ -286,7 +286,7 @@ class ServiceGateway:
             self._tell(pods)
         return None
 
-    async def _offer(self, place: Place) -> bool:
+    async def _offer(self, place: ServiceKey) -> bool:
         """Listen for a Service, and write its slice."""
         assert self._servers is not None, "else no pod is known"
         service = self._services.objects[place.namespace][place.name]
@@ -301,7 +301,7 @@ class ServiceGateway:
         spec = slice_spec(self._servers.address, listening.ports)
         return await self._slices.offer(place, service.uid, spec)
 
-    async def _listen(self, place: Place, ports: tuple[ServicePort, ...]) -> _Listening:
+    async def _listen(self, place: ServiceKey, ports: tuple[ServicePort, ...]) -> _Listening:
         """Listen on a port for each of the Service's. Raises BadSettings."""
         assert self._servers is not None, "as in ``_offer``"
         async with AsyncExitStack() as stack:
@@ -313,12 +313,12 @@ class ServiceGateway:
             self._listening[place] = _Listening(numbers, stack.pop_all())
         return self._listening[place]
 
-    async def _stop(self, place: Place) -> None:
+    async def _stop(self, place: ServiceKey) -> None:
         if listening := self._listening.pop(place, None):
             await listening.stack.aclose()
 
     async def _accept(
-        self, place: Place, port: ServicePort, client: Connection, address: str
+        self, place: ServiceKey, port: ServicePort, client: Connection, address: str
     ) -> None:
         """Pass a client's connection on to one of the pods, in turn. Raises Unavailable."""
         able = self._able(place)

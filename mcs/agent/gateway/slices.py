@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.agent.copies.shared_services import Place
+from mcs.agent.copies.shared_services import ServiceKey
 from mcs.errors import AlreadyExists, Conflict, NotFound
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.objects.gateway_slices import (
@@ -24,7 +24,7 @@ from mcs.runtime.informers.informer import Informer
 
 
 class _Known(NamedTuple):
-    place: Place  # of its Service
+    place: ServiceKey  # of its Service
     uid: str
     spec: EndpointSlice
 
@@ -32,7 +32,7 @@ class _Known(NamedTuple):
 class ServiceSlices:
     """``changed`` is called with the Service of each slice that appears, changes or goes."""
 
-    def __init__(self, context: AgentContext, changed: Callable[[Place], None]) -> None:
+    def __init__(self, context: AgentContext, changed: Callable[[ServiceKey], None]) -> None:
         def notify(before: _Known | None, after: _Known | None) -> None:
             if known := after or before:
                 changed(known.place)
@@ -52,7 +52,7 @@ class ServiceSlices:
         """Follow them, until cancelled."""
         await self._informer.run()
 
-    async def offer(self, place: Place, service: str, spec: EndpointSlice) -> bool:
+    async def offer(self, place: ServiceKey, service: str, spec: EndpointSlice) -> bool:
         """Give a Service, whose uid is ``service``, its slice; False: it changes just now."""
         manifest, known = slice_manifest(place.name, service, spec), self._known(place)
         if known is None:
@@ -72,7 +72,7 @@ class ServiceSlices:
                 return False
         return True
 
-    async def withdraw(self, place: Place) -> None:
+    async def withdraw(self, place: ServiceKey) -> None:
         """Delete the slice of a Service, if it has one."""
         if known := self._known(place):
             name = slice_name(place.name)
@@ -88,11 +88,11 @@ class ServiceSlices:
             for port in known.spec.ports or ()
         }
 
-    def _known(self, place: Place) -> _Known | None:
+    def _known(self, place: ServiceKey) -> _Known | None:
         return self._informer.objects.get(place.namespace, {}).get(slice_name(place.name))
 
 
 def _known(found: EndpointSlice) -> _Known:
     meta = found.metadata
-    place = Place(meta.namespace, meta.name.removesuffix(f"-{GATEWAY}"))
+    place = ServiceKey(meta.namespace, meta.name.removesuffix(f"-{GATEWAY}"))
     return _Known(place, meta.uid, msgspec.structs.replace(found, metadata=Metadata()))

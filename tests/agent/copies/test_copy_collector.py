@@ -19,11 +19,11 @@ async def test_a_namespace_without_access_is_reported_once(caplog):
 
     member.cluster.before = refuse
     table = CopyTable()
-    table.left.add("default")
+    table.namespaces_to_collect.add("default")
     writer = CopyWriter(member.cluster, KEYS)
     collector = CopyCollector(member.context(), writer, table, lambda _: None)
     async with running(member.namespaces, collector):
         await eventually(lambda: lists > 3)
 
     warnings = [each.getMessage() for each in caplog.records if each.levelname == "WARNING"]
-    assert warnings == ["unused copies in default are not deleted yet: no access"]
+    assert warnings == ["cannot search namespace default for unused copies: no access"]

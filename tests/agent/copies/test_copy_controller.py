@@ -8,7 +8,7 @@ import pytest
 
 from mcs.agent.copies import copy_controller
 from mcs.agent.copies.messages import TOPIC
-from mcs.agent.copies.originals import Originals
+from mcs.agent.copies.originals import ObjectResponder
 from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import Busy, Forbidden, NotFound
@@ -57,7 +57,7 @@ class Source(Member):
         super().__init__(log, name)
         self.sealed = sealed(log, name)
         self.ledger = PlacementLedger.of_source(self.connection, name)
-        self.originals = Originals(self.context(), self.ledger.ledger)
+        self.originals = ObjectResponder(self.context(), self.ledger.ledger)
         self.manifests = ProxyManifests(self.context(), self.ledger.ledger)
         self.questions = 0
 
@@ -68,7 +68,7 @@ class Source(Member):
 
     async def _answer(self, asker, question):
         self.questions += 1
-        return await self.originals.answer(asker, question)
+        return await self.originals.handle_request(asker, question)
 
     async def put(self, kind, name="app", namespace="default", **fields):
         manifest = {"metadata": {"name": name}, **fields}
@@ -287,7 +287,7 @@ async def test_copies_stay_while_a_delegate_has_a_list_that_cannot_be_read(caplo
         metadata["labels"] = metadata["labels"] | {KEYS.proxy_uid: "u-newer"}
         metadata["annotations"] = metadata["annotations"] | {KEYS.copies: '{"of": "tomorrow"}'}
         await pair.target.cluster.create(PODS, newer | {"metadata": metadata}, namespace="default")
-        await eventually(lambda: "pod default/newer cannot be read" in caplog.text)
+        await eventually(lambda: "of pod default/newer: keeping" in caplog.text)
 
         await pair.withdraw(first)
         await asyncio.sleep(0.2)
@@ -350,7 +350,7 @@ async def test_objects_of_the_target_are_neither_read_nor_changed():
         await pair.source.put(CONFIG, data={"a": "1"})
         placed = await pair.source.place(env(CONFIG, "app"))
 
-        assert "is not a copy of mcs" in (await pair.rejection()).message
+        assert "is not managed by mcs" in (await pair.rejection()).message
         assert await pair.copy(CONFIG) == {"data": {"a": "own"}}
         assert await pair.target.pod(placed.delegate) is None
 
@@ -453,7 +453,7 @@ async def test_a_silent_source_delays_only_its_own_pods_i8():
 
 
 async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, caplog):
-    monkeypatch.setattr(copy_controller, "BATCH", 1)
+    monkeypatch.setattr(copy_controller, "BATCH_SIZE", 1)
     pair = Pair()
 
     def refuse(request):
@@ -465,12 +465,12 @@ async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, c
         for name in ("bad", "good"):
             await pair.source.put(CONFIG, name)
         waiting = await pair.source.place(env(CONFIG, "bad"))
-        await eventually(lambda: "no copy of ConfigMap default/bad" in caplog.text)
+        await eventually(lambda: "cannot copy ConfigMap default/bad" in caplog.text)
         placed = await pair.source.place(env(CONFIG, "good"), name="b")
         await eventually(lambda: pair.target.pod(placed.delegate))
         assert await pair.target.pod(waiting.delegate) is None
 
-    assert caplog.text.count("no copy of ConfigMap default/bad") == 1
+    assert caplog.text.count("cannot copy ConfigMap default/bad") == 1
 
 
 @pytest.mark.parametrize("error", [Busy("later"), Forbidden("not yet", code=403)])
@@ -507,7 +507,7 @@ async def test_a_refused_copy_is_explained_without_its_content_i10(caplog):
         await pair.source.place(env(SECRET, "app"))
         event = await pair.rejection()
 
-    assert event.message == "the copy of Secret app is refused: Forbidden"
+    assert event.message == "the target refused the copy of Secret app: Forbidden"
     assert HIDDEN not in caplog.text
 
 
@@ -535,13 +535,15 @@ async def test_a_target_gets_only_what_the_pods_placed_there_name(wanted):
         ok = {"proxy": placed.uid, "namespace": "default", "kind": SECRET, "name": "app"}
 
         async def ask(asker, **fields):
-            question = messages.encode([messages.Wanted(**fields)])
-            (answer,) = messages.answer.decode(await pair.source.originals.answer(asker, question))
+            question = messages.encode([messages.ObjectRequest(**fields)])
+            (answer,) = messages.response_decoder.decode(
+                await pair.source.originals.handle_request(asker, question)
+            )
             return answer.state
 
-        assert await ask("c2", **ok) is messages.State.FOUND
-        assert await ask("c3", **ok) is messages.State.UNKNOWN
-        assert await ask("c2", **ok | wanted) is messages.State.UNKNOWN
+        assert await ask("c2", **ok) is messages.ObjectStatus.FOUND
+        assert await ask("c3", **ok) is messages.ObjectStatus.UNKNOWN
+        assert await ask("c2", **ok | wanted) is messages.ObjectStatus.UNKNOWN
 
 
 async def _equals(found, expected):

@@ -31,10 +31,12 @@ class Copy:
 
     async def change_metadata(self, metadata):
         kind, patch = KINDS[self.key.kind], {"metadata": metadata}
-        await self.cluster.patch(kind, self.key.copy, patch, namespace="default")
+        await self.cluster.patch(kind, self.key.copy_name, patch, namespace="default")
 
     async def read(self):
-        return await self.cluster.read(KINDS[self.key.kind], self.key.copy, namespace="default")
+        return await self.cluster.read(
+            KINDS[self.key.kind], self.key.copy_name, namespace="default"
+        )
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
@@ -50,7 +52,7 @@ async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(kind, t
     await copy.writer.delete(copy.key, created.uid)
 
     assert await copy.read() == owned
-    assert "is not a copy of mcs" in refusal
+    assert "is not managed by mcs" in refusal
 
 
 async def test_a_label_that_another_controller_applied_is_no_takeover():

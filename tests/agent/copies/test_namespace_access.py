@@ -1,7 +1,7 @@
 """The agent's access to ConfigMaps and Secrets follows the label of namespaces."""
 
 from mcs.agent.copies import namespace_access
-from mcs.agent.copies.namespace_access import BINDINGS, NamespaceAccess
+from mcs.agent.copies.namespace_access import BINDINGS, NamespaceAccessController
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NAMESPACES
 from tests.support.members import Log, Member, running, settled
@@ -17,7 +17,7 @@ async def bound(member):
 
 
 def access(member):
-    return NamespaceAccess(member.cluster, member.clock, "agent")
+    return NamespaceAccessController(member.cluster, member.clock, "agent")
 
 
 async def test_access_comes_and_goes_with_the_label():
@@ -36,7 +36,7 @@ async def test_access_comes_and_goes_with_the_label():
 
 
 async def test_a_missing_right_is_reported_and_delays_no_other_namespace(caplog, monkeypatch):
-    monkeypatch.setattr(namespace_access, "FORBIDDEN_S", 0.01)
+    monkeypatch.setattr(namespace_access, "FORBIDDEN_RETRY_S", 0.01)
     member = Member(Log(), "c1")
 
     def refuse(request):

@@ -6,7 +6,7 @@ import contextlib
 import msgspec
 import pytest
 
-from mcs.agent.copies.shared_services import TOPIC, ServiceController, ServiceOriginals
+from mcs.agent.copies.shared_services import TOPIC, ServiceController, ServiceResponder
 from mcs.errors import Forbidden, NotFound
 from mcs.kubernetes.kinds import LAST_APPLIED, PODS, SERVICES
 from mcs.runtime.informers.services import ServiceInformer
@@ -27,7 +27,7 @@ class Cluster(Source):
         self.services = ServiceInformer(self.cluster, self.clock, lambda _: None)
         self.ready = asyncio.Event()
         self.ready.set()
-        self.shared = ServiceOriginals(
+        self.shared = ServiceResponder(
             self.context(), self.ledger.ledger, self.services, self.ready
         )
 
@@ -35,7 +35,7 @@ class Cluster(Source):
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(super().run())
             tasks.create_task(self.services.run())
-            tasks.create_task(self.sealed.answer(TOPIC, self.shared.answer))
+            tasks.create_task(self.sealed.answer(TOPIC, self.shared.handle_request))
 
     async def serve(self, name="train", **spec):
         manifest = {"metadata": {"name": name}, "spec": HEADLESS | spec}
@@ -157,7 +157,9 @@ async def test_what_a_target_has_of_that_name_is_never_touched(metadata):
 
         assert await pair.service() == before
         assert shown.reason == "ServiceNotCopied"
-        assert "Service train does not exist in cluster c2: it has a Service" in shown.message
+        assert (
+            "Service train does not exist in cluster c2: a Service with that name" in shown.message
+        )
         await pair.end(placed)
         await settled()
         assert await pair.service() == before
