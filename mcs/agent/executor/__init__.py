@@ -1,1 +1,1 @@
-"""The executor: creates and deletes delegate pods in a target cluster, as the log decides."""
+"""The executor, which creates, updates and deletes delegates as the scheduler decides."""

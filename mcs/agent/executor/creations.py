@@ -1,9 +1,11 @@
-"""Creates delegates, and tracks the create requests of this process until their outcome is known.
+"""Creation of delegates, including the tracking of create requests with an unknown outcome.
 
-A create request without an answer may still take effect, for as long as the API server works on a
-request. Until its outcome is known, nothing is reported of its placement: neither a rejection nor
-that it was never created. Sending the request again settles it, since the pod's name is the same;
-if the delegate is no longer wanted, only waiting does.
+A create request that got no response can still take effect until the API server times it out.
+While its outcome is unknown, the executor reports neither a rejection nor that the delegate was
+never created. Either report would let the scheduler start a second delegate (invariant I1).
+
+Sending the request again resolves the uncertainty, because the pod name is the same. If the
+delegate is not wanted anymore, the executor has to wait for the timeout instead.
 """
 
 from __future__ import annotations
@@ -16,8 +18,8 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
 from mcs.agent.executor.delays import PATIENCE_S
-from mcs.agent.executor.delegate_sets import DelegateSets
-from mcs.agent.executor.references import check_priority_class, closed_reference
+from mcs.agent.executor.delegate_sets import DelegateSetController
+from mcs.agent.executor.references import check_priority_class, check_references
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.peers.manifests import ManifestReader, delegate_of
 from mcs.decisions import rejections
@@ -36,87 +38,97 @@ from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import placement_fields
 from mcs.runtime.pod_writes import key_of, patch_pod
 
-SETTLE_S: Final = 65.0  # an API server ends a request after 60 s (--request-timeout)
-VIEW_S: Final = 10.0  # a created pod that no watch showed for so long is looked up
-BLOCKED_S: Final = 1.0  # before retrying a name that another placement's delegate has
+# How long a request without a response can still take effect. An API server aborts a request after
+# 60 seconds by default (`--request-timeout`).
+SETTLE_S: Final = 65.0
+# How long to wait for the watch to report a write before checking the pod directly.
+VIEW_S: Final = 10.0
+# The retry delay for a creation that is blocked, for example by an older pod of the same name.
+BLOCKED_S: Final = 1.0
 
 
-class Blocked(NamedTuple):
-    """What keeps a delegate from being created, and the seconds after which to look again; None:
-    whoever has what it waits for adds it to the queue. ``fault``: what its user should know if that
-    lasts.
+class CreationBlocker(NamedTuple):
+    """The reason why a delegate cannot be created yet.
+
+    Attributes:
+        reason: The text that `/debug/placements` shows.
+        retry_after_s: When to reconcile again. None if the awaited event requeues the placement.
+        user_message: The text to report to the user if the delay persists, or "" to report nothing.
     """
 
-    why: str
-    again_s: float | None
-    fault: str = ""
+    reason: str
+    retry_after_s: float | None
+    user_message: str = ""
 
 
-Outcome = DelegateRejected | Blocked | float
-"""A rejection to report, or what is in the way, or the seconds after which to reconcile again."""
+CreationOutcome = DelegateRejected | CreationBlocker | float
+"""The result of a creation attempt: a rejection, a blocker, or the seconds until the next check."""
 
 _logger = logging.getLogger(__name__)
 
 
-def describe(placement: Placement) -> str:
-    """A placement's delegate for log messages: ``delegate default/c1-default-a of c1``."""
+def describe_delegate(placement: Placement) -> str:
+    """Format a delegate for log messages, such as `delegate default/c1-default-a of c1`."""
     return f"delegate {placement.namespace}/{placement.delegate} of {placement.source}"
 
 
 class CreateTracker:
-    """The state of each create request of this process, by placement id."""
+    """The state of each pod create request that this process has sent, by placement id."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._states: dict[str, Creation] = {}
-        self._unanswered: dict[str, float] = {}  # when the last one without an answer was sent
+        # The monotonic time at which the latest request without a response failed.
+        self._unanswered: dict[str, float] = {}
 
-    def state(self, placement: str) -> Creation:
-        """What is known of a placement's create request."""
+    def get_state(self, placement: str) -> Creation:
+        """Return the state of the create request for a placement."""
         return self._states.get(placement, Creation.NONE)
 
     def assume_unanswered(self, placement: str) -> None:
-        """An earlier process may have sent a create and stopped before the answer."""
-        self.sent(placement)
-        self.unanswered(placement)
+        """Record that a previous agent may have sent a create request that is still in flight."""
+        self.mark_sent(placement)
+        self.mark_unanswered(placement)
 
-    def sent(self, placement: str) -> None:
-        """A create is about to be sent."""
+    def mark_sent(self, placement: str) -> None:
+        """Record that a create request is about to be sent."""
         self._states[placement] = Creation.OPEN
 
-    def unanswered(self, placement: str) -> None:
-        """No answer came; the watch may have shown the delegate meanwhile."""
+    def mark_unanswered(self, placement: str) -> None:
+        """Record that a request got no response, unless the watch already reported the pod."""
         if self._states.get(placement) is Creation.OPEN:
             self._unanswered[placement] = self._clock.monotonic()
 
-    def created(self, placement: str) -> None:
-        """The delegate exists."""
+    def mark_created(self, placement: str) -> None:
+        """Record that the delegate exists."""
         self._states[placement] = Creation.MADE
         self._unanswered.pop(placement, None)
 
-    def vanished(self, placement: str) -> None:
-        """The delegate existed, and is gone."""
+    def mark_vanished(self, placement: str) -> None:
+        """Record that the delegate was created but disappeared before the watch reported it."""
         self._states[placement] = Creation.LOST
         self._unanswered.pop(placement, None)
 
-    def refused(self, placement: str) -> None:
-        """The API server refused the request. That counts as not sent, unless an earlier request is
-        unanswered or has taken effect.
+    def mark_refused(self, placement: str) -> None:
+        """Record that the API server refused a request.
+
+        A refused request counts as never sent, unless an earlier request is unanswered or has
+        succeeded.
         """
         if self.state(placement) is Creation.OPEN and placement not in self._unanswered:
             self._states.pop(placement, None)
 
     def forget(self, placement: str) -> None:
-        """Drop all that is known of a placement's requests."""
+        """Drop the request state of a placement."""
         self._states.pop(placement, None)
         self._unanswered.pop(placement, None)
 
     def is_unanswered(self, placement: str) -> bool:
-        """Whether a request went without an answer and its outcome is still unknown."""
+        """Return whether a request got no response and its outcome is still unknown."""
         return placement in self._unanswered
 
-    def remaining_s(self, placement: str) -> float:
-        """Seconds for which an unanswered request may still take effect; 0 if there is none."""
+    def get_remaining_s(self, placement: str) -> float:
+        """Return for how many seconds an unanswered request can still take effect, or 0."""
         sent_s = self._unanswered.get(placement)
         if sent_s is None:
             return 0.0
@@ -124,77 +136,93 @@ class CreateTracker:
 
 
 class DelegateCreator:
-    """Sends create requests and settles their outcome. The executor runs its parts."""
+    """The part of the executor that creates delegates and resolves uncertain create requests.
+
+    The executor runs the background tasks of `manifests`, `copies` and `sets`.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self.requests = CreateTracker(context.clock)
         self.manifests = ManifestReader(context.sealed, context.clock)
         self.copies = CopyController(context)
-        self.sets = DelegateSets(context)
+        self.sets = DelegateSetController(context)
         self._cluster = context.cluster
         self._pods = context.pods
         self._namespaces = context.namespaces
         self._keys = context.keys
         self._context = context
 
-    async def create(self, placement: Placement) -> Outcome:
-        """Create the delegate, if its namespace takes delegates, once its source has sent the pod,
-        and there are copies of the ConfigMaps and Secrets that it uses. One that is the user's own
-        pod only needs leave to run.
+    async def create(self, placement: Placement) -> CreationOutcome:
+        """Create the delegate of a placement once its preconditions are met.
+
+        The namespace must accept delegates, the source must have sent the pod manifest, and the
+        pod's
+        ConfigMaps and Secrets must be copied. A local pod only needs its scheduling gate removed.
 
         Raises:
-            ClusterError: the outcome is unknown, or the request may succeed later: retry.
+            ClusterError: The outcome is unknown or the failure is transient. The caller must retry.
         """
         if placement.in_place:
-            return await self._run_here(placement)
+            return await self._start_local_pod(placement)
         namespace = await self._namespace(placement)
         if isinstance(namespace, DelegateRejected):
             return self._reject(placement, namespace)
         manifest = self._prepared(placement)
         if isinstance(manifest, DelegateRejected):
             return self._reject(placement, manifest)
-        if isinstance(manifest, Blocked):
+        if isinstance(manifest, CreationBlocker):
             return manifest
-        if closed := await closed_reference(self._cluster, placement, manifest):
-            return self._reject(placement, closed)
+        if rejection := await check_references(self._cluster, placement, manifest):
+            return self._reject(placement, rejection)
         objects, spec = self._context.objects, cast(Json, manifest["spec"])
-        if closed := await check_priority_class(self._cluster, objects, placement, spec):
-            return self._reject(placement, closed)
+        if rejection := await check_priority_class(self._cluster, objects, placement, spec):
+            return self._reject(placement, rejection)
         metadata = msgspec.convert(manifest["metadata"], Metadata)
-        owners = await self.sets.join(placement, metadata, namespace)
-        stated = cast(Json, manifest["metadata"])
+        owners = await self.sets.add_delegate(placement, metadata, namespace)
+        raw_metadata = cast(Json, manifest["metadata"])
         return await self._send(
-            placement, {**manifest, "metadata": {**stated, "ownerReferences": owners}}
+            placement, {**manifest, "metadata": {**raw_metadata, "ownerReferences": owners}}
         )
 
-    async def _run_here(self, placement: Placement) -> Outcome:
-        """Let a pod of this cluster run here, as it is."""
+    async def _start_local_pod(self, placement: Placement) -> CreationOutcome:
+        """Remove the scheduling gate of a local pod, so that it runs as an ordinary pod."""
         pod = self._pods.proxies.get(placement.uid)
         if pod is None or pod.metadata.deletion_timestamp is not None:
-            return Blocked("the pod is being deleted: its withdrawal follows", None)
+            return CreationBlocker(
+                "the pod is being deleted, so its placement will be withdrawn", None
+            )
         if not is_gated(pod):
             return self._reject(placement, rejections.only_elsewhere(placement))
-        self.requests.sent(placement.id)
+        self.requests.mark_sent(placement.id)
         tolerations = find_missing_tolerations(self._context, pod.spec)
         patch = run_here(pod, PlacementId(placement.id), self._keys, tolerations)
         try:
             await patch_pod(self._cluster, pod, patch)
         except (NotFound, Conflict):
-            self.requests.refused(placement.id)
-            return BLOCKED_S  # the watch will show it
+            self.requests.mark_refused(placement.id)
+            # The pod has changed or is gone. The watch will report its new state.
+            return BLOCKED_S
         except ClusterError as error:
-            return self._failed(placement, error)
-        self.requests.created(placement.id)
-        _logger.debug("%s runs here", key_of(pod), extra=placement_fields(placement))
+            return self._handle_error(placement, error)
+        self.requests.mark_created(placement.id)
+        _logger.debug(
+            "removed the scheduling gate of local pod %s",
+            key_of(pod),
+            extra=placement_fields(placement),
+        )
         return VIEW_S
 
-    def _prepared(self, placement: Placement) -> Json | DelegateRejected | Blocked:
-        """The delegate, once its source has sent the pod and what it uses."""
+    def _prepared(self, placement: Placement) -> Json | DelegateRejected | CreationBlocker:
+        """Return the delegate manifest, or the reason why it is not ready or is rejected."""
         text = self.manifests.get(placement)
         if text is None:
-            late = self.manifests.overdue(placement)
-            why = f"cluster {placement.source} is asked for the pod"
-            return rejections.not_sent(placement, late) if late else Blocked(why, None)
+            overdue = self.manifests.overdue(placement)
+            reason = f"waiting for the pod manifest from cluster {placement.source}"
+            return (
+                rejections.not_sent(placement, overdue)
+                if overdue
+                else CreationBlocker(reason, None)
+            )
         try:
             manifest = delegate_of(placement, text, self._keys)
             sent = decode_sent_pod(text)
@@ -212,63 +240,71 @@ class DelegateCreator:
             return prepared
         if not prepared:
             failure = self.copies.get_failure(placement)
-            return Blocked(
+            return CreationBlocker(
                 "its ConfigMaps and Secrets are being copied",
                 PATIENCE_S,
-                f"no copies of its ConfigMaps and Secrets: {failure}" if failure else "",
+                f"cannot copy its ConfigMaps and Secrets: {failure}" if failure else "",
             )
         return manifest
 
-    async def _send(self, placement: Placement, manifest: Manifest) -> Outcome:
-        if self.requests.state(placement.id) is Creation.MADE:
-            return 0.0  # the watch has shown meanwhile that an unanswered create took effect
-        self.requests.sent(placement.id)
+    async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
+        if self.requests.get_state(placement.id) is Creation.MADE:
+            # The watch reported the pod during the preceding awaits, so an unanswered request took
+            # effect. Sending another one could recreate a delegate that was just deleted.
+            return 0.0
+        self.requests.mark_sent(placement.id)
         try:
             await self._cluster.create(PODS, manifest, namespace=placement.namespace)
         except AlreadyExists:
-            return await self._name_exists(placement)
+            return await self._handle_name_conflict(placement)
         except ClusterError as error:
-            return self._failed(placement, error)
-        self.requests.created(placement.id)
+            return self._handle_error(placement, error)
+        self.requests.mark_created(placement.id)
         self.manifests.forget(placement)
-        _logger.info("created %s", describe(placement), extra=placement_fields(placement))
+        _logger.info("created %s", describe_delegate(placement), extra=placement_fields(placement))
         return VIEW_S
 
-    def _failed(self, placement: Placement, error: ClusterError) -> Outcome:
-        """Handle an error of a request; raises it if a later one may succeed."""
+    def _handle_error(self, placement: Placement, error: ClusterError) -> CreationOutcome:
+        """Record a failed request. Return a rejection, or raise the error if it is transient."""
         if rejections.is_refusal(error):
-            self.requests.refused(placement.id)
+            self.requests.mark_refused(placement.id)
         else:
-            self.requests.unanswered(placement.id)
+            self.requests.mark_unanswered(placement.id)
         if rejection := rejections.of_error(placement, error):
             return self._reject(placement, rejection)
         raise error
 
-    async def settle(self, placement: Placement) -> Outcome:
-        """Find the outcome of a create request that had no answer."""
+    async def resolve_unanswered(self, placement: Placement) -> CreationOutcome:
+        """Determine the outcome of a create request that got no response."""
         if placement.wanted:
             return await self.create(placement)
         if placement.in_place and placement.uid not in self._pods.proxies:
-            self.requests.forget(placement.id)  # a pod that is gone needs no leave to run
+            # The local pod is gone, so a late removal of its gate cannot have any effect.
+            self.requests.forget(placement.id)
             return 0.0
-        if await self._holder(placement) == placement.id:
-            self.requests.created(placement.id)
+        if await self._find_name_holder(placement) == placement.id:
+            self.requests.mark_created(placement.id)
             return VIEW_S
-        if remaining_s := self.requests.remaining_s(placement.id):
+        if remaining_s := self.requests.get_remaining_s(placement.id):
             return remaining_s
         self.requests.forget(placement.id)
         return 0.0
 
-    async def look_up(self, placement: Placement) -> float | None:
-        """Look up a created delegate that no watch has shown."""
-        if await self._holder(placement) == placement.id:
+    async def verify_exists(self, placement: Placement) -> float | None:
+        """Check that a created delegate still exists when the watch has not reported it.
+
+        Returns:
+            The seconds after which to reconcile the placement again.
+        """
+        if await self._find_name_holder(placement) == placement.id:
             return VIEW_S
-        self.requests.vanished(placement.id)
+        self.requests.mark_vanished(placement.id)
         return 0.0
 
     async def _namespace(self, placement: Placement) -> Namespace | DelegateRejected:
-        """The delegate's namespace, or why it takes no delegates. The informer may lag behind, so a
-        rejection is confirmed with the API server.
+        """Return the delegate's namespace, or a rejection if it does not accept delegates.
+
+        The informer can lag behind, so a rejection is confirmed with the API server.
         """
         known = self._namespaces.get(placement.namespace)
         if known is not None and rejections.of_namespace(placement, known) is None:
@@ -282,9 +318,10 @@ class DelegateCreator:
         assert current is not None, "a missing namespace is a rejection"
         return current
 
-    async def _holder(self, placement: Placement) -> str | None:
-        """The placement of the pod that has the delegate's name: empty if it is no delegate, None
-        if there is no such pod.
+    async def _find_name_holder(self, placement: Placement) -> str | None:
+        """Return the placement id of the pod that has the delegate's name.
+
+        The result is "" if that pod is not a delegate, and None if no such pod exists.
         """
         try:
             pod = await self._cluster.get(PODS, placement.delegate, namespace=placement.namespace)
@@ -293,28 +330,30 @@ class DelegateCreator:
         owned = owner(pod, self._keys)
         return owned.placement if owned else home_placement(pod, self._keys) or ""
 
-    async def _name_exists(self, placement: Placement) -> Outcome:
-        """The API server answered that the name exists."""
-        holder = await self._holder(placement)
+    async def _handle_name_conflict(self, placement: Placement) -> CreationOutcome:
+        """Handle an AlreadyExists response by checking which pod has the name."""
+        holder = await self._find_name_holder(placement)
         if holder == placement.id:
-            self.requests.created(placement.id)
+            self.requests.mark_created(placement.id)
             return VIEW_S
         if holder is None and self.requests.is_unanswered(placement.id):
-            self.requests.vanished(placement.id)  # our unanswered create made it
+            # The earlier unanswered request probably created the pod, which is already gone. It may
+            # have run, so it must not be created again.
+            self.requests.mark_vanished(placement.id)
             return 0.0
-        self.requests.refused(placement.id)
+        self.requests.mark_refused(placement.id)
         if holder is None:
             return 0.0
         if holder:
-            why = f"pod {placement.delegate} of an earlier attempt is still being deleted"
-            return Blocked(why, BLOCKED_S, why)
+            reason = f"pod {placement.delegate} of an earlier attempt is still being deleted"
+            return CreationBlocker(reason, BLOCKED_S, reason)
         return self._reject(placement, rejections.name_taken(placement))
 
-    def _reject(self, placement: Placement, rejection: DelegateRejected) -> Outcome:
-        """Report a rejection, once no earlier request can take effect any more."""
-        if self.requests.state(placement.id) is Creation.MADE:
+    def _reject(self, placement: Placement, rejection: DelegateRejected) -> CreationOutcome:
+        """Return the rejection, or a delay while an earlier request can still take effect."""
+        if self.requests.get_state(placement.id) is Creation.MADE:
             return 0.0
-        if remaining_s := self.requests.remaining_s(placement.id):
+        if remaining_s := self.requests.get_remaining_s(placement.id):
             return min(remaining_s, BLOCKED_S)
         self.requests.forget(placement.id)
         return rejection

@@ -1,4 +1,7 @@
-"""Notices when a delegate cannot be created for long, so that its pod can say why, and leave."""
+"""Reporting of delegates whose creation keeps failing.
+
+The report lets the proxy show the reason, and lets the scheduler move the pod to another cluster.
+"""
 
 from __future__ import annotations
 
@@ -10,43 +13,54 @@ from mcs.ports import Clock
 from mcs.projections.placement import Placement
 
 PATIENCE_S: Final = 10.0
-"""Shorter, a delay counts as normal: an API server restarts."""
+"""A shorter delay is not reported, because it is normal during an API server restart."""
 
-AGAIN_S: Final = 60.0
-"""Between two reports about a delegate: some errors are worded differently each time. The same
-words are repeated whenever the delay has doubled: an older scheduler has not heard them.
+MIN_REPORT_INTERVAL_S: Final = 60.0
+"""The minimum interval between two reports about one delegate.
+
+The limit is needed because some errors are worded differently each time. An unchanged message is
+repeated whenever the delay has doubled, because a scheduler of an older version skips the reports.
 """
 
 
 class _Delay(NamedTuple):
-    since_s: float  # when the first try that failed began
+    # The start of the first failed attempt.
+    since_s: float
     reported_s: float = float("-inf")
     reported: str = ""
 
 
-class Delays:
-    """What keeps delegates from being created, by placement."""
+class CreationDelayTracker:
+    """A tracker of failed creation attempts that decides when to report a delay."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._delays: dict[str, _Delay] = {}
 
-    def note(self, placement: Placement, why: str, begun_s: float) -> DelegateDelayed | None:
-        """A try that began at ``begun_s`` (monotonic) failed; returns the report, if one is due."""
-        delay = self._delays.setdefault(placement.id, _Delay(begun_s))
+    def record_failure(
+        self, placement: Placement, reason: str, started_s: float
+    ) -> DelegateDelayed | None:
+        """Record a failed attempt, and return the event to publish if a report is due.
+
+        Args:
+            placement: The placement whose delegate could not be created.
+            reason: The error message for the user.
+            started_s: The monotonic time at which the attempt started.
+        """
+        delay = self._delays.setdefault(placement.id, _Delay(started_s))
         now_s = self._clock.monotonic()
-        if now_s < max(delay.since_s + PATIENCE_S, delay.reported_s + AGAIN_S):
+        if now_s < max(delay.since_s + PATIENCE_S, delay.reported_s + MIN_REPORT_INTERVAL_S):
             return None
-        if why == delay.reported and now_s - delay.reported_s < delay.reported_s - delay.since_s:
+        if reason == delay.reported and now_s - delay.reported_s < delay.reported_s - delay.since_s:
             return None
-        self._delays[placement.id] = delay._replace(reported_s=now_s, reported=why)
+        self._delays[placement.id] = delay._replace(reported_s=now_s, reported=reason)
         return DelegateDelayed(
             placement=placement.id,
             namespace=placement.namespace,
             name=placement.delegate,
-            message=why[:MAX_MESSAGE],
+            message=reason[:MAX_MESSAGE],
         )
 
     def forget(self, placement: str) -> None:
-        """The delegate was created, or never will be."""
+        """Drop the delay of a placement whose delegate was created or never will be."""
         self._delays.pop(placement, None)

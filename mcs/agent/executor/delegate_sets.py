@@ -1,10 +1,11 @@
-"""Maintains the DelegateSets of a target: how many delegates each workload of a source should have
-here.
+"""Maintenance of DelegateSets, which hold the expected number of delegates of each workload.
 
-Kubernetes computes a PodDisruptionBudget again only when a pod changes. So the number is written
-before a delegate is created and before it is deleted. If something else deletes a delegate, its
-workload still wants the pod: the number stays until the replacement may have come, and if none
-came, another delegate is touched after the change.
+Kubernetes recomputes a PodDisruptionBudget only when a pod changes. The replica count is therefore
+written before a delegate is created and before it is deleted.
+
+If another client deletes a delegate, its workload still wants that pod, so the count stays until a
+replacement has had time to arrive. If none arrives, the count is lowered and an annotation of
+another delegate is updated ("touched") to trigger the recomputation.
 """
 
 from __future__ import annotations
@@ -46,36 +47,54 @@ from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.retry import retry
 from mcs.runtime.workqueue import WorkQueue
 
-REPLACED_S: Final = 10.0  # the replacement of an evicted delegate is mostly placed sooner
-UNUSED_S: Final = 65.0  # an object is kept, as an earlier process may still create a delegate
-RETRY_S: Final = 1.0  # after the first list failed
-DISCOVERY_S: Final = 35.0  # Kubernetes' controllers notice a new kind every 30 s
-_UNUSABLE: Final = (NotFound, Forbidden, Invalid)  # the definition or the permission is missing
+# How long an evicted delegate still counts as a replica. Its replacement usually arrives sooner.
+REPLACEMENT_WAIT_S: Final = 10.0
+# How long an empty DelegateSet is kept. A create request of a previous agent may still be in flight
+# and name it as the owner.
+UNUSED_S: Final = 65.0
+# The first retry delay for the initial list.
+RETRY_S: Final = 1.0
+# How long Kubernetes controllers can take to notice a new CRD. They run discovery every 30 seconds.
+CRD_DISCOVERY_S: Final = 35.0
+# These errors mean that the CRD or the RBAC permission is missing.
+_UNUSABLE_ERRORS: Final = (NotFound, Forbidden, Invalid)
 
 _logger = logging.getLogger(__name__)
 
 
-class SetKey(NamedTuple):
-    """Namespace and name of a DelegateSet."""
+class DelegateSetKey(NamedTuple):
+    """The namespace and name of a DelegateSet."""
 
     namespace: str
     name: str
 
 
 class _Members:
-    """The delegates of one DelegateSet, and the object as this process last saw it."""
+    """The delegates of one DelegateSet, and the state of its object. All times are monotonic.
+
+    Attributes:
+        lock: Serializes the writes to the object.
+        wanted: Whether each placement counts as a replica. False while its delegate is ending.
+        written: The object as this process last read or wrote it.
+        lower_s: The replica count must not be lowered before this time.
+        unused_s: When a delegate last left the set.
+        touch_s: When to touch a delegate even if the count is unchanged, or 0 for never.
+    """
 
     def __init__(self, now_s: float) -> None:
-        self.lock = asyncio.Lock()  # of the object
-        self.wanted: dict[str, bool] = {}  # placements; False: the delegate ends
+        self.lock = asyncio.Lock()
+        self.wanted: dict[str, bool] = {}
         self.written: DelegateSet | None = None
-        self.lower_s = 0.0  # the number is not lowered before
-        self.unused_s = now_s  # when the last delegate went
-        self.touch_s = 0.0  # when to touch a delegate in any case; 0: never
+        self.lower_s = 0.0
+        self.unused_s = now_s
+        self.touch_s = 0.0
 
 
-class DelegateSets:
-    """Gives delegates their owners. Create it before ``pods`` runs, so that it misses no event."""
+class DelegateSetController:
+    """A controller that maintains DelegateSets and provides the owner references of delegates.
+
+    Create it before the pod informer starts, so that it misses no event.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -83,9 +102,12 @@ class DelegateSets:
         self._keys = context.keys
         self._kind = delegate_sets(context.keys)
         self._pods = context.pods
-        self._sets: dict[SetKey, _Members] = {}
-        self._joined: dict[str, SetKey] = {}  # by placement
-        self._new_until_s = 0.0  # the definition may be new: its first objects are not found yet
+        self._sets: dict[DelegateSetKey, _Members] = {}
+        # The DelegateSet of each placement.
+        self._set_keys: dict[str, DelegateSetKey] = {}
+        # Until this time the CRD may be too new for the disruption controller to know it. A set
+        # that is created earlier gets one of its delegates touched after the next discovery.
+        self._new_until_s = 0.0
         self._warned = False
         self._queue = WorkQueue(
             self._reconcile,
@@ -97,75 +119,84 @@ class DelegateSets:
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Repair the numbers and collect unused objects, until cancelled."""
+        """Correct replica counts and delete unused DelegateSets until cancelled."""
         try:
-            found = await retry(
+            listed = await retry(
                 lambda: self._cluster.list(self._kind),
                 self._clock,
                 on=(Unreachable, Busy),
-                what="the list of DelegateSets",
+                what="cannot list DelegateSets",
                 wait_s=RETRY_S,
                 max_wait_s=60.0,
             )
         except ClusterError as error:
-            self._warn(error)
+            self._warn_unusable(error)
         else:
-            if not found.items:
-                self._new_until_s = self._clock.monotonic() + DISCOVERY_S
-            for item in found.items:
-                key = SetKey(item.metadata.namespace, item.metadata.name)
-                self._members(key)
+            if not listed.items:
+                self._new_until_s = self._clock.monotonic() + CRD_DISCOVERY_S
+            for item in listed.items:
+                key = DelegateSetKey(item.metadata.namespace, item.metadata.name)
+                self._get_members(key)
                 self._queue.add(key)
         await self._queue.run()
 
-    async def join(self, placement: Placement, pod: Metadata, namespace: Namespace) -> list[Json]:
-        """The owners of a delegate that is about to be created; ``pod``: the metadata that the
-        decision states. Budgets expect the delegate from now on.
+    async def add_delegate(
+        self, placement: Placement, pod: Metadata, namespace: Namespace
+    ) -> list[Json]:
+        """Count a delegate that is about to be created, and return its owner references.
+
+        Disruption budgets expect the delegate as soon as this method returns.
+
+        Args:
+            placement: The placement of the delegate.
+            pod: The metadata of the delegate manifest, which identifies its workload.
+            namespace: The namespace of the delegate, which is one of its owners.
 
         Raises:
-            ClusterError: a later try may succeed.
+            ClusterError: The DelegateSet cannot be written. A retry may succeed.
         """
-        of = workload(pod)
-        if not of.scales:
+        parent = workload(pod)
+        if not parent.scales:
             return owners(namespace, None, self._kind)
-        key = SetKey(placement.namespace, set_name(placement.source, of))
-        members = self._members(key)
+        key = DelegateSetKey(placement.namespace, set_name(placement.source, parent))
+        members = self._get_members(key)
         members.wanted[placement.id] = True
-        self._joined[placement.id] = key
+        self._set_keys[placement.id] = key
         try:
-            await self._write(key, members, (placement.source, of))
-        except _UNUSABLE as error:
-            self._warn(error)
+            await self._write(key, members, (placement.source, parent))
+        except _UNUSABLE_ERRORS as error:
+            self._warn_unusable(error)
             self.forget(placement.id)
             return owners(namespace, None, self._kind)
         return owners(namespace, members.written, self._kind)
 
-    async def leave(self, placement: str) -> None:
-        """Expect a delegate no longer, as it is about to be deleted."""
-        key = self._joined.get(placement)
+    async def exclude_delegate(self, placement: str) -> None:
+        """Lower the replica count for a delegate that is about to be deleted."""
+        key = self._set_keys.get(placement)
         if key is None or not self._sets[key].wanted[placement]:
             return
         self._sets[key].wanted[placement] = False
         try:
             await self._write(key, self._sets[key])
         except ClusterError:
-            self._queue.add(key)  # the delegate is deleted in any case
+            # The deletion must not wait for the count, so correct it in the background.
+            self._queue.add(key)
 
-    def stay(self, placement: str) -> None:
-        """Expect a delegate again, as it was not deleted."""
-        if key := self._joined.get(placement):
+    def restore_delegate(self, placement: str) -> None:
+        """Restore the replica count for a delegate whose deletion did not happen."""
+        if key := self._set_keys.get(placement):
             self._sets[key].wanted[placement] = True
             self._queue.add(key)
 
     def forget(self, placement: str) -> None:
         """Drop a placement whose delegate does not exist."""
-        if key := self._joined.pop(placement, None):
+        if key := self._set_keys.pop(placement, None):
             members = self._sets[key]
             del members.wanted[placement]
             members.unused_s = self._clock.monotonic()
             self._queue.add(key)
 
-    def _members(self, key: SetKey) -> _Members:
+    def _get_members(self, key: DelegateSetKey) -> _Members:
         return self._sets.setdefault(key, _Members(self._clock.monotonic()))
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -176,76 +207,84 @@ class DelegateSets:
         if event.after is None or not name:
             self.forget(placement)
             return
-        key = SetKey(pod.metadata.namespace, name)
-        members = self._members(key)
+        key = DelegateSetKey(pod.metadata.namespace, name)
+        members = self._get_members(key)
         wanted = pod.metadata.deletion_timestamp is None and not phase_of(pod).ended
-        if self._joined.get(placement) != key:
+        if self._set_keys.get(placement) != key:
             self.forget(placement)
-            self._joined[placement] = key
+            self._set_keys[placement] = key
             members.wanted[placement] = wanted
             self._queue.add(key)
         elif members.wanted[placement] and not wanted:
             members.wanted[placement] = False
-            members.lower_s = self._clock.monotonic() + REPLACED_S
+            # The executor did not end this delegate, so a replacement is expected.
+            members.lower_s = self._clock.monotonic() + REPLACEMENT_WAIT_S
             self._queue.add(key)
 
-    async def _reconcile(self, key: SetKey) -> float | None:
+    async def _reconcile(self, key: DelegateSetKey) -> float | None:
         members = self._sets.get(key)
         if members is None:
             return None
         if not members.wanted:
-            return await self._collect(key, members)
+            return await self._delete_if_unused(key, members)
         changed = await self._write(key, members)
         now_s = self._clock.monotonic()
         if changed or 0 < members.touch_s <= now_s:
             members.touch_s = 0.0
             await self._touch(members)
-        later = [each - now_s for each in (members.lower_s, members.touch_s) if each > now_s]
+        later = [due_s - now_s for due_s in (members.lower_s, members.touch_s) if due_s > now_s]
         return min(later, default=None)
 
     async def _write(
-        self, key: SetKey, members: _Members, new: tuple[str, Workload] | None = None
+        self, key: DelegateSetKey, members: _Members, new: tuple[str, Workload] | None = None
     ) -> bool:
-        """Write the number; returns whether an existing object changed. ``new``: source and
-        workload, to create the object if there is none.
+        """Write the replica count, and return whether an existing object changed.
+
+        If `new` gives a source and a workload, a missing object is created for them.
         """
         async with members.lock:
             if members.written is None:
-                members.written = await self._find(key, members, new)
-            found = members.written
-            if found is None or (replicas := self._replicas(key, members)) == found.spec.replicas:
+                members.written = await self._create_or_get(key, members, new)
+            delegate_set = members.written
+            if (
+                delegate_set is None
+                or (replicas := self._count_replicas(key, members)) == delegate_set.spec.replicas
+            ):
                 return False
-            patch = {"metadata": {"uid": found.metadata.uid}, "spec": {"replicas": replicas}}
+            patch = {"metadata": {"uid": delegate_set.metadata.uid}, "spec": {"replicas": replicas}}
             try:
                 members.written = await self._cluster.patch(
                     self._kind, key.name, patch, namespace=key.namespace
                 )
             except NotFound as error:
                 members.written = None
+                # Callers interpret NotFound as a missing CRD. Conflict makes them retry instead.
                 raise Conflict(f"DelegateSet {key.name} was deleted: {error.message}") from error
             return True
 
-    async def _find(
-        self, key: SetKey, members: _Members, new: tuple[str, Workload] | None
+    async def _create_or_get(
+        self, key: DelegateSetKey, members: _Members, new: tuple[str, Workload] | None
     ) -> DelegateSet | None:
         if new is not None:
-            created = manifest(self._kind, key.name, *new, self._replicas(key, members))
+            created = manifest(self._kind, key.name, *new, self._count_replicas(key, members))
             try:
-                found = await self._cluster.create(self._kind, created, namespace=key.namespace)
+                delegate_set = await self._cluster.create(
+                    self._kind, created, namespace=key.namespace
+                )
             except AlreadyExists:
                 pass
             else:
                 now_s = self._clock.monotonic()
                 if now_s < self._new_until_s:
-                    members.touch_s = now_s + DISCOVERY_S
+                    members.touch_s = now_s + CRD_DISCOVERY_S
                     self._queue.add(key)
-                return found
+                return delegate_set
         try:
             return await self._cluster.get(self._kind, key.name, namespace=key.namespace)
         except NotFound:
             return None
 
-    def _replicas(self, key: SetKey, members: _Members) -> int:
+    def _count_replicas(self, key: DelegateSetKey, members: _Members) -> int:
         if not is_counted(key.name):
             return 0
         wanted = sum(members.wanted.values())
@@ -254,8 +293,8 @@ class DelegateSets:
         return wanted
 
     async def _touch(self, members: _Members) -> None:
-        """Change a delegate, so that Kubernetes computes the budgets that select it."""
-        assert members.written is not None, "the number was written"
+        """Annotate one delegate, so that Kubernetes recomputes the budgets that select it."""
+        assert members.written is not None, "the replica count was written before"
         number = str(members.written.spec.replicas)
         for placement in [id for id, wanted in members.wanted.items() if wanted]:
             if pod := self._pods.delegates.get(placement):
@@ -263,8 +302,8 @@ class DelegateSets:
                 await patch_pod(self._cluster, pod, {"metadata": patch})
                 return
 
-    async def _collect(self, key: SetKey, members: _Members) -> float | None:
-        """Delete an object that has had no delegate for some time."""
+    async def _delete_if_unused(self, key: DelegateSetKey, members: _Members) -> float | None:
+        """Delete a DelegateSet once it has been empty for `UNUSED_RETENTION_S`."""
         left_s = members.unused_s + UNUSED_S - self._clock.monotonic()
         if left_s > 0:
             return left_s
@@ -274,18 +313,20 @@ class DelegateSets:
             with contextlib.suppress(NotFound):
                 await self._cluster.delete(self._kind, key.name, namespace=key.namespace)
             members.written = None
+        # A delegate may have been added during the delete request.
         if members.wanted:
             return 0.0
         del self._sets[key]
         return None
 
-    def _warn(self, error: ClusterError) -> None:
-        self._new_until_s = math.inf  # the definition may come at any time
+    def _warn_unusable(self, error: ClusterError) -> None:
+        # The CRD may be installed at any later time.
+        self._new_until_s = math.inf
         if not self._warned:
             self._warned = True
             _logger.warning(
-                "DelegateSets cannot be used, so PodDisruptionBudgets with maxUnavailable or a "
-                "percentage that select delegates permit no eviction here: apply the output of "
-                "`mcs manifests agent` again (%s)",
+                "DelegateSets cannot be used (%s), so a PodDisruptionBudget with maxUnavailable "
+                "or a percentage blocks all evictions of its delegates: apply the output of "
+                "`mcs manifests agent` again",
                 error,
             )

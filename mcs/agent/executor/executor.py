@@ -1,11 +1,12 @@
-"""Creates, updates and deletes delegate pods in the target cluster.
+"""The reconciliation loop that creates, updates and deletes delegates in a target.
 
-The executor folds the decisions for its cluster and the cluster's own observations of delegates
-into a ledger, and reconciles the cluster with it, placement by placement. It writes nothing before
-it has read both streams to the end and has listed all pods, since part of a history can look like a
-reason to delete.
+The executor folds the decisions for its cluster and the cluster's own delegate observations into a
+ledger. It then reconciles the cluster with the ledger, one placement at a time. It writes nothing
+until it has read both streams to the end and listed all pods, because a partial history can look
+like a reason to delete a pod.
 
-What it reports comes back through the log and is folded then; until then it remembers the report.
+The executor's own reports reach the ledger only when they are read back from the log. It remembers
+them until then, so that it does not publish them twice.
 """
 
 from __future__ import annotations
@@ -18,12 +19,12 @@ from typing import Final, assert_never
 from mcs.agent.context import AgentContext
 from mcs.agent.executor.creations import (
     VIEW_S,
-    Blocked,
+    CreationBlocker,
+    CreationOutcome,
     DelegateCreator,
-    Outcome,
-    describe,
+    describe_delegate,
 )
-from mcs.agent.executor.delays import Delays
+from mcs.agent.executor.delays import CreationDelayTracker
 from mcs.agent.executor.local_pods import settle
 from mcs.agent.executor.retention import PlacementRetention, has_ended
 from mcs.agent.executor.updates import DelegateUpdater
@@ -49,17 +50,21 @@ from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.log_fields import Fields, placement_fields
 from mcs.runtime.workqueue import WorkQueue
 
-WORKERS: Final = 32  # concurrent writes: more would only queue in the API server
-NO_ANSWER: Final = "its API server has not answered yet, or not shown the change"
+# The number of concurrent writes. More would only queue up in the API server.
+WORKERS: Final = 32
+WAITING_FOR_API_SERVER: Final = (
+    "waiting for the API server to respond, or for the watch to report the change"
+)
 _logger = logging.getLogger(__name__)
 
 
 class Executor:
-    """Reconciles the delegates in target ``name``. The agent runs ``placements``,
-    ``cluster_status`` and ``pods``; create the executor before they run, so that it misses no
-    event.
+    """The controller that reconciles the delegates in a target with the scheduler's decisions.
 
-    ``ready`` is set once the executor may write.
+    Create it before the agent starts the log readers and informers, so that it misses no event.
+
+    Attributes:
+        ready: Set once the executor has read the log and listed all pods, and may write.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -83,21 +88,24 @@ class Executor:
         self._namespaces = context.namespaces
         self._creator = creator = DelegateCreator(context)
         self._requests, self._sets = creator.requests, creator.sets
-        self._delays = Delays(clock)
+        self._delays = CreationDelayTracker(clock)
         self._keys = context.keys
         self._updates = DelegateUpdater(context, creator.manifests)
-        self._left: set[str] = set()  # the watch showed their deletion: the observer reports it
-        self._reported: set[str] = set()  # reported by us, and not yet read back from the log
-        self._deleted: dict[str, Delete] = {}  # deletions accepted, and not yet shown by the watch
+        # Placements whose pod deletion the watch has reported. The observer publishes their end.
+        self._seen_deleted: set[str] = set()
+        # Placements whose end the executor has published but not yet read back from the log.
+        self._reported: set[str] = set()
+        # Deletions that the API server has accepted but the watch has not reported yet.
+        self._deleted: dict[str, Delete] = {}
         self._retention = PlacementRetention(context)
         context.placements.subscribe(self._on_event)
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Read the log, then reconcile, until cancelled.
+        """Catch up with the log, then reconcile placements until cancelled.
 
-        Raises (in an exception group):
-            LogLost: the log is not the one that was known.
+        Raises:
+            LogLost: The log was replaced or has lost messages. It is wrapped in an exception group.
         """
         self._creator.manifests.subscribe(self._queue.add)
         self._creator.copies.subscribe(self._queue.add)
@@ -109,7 +117,7 @@ class Executor:
                 self._pods.synced,
             ):
                 await synced.wait()
-            self._assume_requests()
+            self._assume_creates_in_flight()
             for placement in [*self._placements.ledger.placements, *self._pods.delegates]:
                 self._queue.add(placement)
             self.ready.set()
@@ -118,9 +126,12 @@ class Executor:
             tasks.create_task(self._sets.run())
             await self._queue.run()
 
-    def _assume_requests(self) -> None:
-        """Assume that the process before this one sent a create for each withdrawn placement whose
-        delegate does not exist. (A wanted one is created again, which settles it.)
+    def _assume_creates_in_flight(self) -> None:
+        """Assume that the previous leader has a create in flight for each withdrawn placement.
+
+        This applies only to placements whose delegate was never seen. A placement that is still
+        wanted
+        needs no such assumption, because creating its delegate again resolves the uncertainty.
         """
         for placement in self._placements.ledger.placements.values():
             unseen = placement.stage is Stage.DECIDED and placement.id not in self._pods.delegates
@@ -141,17 +152,19 @@ class Executor:
             return
         placement = event.owner.placement
         if event.after is None:
-            self._left.add(placement)
+            self._seen_deleted.add(placement)
             self._deleted.pop(placement, None)
         else:
-            self._left.discard(placement)
-            self._requests.created(placement)  # now: it may be gone when its key is processed
+            self._seen_deleted.discard(placement)
+            # Record this immediately. The pod may be gone again before a worker handles the key,
+            # and it must not be created a second time.
+            self._requests.mark_created(placement)
             self._delays.forget(placement)
         self._queue.add(placement)
 
     def _describe(self, id: str) -> tuple[str, Fields]:
         placement = self._placements.ledger.placements.get(id)
-        text = describe(placement) if placement else f"placement {id}"
+        text = describe_delegate(placement) if placement else f"placement {id}"
         return text, placement_fields(placement)
 
     async def _reconcile(self, id: str) -> float | None:
@@ -161,49 +174,53 @@ class Executor:
             if pod is not None:
                 meta = pod.metadata
                 _logger.warning(
-                    "pod %s/%s is a delegate of placement %s, which is not in the log: it is kept",
+                    "keeping delegate %s/%s, although its placement %s is not in the log",
                     meta.namespace,
                     meta.name,
                     id,
                 )
             return None
-        self._waiting[id] = NO_ANSWER
+        # This reason shows while a request is pending. `_step` replaces or removes it.
+        self._waiting[id] = WAITING_FOR_API_SERVER
         try:
             return await self._step(placement, pod)
         except ClusterError as error:
-            failed = f"a request to its API server failed ({type(error).__name__})"
-            self._waiting[id] = f"{failed}: see the output of this agent"
+            # Only the error type is shown, because `/debug/placements` needs no authentication.
+            failed = f"a request to the API server failed ({type(error).__name__})"
+            self._waiting[id] = f"{failed}: see the agent's log for details"
             raise
 
     async def _step(self, placement: Placement, pod: Pod | None) -> float | None:
+        """Perform the next action for a placement, and return when to reconcile it again."""
         id = placement.id
         if pod is None and self._requests.is_unanswered(id):
-            self._wait(placement, "a create has no definite answer yet")
-            return await self._try(placement, self._creator.settle)
+            self._set_wait_reason(placement, "the outcome of a create request is still unknown")
+            return await self._attempt_creation(placement, self._creator.resolve_unanswered)
         if pod is None and has_ended(placement):
             del self._waiting[id]
-            return await self._settle(placement, pod)
+            return await self._update_or_forget(placement, pod)
         view = DelegateView(
             pod=pod,
-            creation=self._requests.state(id),
-            left=id in self._left,
+            creation=self._requests.get_state(id),
+            left=id in self._seen_deleted,
             reported=id in self._reported,
         )
-        match step := reconcile(placement, view, removed=self._removed()):
+        match step := reconcile(placement, view, removed=self._get_removal_sequence()):
             case Create():
-                return await self._try(placement, self._creator.create)
+                return await self._attempt_creation(placement, self._creator.create)
             case Delete():
                 return await self._delete(placement, step)
             case Report():
                 self._report(placement, step.event)
             case Wait():
-                self._wait(placement, step.reason)
+                self._set_wait_reason(placement, step.reason)
                 unseen = pod is None and view.creation is Creation.MADE and not view.left
-                return await self._creator.look_up(placement) if unseen else None
+                return await self._creator.verify_exists(placement) if unseen else None
             case Leave() | Nothing():
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
-                    return await self._settle(placement, pod)
+                    return await self._update_or_forget(placement, pod)
+                # The delegate is a local pod, which either moves to a virtual node or stays.
                 await settle(
                     self._cluster, self._keys, pod, step.node if isinstance(step, Leave) else ""
                 )
@@ -211,16 +228,20 @@ class Executor:
                 assert_never(step)
         return None
 
-    def _wait(self, placement: Placement, reason: str) -> None:
+    def _set_wait_reason(self, placement: Placement, reason: str) -> None:
         self._waiting[placement.id] = reason
         _logger.debug(
-            "skipped %s: %s", describe(placement), reason, extra=placement_fields(placement)
+            "skipped %s: %s",
+            describe_delegate(placement),
+            reason,
+            extra=placement_fields(placement),
         )
 
     async def _delete(self, placement: Placement, step: Delete) -> float | None:
         if self._deleted.get(step.placement) == step:
-            return None  # the watch will show it
-        await self._sets.leave(step.placement)
+            # This deletion was already accepted, and the watch will report it.
+            return None
+        await self._sets.exclude_delegate(step.placement)
         try:
             await self._cluster.delete(
                 PODS,
@@ -231,53 +252,64 @@ class Executor:
                 grace_s=step.grace_s,
             )
         except NotFound:
-            return None  # the watch will show it
+            # The pod is already gone, and the watch will report that.
+            return None
         except Conflict:
-            self._sets.stay(step.placement)
-            return VIEW_S  # it changed: the watch will show that sooner
+            self._sets.restore_delegate(step.placement)
+            # The pod has changed, for example by starting. Its watch event usually triggers the
+            # next reconciliation before this timeout.
+            return VIEW_S
         self._deleted[step.placement] = step
         reason = placement.reason or "released"
         _logger.info(
-            "deleted %s: %s", describe(placement), reason, extra=placement_fields(placement)
+            "deleted %s: %s",
+            describe_delegate(placement),
+            reason,
+            extra=placement_fields(placement),
         )
         return None
 
-    async def _try(
-        self, placement: Placement, attempt: Callable[[Placement], Awaitable[Outcome]]
+    async def _attempt_creation(
+        self, placement: Placement, attempt: Callable[[Placement], Awaitable[CreationOutcome]]
     ) -> float | None:
-        """Try to create a delegate, or to learn whether it was; returns when to reconcile again.
-        What is in the way for too long is reported, as is a rejection.
+        """Run a creation attempt, and return the seconds after which to reconcile again.
+
+        A rejection is published immediately. An error or a blocker is published only if it
+        persists.
         """
-        begun_s = self._clock.monotonic()
+        started_s = self._clock.monotonic()
         try:
             outcome = await attempt(placement)
         except ClusterError as error:
-            self._delay(placement, delay_text(error), begun_s)
+            self._record_delay(placement, delay_text(error), started_s)
             raise
         match outcome:
             case DelegateRejected():
                 self._report(placement, outcome)
                 return None
-            case Blocked():
-                self._wait(placement, outcome.why)
-                if outcome.fault:
-                    self._delay(placement, outcome.fault, begun_s)
-                return outcome.again_s
+            case CreationBlocker():
+                self._set_wait_reason(placement, outcome.reason)
+                if outcome.user_message:
+                    self._record_delay(placement, outcome.user_message, started_s)
+                return outcome.retry_after_s
             case _:
                 return outcome
 
-    def _delay(self, placement: Placement, why: str, begun_s: float) -> None:
-        if placement.wanted and (event := self._delays.note(placement, why, begun_s)):
+    def _record_delay(self, placement: Placement, reason: str, started_s: float) -> None:
+        if placement.wanted and (
+            event := self._delays.record_failure(placement, reason, started_s)
+        ):
             self._publisher.offer(subjects.delegate_channel(placement.source), event)
 
     def _report(self, placement: Placement, event: DelegateGone | DelegateRejected) -> None:
-        # If the report is lost with this process, the next one reports the same.
+        # If this process crashes before the event is stored, the next leader publishes the same
+        # one.
         self._reported.add(placement.id)
-        self._waiting[placement.id] = "its end is not in the log yet"
+        self._waiting[placement.id] = "the report of its end has not reached the log yet"
         self._delays.forget(placement.id)
         self._creator.manifests.forget(placement)
         self._publisher.offer(subjects.delegate_channel(placement.source), event)
-        delegate, fields = describe(placement), placement_fields(placement)
+        delegate, fields = describe_delegate(placement), placement_fields(placement)
         if isinstance(event, DelegateRejected):
             _logger.debug(
                 "rejected %s: %s: %s", delegate, event.reason, event.message, extra=fields
@@ -285,7 +317,7 @@ class Executor:
         else:
             _logger.debug("reported the end of %s: %s", delegate, event.end, extra=fields)
 
-    async def _settle(self, placement: Placement, pod: Pod | None) -> float | None:
+    async def _update_or_forget(self, placement: Placement, pod: Pod | None) -> float | None:
         """Update a running delegate, or drop the state of a placement that has ended."""
         if pod is not None:
             return await self._updates.update(placement, pod)
@@ -295,11 +327,12 @@ class Executor:
         self._requests.forget(placement.id)
         self._sets.forget(placement.id)
         self._creator.copies.forget(placement.id)
-        self._left.discard(placement.id)
+        self._seen_deleted.discard(placement.id)
         # The watch may have reported the deletion before the response to the request arrived.
         self._deleted.pop(placement.id, None)
         return self._retention.forget_if_due(placement)
 
-    def _removed(self) -> int:
+    def _get_removal_sequence(self) -> int:
+        """Return the sequence of the decision that removed this cluster, or 0 if there is none."""
         removal = self._cluster_status.removed.get(self._name)
         return removal.sequence if removal else 0

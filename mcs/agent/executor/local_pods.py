@@ -1,4 +1,4 @@
-"""Pods of this cluster that run in it themselves, and leave it if no node here takes them."""
+"""Handling of local pods, which move to another cluster if no local node accepts them."""
 
 from __future__ import annotations
 
@@ -17,18 +17,21 @@ _logger = logging.getLogger(__name__)
 
 
 async def settle(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
-    """Leave a pod that runs here to a virtual ``node``; without one, or if a node here was faster,
-    it stays.
+    """Bind a local pod to the virtual node `node`, or undo the preparations for such a move.
+
+    Moving takes a patch and then a binding, and kube-scheduler may bind the pod to a real node in
+    between. The pod then stays, and a later call with an empty `node` reverts the patch.
 
     Raises:
-        ClusterError: a later try may succeed.
+        ClusterError: A request failed. A retry may succeed.
     """
     patch = leave(pod, keys) if node else stay(pod, keys)
     if patch is None:
         return
-    with contextlib.suppress(NotFound, Conflict):  # the watch will show it
+    # The pod is gone or kube-scheduler has bound it first. The watch will report that.
+    with contextlib.suppress(NotFound, Conflict):
         await patch_pod(cluster, pod, patch)
         if node:
-            left = binding(pod, node, annotations={keys.placement: ""})
-            await post_to_pod(cluster, pod, "binding", left)
-            _logger.debug("%s leaves this cluster for node %s", key_of(pod), node)
+            manifest = binding(pod, node, annotations={keys.placement: ""})
+            await post_to_pod(cluster, pod, "binding", manifest)
+            _logger.debug("moved local pod %s to virtual node %s", key_of(pod), node)

@@ -1,6 +1,7 @@
-"""Looks up whether a delegate may use the objects of its target that its manifest names.
+"""Checks that a delegate may use the objects in the target that its manifest references.
 
-Schedulers decide by what the source's agent reports of a pod; the target reads the pod itself.
+The scheduler decides from what the source reports about a pod. The target does not trust that
+report, and checks the manifest itself.
 """
 
 from __future__ import annotations
@@ -34,30 +35,29 @@ from mcs.runtime.informers.objects import ObjectInformer
 _KINDS: Final[dict[str, Kind[Any]]] = {SERVICE_ACCOUNT: SERVICE_ACCOUNTS, CLAIM: CLAIMS}
 
 
-async def closed_reference(
+async def check_references(
     cluster: Cluster, placement: Placement, manifest: Manifest
 ) -> DelegateRejected | None:
-    """The rejection of a delegate by the first object that it may not use; None: there is none.
+    """Return a rejection if a remote delegate references an object that it may not use.
 
     Raises:
-        ClusterError: an object cannot be read; a later try may succeed.
+        ClusterError: An object cannot be read. A later attempt may succeed.
     """
     if placement.source == placement.target:
         return None
     spec = cast(Json, manifest["spec"])
-    account = spec.get("serviceAccountName") or spec.get("serviceAccount")  # its older name
-    for needed in needs(dependencies({**spec, "serviceAccountName": account})):
-        if needed.kind in CLASSES or needed.kind in COPIED:
+    # `serviceAccount` is a deprecated alias that the API server still accepts.
+    account = spec.get("serviceAccountName") or spec.get("serviceAccount")
+    for dependency in needs(dependencies({**spec, "serviceAccountName": account})):
+        if dependency.kind in CLASSES or dependency.kind in COPIED:
             continue
-        kind, item = _KINDS.get(needed.kind), None
+        kind, item = _KINDS.get(dependency.kind), None
         if kind is None:
-            stays = (
-                f"{needed.kind} {needed.name} is in cluster {placement.source}: run the pod there"
-            )
-            return rejections.of_dependency(placement, stays)
+            message = f"{dependency.kind} {dependency.name} exists only in cluster {placement.source}: run the pod there"
+            return rejections.of_dependency(placement, message)
         with contextlib.suppress(NotFound):
-            item = await cluster.get(kind, needed.name, namespace=placement.namespace)
-        if rejection := rejections.of_closed(placement, needed.kind, needed.name, item):
+            item = await cluster.get(kind, dependency.name, namespace=placement.namespace)
+        if rejection := rejections.of_closed(placement, dependency.kind, dependency.name, item):
             return rejection
     return None
 

@@ -1,6 +1,6 @@
-"""Removes ended placements from a target's ledger.
+"""Removal of ended placements from a target's ledger.
 
-A target cannot wait for the release of the proxy, because many placements never get one: a local
+A target cannot wait for the release of the proxy, because many placements never get one. A local
 pod has no proxy, and the release of a pod that moved on is addressed to its last target.
 """
 
@@ -27,7 +27,10 @@ def has_ended(placement: Placement) -> bool:
 
 
 class PlacementRetention:
-    """Tracks when the placements of each pod can be forgotten. Create it before the ledger runs."""
+    """A tracker of when the ended placements of each pod can be dropped from the ledger.
+
+    Create it before the ledger starts reading, so that it misses no event.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         assert context.placements is not None, "only a target has a ledger of its delegates"
@@ -35,12 +38,14 @@ class PlacementRetention:
         self._cluster_status = context.cluster_status
         self._pods = context.pods
         self._clock = context.clock
-        self._last_observed: dict[str, int] = {}  # sequence in OBSERVATIONS, by pod uid
-        self._due_s: dict[str, float] = {}  # monotonic, by pod uid
+        # The sequence of the last observation of each pod's delegates, by pod uid.
+        self._last_observed: dict[str, int] = {}
+        # The monotonic time at which each pod's placements can be dropped, by pod uid.
+        self._due_s: dict[str, float] = {}
         self._placements.subscribe(self._on_event)
 
     def forget_if_due(self, placement: Placement) -> float | None:
-        """Forget all placements of a pod once they have been over for ``FORGET_S``.
+        """Forget all placements of a pod once they have been over for `RETENTION_S`.
 
         Returns:
             The seconds after which to call this method again. None if the placements were

@@ -1,4 +1,4 @@
-"""Selects the implied tolerations that a pod needs in this cluster."""
+"""Selection of the implied tolerations that a pod needs in this cluster."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ def find_missing_tolerations(
         return []
     taints = {taint for node in context.nodes.real.values() for taint in node.taints}
     taints.update(context.observer.capacity.list_pool_taints())
-    stated = tuple(map(to_toleration, spec.tolerations or ()))
-    untolerated = [taint for taint in taints if not tolerated(taint, stated)]
+    declared = tuple(map(to_toleration, spec.tolerations or ()))
+    untolerated = [taint for taint in taints if not tolerated(taint, declared)]
     return [
         msgspec.to_builtins(toleration)
         for toleration in implied

@@ -1,7 +1,7 @@
-"""Makes delegates equal to proxies that were changed.
+"""Propagation of changes from a proxy to its delegate.
 
-The log has the digest of each proxy as it is now, and the delegate that of the state which it got
-last. If they differ, the proxy's source is asked for its present state.
+The log holds the digest of each proxy's current manifest. An annotation on the delegate holds the
+digest that was last applied. If the two differ, the current manifest is fetched from the source.
 """
 
 from __future__ import annotations
@@ -22,14 +22,15 @@ from mcs.runtime.log_fields import placement_fields
 from mcs.runtime.pod_writes import key_of, patch_pod
 from mcs.runtime.timestamps import meta_time
 
-REFUSED: Final = "ChangeRefused"
-RETRY_S: Final = 1.0  # after a conflict, if the watch does not show the delegate's change sooner
+CHANGE_REFUSED: Final = "ChangeRefused"
+# The retry delay after a conflict. The watch event for the conflicting change usually comes sooner.
+RETRY_S: Final = 1.0
 
 _logger = logging.getLogger(__name__)
 
 
 class DelegateUpdater:
-    """Patches delegates."""
+    """The part of the executor that patches delegates to match their proxies."""
 
     def __init__(self, context: AgentContext, manifests: ManifestReader) -> None:
         self._cluster = context.cluster
@@ -39,27 +40,31 @@ class DelegateUpdater:
         self._manifests = manifests
 
     async def update(self, placement: Placement, pod: Pod) -> float | None:
-        """Make a delegate equal to its proxy, if the log has a change that it lacks; returns when
-        to try again.
+        """Patch a delegate if the log records a change to its proxy that it does not have yet.
+
+        Returns:
+            The seconds after which to retry, or None if no retry is needed.
 
         Raises:
-            ClusterError: a later try may succeed.
+            ClusterError: A request failed. A retry may succeed.
         """
         digest = placement.digest
         if (pod.metadata.annotations or {}).get(self._keys.updated) == digest:
             return None
         text = self._manifests.get(placement)
         if text is None:
-            return None  # the reader adds it to the queue again
+            # The manifest reader requeues the placement when the manifest arrives.
+            return None
         try:
-            await self._make(pod, placement, text, digest)
+            await self._apply_manifest(pod, placement, text, digest)
         except NotFound:
-            return None  # the watch will show it
+            # The pod is gone, and the watch will report that.
+            return None
         except Conflict:
-            return RETRY_S  # it was changed: the watch will show that sooner
+            return RETRY_S
         except BadManifest as error:
             _logger.warning(
-                "delegate %s keeps its old state: %s",
+                "cannot update delegate %s: %s",
                 pod.metadata.name,
                 error,
                 extra=placement_fields(placement),
@@ -67,25 +72,32 @@ class DelegateUpdater:
         self._manifests.forget(placement)
         return None
 
-    async def _make(self, pod: Pod, placement: Placement, text: str, digest: str) -> None:
-        wanted, at = delegate_of(placement, text, self._keys), meta_time(self._clock.now())
+    async def _apply_manifest(self, pod: Pod, placement: Placement, text: str, digest: str) -> None:
+        desired, at = delegate_of(placement, text, self._keys), meta_time(self._clock.now())
         if placement.source == placement.target:
-            # Agents of schema 2 gave it other keys, so that Services count the pod once.
-            cast(Json, wanted["metadata"])["labels"] = {**(pod.metadata.labels or {})}
+            # Agents of schema 2 created delegates in the source too. They renamed the label keys so
+            # that Services select the pod only once, so those labels must be kept.
+            cast(Json, desired["metadata"])["labels"] = {**(pod.metadata.labels or {})}
         conditions = msgspec.json.decode(text, type=Pod).status.conditions or ()
-        if spec := spec_patch(pod, wanted, self._keys):
+        if spec := spec_patch(pod, desired, self._keys):
             pod = await self._patch(pod, spec)
         if status := status_patch(pod, conditions, self._keys, at=at):
             pod = await self._patch(pod, status, subresource="status")
-        await self._patch(pod, metadata_patch(pod, wanted, self._keys, digest=digest))
+        # This patch records the digest, so it comes last. An interrupted update is then repeated.
+        await self._patch(pod, metadata_patch(pod, desired, self._keys, digest=digest))
 
     async def _patch(self, pod: Pod, patch: Json, *, subresource: str = "") -> Pod:
-        """The delegate after a patch; unchanged, with an Event, if the API server refuses that."""
+        """Patch a delegate and return its new state.
+
+        If the API server refuses the patch, record a warning Event and return the pod unchanged.
+        """
         try:
             pod = await patch_pod(self._cluster, pod, patch, subresource)
         except (Invalid, Forbidden) as error:
-            why = f"this cluster refused a change that was made to the elected pod: {error.message}"
-            self._recorder.warn(pod, REFUSED, why)
+            message = (
+                f"this cluster refused a change that was made to the elected pod: {error.message}"
+            )
+            self._recorder.warn(pod, CHANGE_REFUSED, message)
         else:
             _logger.debug("updated delegate %s", key_of(pod))
         return pod

@@ -22,61 +22,61 @@ class HandClock:
 def sent():
     clock = HandClock()
     requests = CreateTracker(clock)
-    requests.sent("p")
+    requests.mark_sent("p")
     return requests, clock
 
 
 def test_a_request_is_open_before_it_is_sent():
     requests, _ = sent()
 
-    assert requests.state("p") is Creation.OPEN
-    assert requests.state("q") is Creation.NONE
+    assert requests.get_state("p") is Creation.OPEN
+    assert requests.get_state("q") is Creation.NONE
 
 
 def test_a_rejected_request_counts_as_not_sent():
     requests, _ = sent()
-    requests.refused("p")
+    requests.mark_refused("p")
 
-    assert requests.state("p") is Creation.NONE
+    assert requests.get_state("p") is Creation.NONE
 
 
 def test_a_rejection_does_not_settle_an_earlier_request_without_an_answer():
     requests, clock = sent()
-    requests.unanswered("p")
+    requests.mark_unanswered("p")
     clock.seconds += 5
-    requests.sent("p")
-    requests.refused("p")
+    requests.mark_sent("p")
+    requests.mark_refused("p")
 
-    assert requests.state("p") is Creation.OPEN
+    assert requests.get_state("p") is Creation.OPEN
     assert requests.is_unanswered("p")
-    assert requests.remaining_s("p") == 60.0
+    assert requests.get_remaining_s("p") == 60.0
 
 
 def test_an_observed_delegate_stays_created_after_any_answer():
     requests, _ = sent()
-    requests.created("p")
-    requests.unanswered("p")
-    requests.refused("p")
+    requests.mark_created("p")
+    requests.mark_unanswered("p")
+    requests.mark_refused("p")
 
-    assert requests.state("p") is Creation.MADE
+    assert requests.get_state("p") is Creation.MADE
     assert not requests.is_unanswered("p")
 
 
 def test_a_request_without_an_answer_is_settled_after_a_time_limit():
     requests, clock = sent()
-    requests.unanswered("p")
+    requests.mark_unanswered("p")
     clock.seconds += 65
 
-    assert requests.remaining_s("p") == 0.0
+    assert requests.get_remaining_s("p") == 0.0
     assert requests.is_unanswered("p")
 
 
 def test_a_delegate_that_was_found_or_vanished_settles_its_request():
-    for settle, state in (("created", Creation.MADE), ("vanished", Creation.LOST)):
+    for settle, state in (("mark_created", Creation.MADE), ("mark_vanished", Creation.LOST)):
         requests, _ = sent()
-        requests.unanswered("p")
+        requests.mark_unanswered("p")
         getattr(requests, settle)("p")
 
-        assert requests.state("p") is state
+        assert requests.get_state("p") is state
         assert not requests.is_unanswered("p")
-        assert requests.remaining_s("p") == 0.0
+        assert requests.get_remaining_s("p") == 0.0

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.executor.delays import Delays
+from mcs.agent.executor.delays import CreationDelayTracker
 from mcs.projections.placement import Placement
 
 PLACEMENT = Placement(id="u.1", uid="u", attempt=1, namespace="default", delegate="d")
@@ -23,9 +23,9 @@ class HandClock:
 def reports(*tries, every_s=10):
     """When each of these tries, which fail for a reason, is reported."""
     clock = HandClock()
-    delays, found = Delays(clock), []
+    delays, found = CreationDelayTracker(clock), []
     for why in tries:
-        if event := delays.note(PLACEMENT, why, clock.seconds):
+        if event := delays.record_failure(PLACEMENT, why, clock.seconds):
             found.append((clock.seconds - 100, event.message))
         clock.seconds += every_s
     return found
@@ -37,9 +37,9 @@ def test_a_short_delay_is_normal():
 
 def test_one_try_that_takes_too_long_is_enough():
     clock = HandClock()
-    delays = Delays(clock)
+    delays = CreationDelayTracker(clock)
 
-    assert delays.note(PLACEMENT, "no answer in time", clock.seconds - 35).name == "d"
+    assert delays.record_failure(PLACEMENT, "no answer in time", clock.seconds - 35).name == "d"
 
 
 def test_the_same_reason_is_repeated_ever_more_rarely():
@@ -54,8 +54,8 @@ def test_another_reason_is_reported_at_most_once_a_minute():
 
 def test_after_a_creation_the_time_begins_anew():
     clock = HandClock()
-    delays = Delays(clock)
-    delays.note(PLACEMENT, "a", clock.seconds - 5)
+    delays = CreationDelayTracker(clock)
+    delays.record_failure(PLACEMENT, "a", clock.seconds - 5)
     delays.forget("u.1")
 
-    assert delays.note(PLACEMENT, "a", clock.seconds - 6) is None
+    assert delays.record_failure(PLACEMENT, "a", clock.seconds - 6) is None

@@ -115,7 +115,7 @@ async def test_an_evicted_delegate_is_expected_until_its_replacement_may_have_co
 
 async def test_without_a_replacement_the_number_falls_and_another_delegate_is_touched(monkeypatch):
     """Kubernetes computes a budget only when a pod changes."""
-    monkeypatch.setattr("mcs.agent.executor.delegate_sets.REPLACED_S", 0.01)
+    monkeypatch.setattr("mcs.agent.executor.delegate_sets.REPLACEMENT_WAIT_S", 0.01)
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number))
@@ -132,7 +132,7 @@ async def test_without_a_replacement_the_number_falls_and_another_delegate_is_to
 
 async def test_a_delegate_is_touched_once_kubernetes_knows_a_new_definition(monkeypatch):
     """Before that, budgets that select the first delegates cannot be computed."""
-    monkeypatch.setattr("mcs.agent.executor.delegate_sets.DISCOVERY_S", 0.2)
+    monkeypatch.setattr("mcs.agent.executor.delegate_sets.CRD_DISCOVERY_S", 0.2)
     async with Target().acting() as target:
         await eventually(target.executor.ready.is_set)
         target.decide(placed(0, owner=None))

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from mcs.agent.executor import creations
-from mcs.agent.executor.executor import NO_ANSWER, Executor
+from mcs.agent.executor.executor import WAITING_FOR_API_SERVER, Executor
 from mcs.agent.peers.manifests import MANIFESTS
 from mcs.errors import Busy, ClusterError, Forbidden, NoAnswer, Unreachable
 from mcs.events.decisions import ClusterRemoved
@@ -460,7 +460,7 @@ async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
     async with target.acting():
         waiting = target.placements.waiting
         target.decide(placed())
-        await eventually(lambda: waiting == {ID: "cluster c1 is asked for the pod"})
+        await eventually(lambda: waiting == {ID: "waiting for the pod manifest from cluster c1"})
 
         hangs = asyncio.Event()
 
@@ -471,9 +471,9 @@ async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
 
         target.cluster.before = hang
         target.home.silent = False
-        await eventually(lambda: waiting == {ID: NO_ANSWER})
+        await eventually(lambda: waiting == {ID: WAITING_FOR_API_SERVER})
         hangs.set()
-        failed = "a request to its API server failed (Unreachable): see the output of this agent"
+        failed = "a request to the API server failed (Unreachable): see the agent's log for details"
         await eventually(lambda: waiting == {ID: failed})
 
         target.cluster.before = None
@@ -497,7 +497,7 @@ async def test_copies_that_cannot_be_made_are_reported():
         target.decide(placed(home=home))
         (event,) = await eventually(lambda: target.published(DelegateDelayed))
 
-        assert event.message == "no copies of its ConfigMaps and Secrets: no answer"
+        assert event.message == "cannot copy its ConfigMaps and Secrets: no answer"
         assert target.placements.waiting == {ID: "its ConfigMaps and Secrets are being copied"}
 
 

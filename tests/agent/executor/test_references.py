@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from mcs.agent.executor.references import closed_reference
+from mcs.agent.executor.references import check_references
 
 PLACEMENT = SimpleNamespace(
     source="c1", target="c2", namespace="ns", id="u.1", delegate="d", name="web"
@@ -23,13 +23,13 @@ RULES = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
 async def test_a_pod_that_names_nothing_of_the_target_may_run(fields):
     manifest = {"spec": {"containers": [{"name": "main", **fields}], "initContainers": [fields]}}
 
-    assert await closed_reference(None, PLACEMENT, manifest) is None
+    assert await check_references(None, PLACEMENT, manifest) is None
 
 
 async def test_a_kind_that_does_not_travel_keeps_the_pod_at_home():
     claims = [{"name": "gpu", "resourceClaimName": "one"}]
 
-    rejection = await closed_reference(None, PLACEMENT, {"spec": {"resourceClaims": claims}})
+    rejection = await check_references(None, PLACEMENT, {"spec": {"resourceClaims": claims}})
 
     assert rejection is not None
     assert "one" in rejection.message
