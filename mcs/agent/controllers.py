@@ -15,7 +15,7 @@ from mcs.agent.copies.originals import ObjectResponder
 from mcs.agent.copies.shared_services import TOPIC as SERVICES
 from mcs.agent.copies.shared_services import ServiceController, ServiceResponder
 from mcs.agent.executor.executor import Executor
-from mcs.agent.feedback.feedback import Feedback
+from mcs.agent.feedback.feedback import FeedbackController
 from mcs.agent.peers.evictions import ProxyEvictor
 from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
 from mcs.agent.peers.pod_streams import PodStreams
@@ -47,7 +47,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     They bind, update, evict and release proxies. They also send targets the pod manifests, and the
     ConfigMaps, Secrets and Services that the pods use.
     """
-    feedback = Feedback(context)
+    feedback = FeedbackController(context)
     originals = ObjectResponder(context, feedback.ledger)
     manifests = ProxyManifests(context, feedback.ledger)
     services = ServiceResponder(context, feedback.ledger, feedback.services, feedback.ready)

@@ -49,7 +49,7 @@ def short_retention(monkeypatch):
     monkeypatch.setattr(retention, "FORGET_S", RETENTION_S)
     monkeypatch.setattr(feedback, "FORGET_S", RETENTION_S)
     monkeypatch.setattr(event_recorder, "MAX_NAMES", 1)
-    monkeypatch.setattr(unelected, "REMEMBERED", 1)
+    monkeypatch.setattr(unelected, "MAX_REMEMBERED_PODS", 1)
     # An idle worker still refers to its last key, so the warm-up must use every worker.
     create_queue = WorkQueue.__init__
 
@@ -111,7 +111,7 @@ class Workload:
         """Create and delete pods that never get a decision."""
         await self.run_commands("kill scheduler-1")
         names = [await self._create("only=c2") for _ in range(copies)]
-        await self.run_commands(f"wait {2 * feedback.IGNORED_S}s")
+        await self.run_commands(f"wait {2 * feedback.NO_DECISION_WARNING_S}s")
         for name in names:
             await self._force_delete(name)
         await self.run_commands("wait 1s", "start scheduler-1")

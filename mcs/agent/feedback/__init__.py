@@ -1,1 +1,1 @@
-"""Feedback: binds proxies, shows them their delegates' status, records Events, releases them."""
+"""Feedback, which binds proxies, mirrors the status of their delegates, and releases them."""

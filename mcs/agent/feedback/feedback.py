@@ -1,13 +1,12 @@
-"""Keeps the proxies of a source in line with the log: binds them, shows them their delegates'
-status, records Events, and releases them.
+"""The reconciliation loop that keeps the proxies of a source consistent with the log.
 
-Feedback folds the decisions about this cluster's proxies and what the targets observe of their
-delegates, and reconciles each proxy with that. It writes nothing before it has read both streams to
-the end and has listed all pods.
+Feedback folds the decisions about this cluster's proxies and the targets' observations of their
+delegates. It binds each proxy, copies its delegate's status to it, records Events, and finally
+releases it. It writes nothing until it has read both streams to the end and listed all pods.
 
-A write that is not urgent (a pod starts, or still waits) is delayed, and longer in a burst: mostly
-the next observation makes it superfluous, and each write costs the API server more than all of
-feedback's own work.
+A status update that is not urgent, such as for a pod that is still starting, is delayed, and for
+longer during a burst. The next observation usually makes the update unnecessary, and each write
+costs the API server more than the whole reconciliation costs the agent.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.agent.feedback.proxy_views import ProxyViews
 from mcs.agent.feedback.proxy_writer import ProxyWriter
-from mcs.agent.feedback.unelected import UnelectedPods
+from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import ResultCollector
 from mcs.decisions.proxy_reconciler import Collect, Explain, Finish, Show, View, reflect
@@ -44,23 +43,34 @@ from mcs.runtime.log_fields import Fields, proxy_fields
 from mcs.runtime.pod_writes import key_of
 from mcs.runtime.workqueue import WorkQueue
 
-WORKERS: Final = 32  # concurrent writes: more would only queue in the API server
-STATUS_DELAY_S: Final = 2.0  # of a status that is not urgent
-BURST_DELAY_S: Final = 10.0  # of the same, while more than ``BURST`` of them wait
-BURST: Final = 10
-CONFLICT_S: Final = 1.0  # before retrying a proxy that changed meanwhile
-IGNORED_S: Final = 20.0  # a first decision takes less, even in a large burst
-RECENT_S: Final = 300.0  # after a restart, older decisions are not recorded as Events
-FORGET_S: Final = 60.0  # a deleted proxy is remembered for one or two of these
+# The number of concurrent writes. More would only queue up in the API server.
+WORKERS: Final = 32
+# The delay of a status update that is not urgent.
+STATUS_DELAY_S: Final = 2.0
+# The longer delay that applies while more than `BURST_THRESHOLD` status updates are pending.
+BURST_DELAY_S: Final = 10.0
+BURST_THRESHOLD: Final = 10
+# The delay before a write that conflicted is retried.
+CONFLICT_S: Final = 1.0
+# A proxy without a decision gets a warning after this time. The first decision normally arrives
+# sooner, even during a large burst.
+NO_DECISION_WARNING_S: Final = 20.0
+# While the log is replayed after a restart, older decisions are not recorded as Events again.
+MAX_REPLAYED_EVENT_AGE_S: Final = 300.0
+# The state of a deleted proxy is kept for between one and two of these intervals.
+FORGET_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
 
-class Feedback:
-    """Reconciles the proxies of this source. The agent runs ``cluster_status`` and ``pods``;
-    create feedback before they run, so that it misses no event.
+class FeedbackController:
+    """The controller that reconciles the proxies of a source with the log.
 
-    ``ready`` is set once feedback may write. ``services`` are those that select pods.
+    Create it before the agent starts the log readers and informers, so that it misses no event.
+
+    Attributes:
+        ready: Set once the controller has read the log and listed all pods, and may write.
+        services: The informer for the Services of this cluster that select pods.
     """
 
     def __init__(self, context: AgentContext) -> None:
@@ -71,7 +81,7 @@ class Feedback:
         self._cluster_status = cluster_status = context.cluster_status
         self._pods = pods = context.pods
         self._keys = keys = context.keys
-        self._joined = (name, *context.settings.joined_networks)
+        self._joined_networks = (name, *context.settings.joined_networks)
         self._placements = PlacementLedger.of_source(context.log, name)
         self._queue = WorkQueue(
             self._reconcile,
@@ -82,8 +92,8 @@ class Feedback:
         )
         self._recorder = context.recorder
         self._recorder.busy = lambda: len(self._queue) > 0
-        self._recorder.obsolete = self._obsolete
-        self._unelected = UnelectedPods(context)
+        self._recorder.obsolete = self._is_obsolete
+        self._unelected = UnelectedPodReporter(context)
         self._results = ResultCollector(
             context,
             changed=self._queue.add,
@@ -93,8 +103,10 @@ class Feedback:
         self._writer = ProxyWriter(context.cluster, pods, keys, clock)
         self.services = ServiceInformer(context.cluster, clock, self._on_service)
         self._gateway = ServiceGateway(context, self.services, self._queue.add)
-        self._new: dict[str, float] = {}  # proxies without any decision, since when (monotonic)
-        self._delayed: dict[str, float] = {}  # since when a status is delayed (monotonic), by uid
+        # The monotonic time since which each new proxy has been waiting for its first decision.
+        self._undecided_since_s: dict[str, float] = {}
+        # The monotonic time since which each proxy's status update has been delayed.
+        self._delayed_since_s: dict[str, float] = {}
         self._placements.subscribe(self._on_event)
         pods.add_event_handler(self._on_pod)
         cluster_status.subscribe(self._on_cluster)
@@ -105,20 +117,20 @@ class Feedback:
         return self._placements.ledger
 
     def subscribe(self, listener: Listener) -> None:
-        """Call ``listener`` for every event that this cluster reads about its proxies."""
+        """Register a listener for every log event about the proxies of this cluster."""
         self._placements.subscribe(listener)
 
     async def run(self) -> None:
-        """Read the log, then reconcile, until cancelled.
+        """Catch up with the log, then reconcile proxies until cancelled.
 
-        Raises (in an exception group):
-            LogLost: the log is not the one that was known.
+        Raises:
+            LogLost: The log was replaced or has lost messages. It is wrapped in an exception group.
         """
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._placements.run())
             tasks.create_task(self._results.run())
             tasks.create_task(self._forget_deleted())
-            tasks.create_task(self._find_ignored())
+            tasks.create_task(self._warn_about_undecided())
             tasks.create_task(self.services.run())
             tasks.create_task(self._gateway.run())
             tasks.create_task(self._unelected.run())
@@ -136,75 +148,83 @@ class Feedback:
         self, stored: Stored, event: Decision | Observation, placement: Placement | None
     ) -> None:
         if isinstance(event, DelegateReported):
-            self._relay(stored, event)
+            self._relay_delegate_events(stored, event)
             return
         uid = self._views.apply(event, placement)
-        self._new.pop(uid, None)
+        self._undecided_since_s.pop(uid, None)
         if uid and (uid in self._pods.proxies or not self.ready.is_set()):
             self._record(stored, event, uid, placement)
             self._queue.add(uid)
 
     def _record(self, stored: Stored, event: object, uid: str, placement: Placement | None) -> None:
-        """Record a decision as an Event, if it is one that users should see."""
+        """Record a log event as a Kubernetes Event on the proxy, if it is relevant to users."""
         match event:
             case PlacementWithdrawn(reason=Cause.PROXY_DELETED):
-                return  # the user deleted the pod
+                # The user deleted the pod and needs no Event about that.
+                return
             case PodPlaced() if event.in_place:
-                return  # it becomes an ordinary pod
+                # A local pod becomes an ordinary pod, for which Kubernetes records the Events.
+                return
             case PodPlaced() | PodDeferred() | PlacementWithdrawn() | ProxyEvicted():
                 pod = PodKey(event.namespace, event.name)
             case DelegateDelayed() | DelegateRejected() if placement and placement.name:
                 pod = PodKey(placement.namespace, placement.name)
             case _:
                 return
-        self._announce(stored, pod, uid, announce(event, placement))
+        self._record_notice(stored, pod, uid, announce(event, placement))
 
-    def _relay(self, stored: Stored, event: DelegateReported) -> None:
-        """Record what components of the target reported about a delegate."""
+    def _relay_delegate_events(self, stored: Stored, event: DelegateReported) -> None:
+        """Record the Events that a target reported for a delegate on its proxy."""
         placement = self._placements.ledger.placements.get(event.placement)
         if placement is None or not placement.decided or placement.uid not in self._pods.proxies:
             return
         channel = subjects.delegate_channel(self._name)
         if stored.subject != subjects.observation(placement.target, channel):
-            return  # another cluster has no say about it
+            # Only the target of a placement may report Events for it.
+            return
         pod = PodKey(placement.namespace, placement.name)
-        for number, each in enumerate(event.events):
-            self._announce(stored, pod, placement.uid, relayed(each, placement), number)
+        for number, reported in enumerate(event.events):
+            self._record_notice(stored, pod, placement.uid, relayed(reported, placement), number)
 
-    def _announce(
+    def _record_notice(
         self, stored: Stored, pod: PodKey, uid: str, notice: Notice, number: int = 0
     ) -> None:
-        """Record a notice, the ``number``-th of an observation: they are shown in order of time."""
+        """Record a Kubernetes Event with the timestamp of the log message.
+
+        Events are displayed in order of time, so each Event of one message is offset by `number`
+        milliseconds to keep their order.
+        """
         at_s = stored.time_ns / 1e9 + number / 1000
-        if self.ready.is_set() or self._clock.now() - at_s < RECENT_S:
+        if self.ready.is_set() or self._clock.now() - at_s < MAX_REPLAYED_EVENT_AGE_S:
             self._recorder.record(pod, uid, notice, at_s=at_s)
 
     def _on_pod(self, event: PodEvent) -> None:
         uid = event.pod.metadata.uid
         if event.role is Role.PROXY:
             if event.before is None and not event.pod.spec.node_name:
-                self._new[uid] = self._clock.monotonic()
+                self._undecided_since_s[uid] = self._clock.monotonic()
             self._writer.on_pod(uid, event.after)
             self._queue.add(uid)
         elif event.role is Role.HOME:
-            self._writer.on_pod(uid, None)  # it is no proxy any more
+            # The pod runs locally, so it has stopped being a proxy.
+            self._writer.on_pod(uid, None)
 
     def _on_cluster(self, cluster: str) -> None:
-        """A cluster was lost, has recovered or was removed: reconcile the proxies placed there."""
+        """Requeue the proxies placed in a cluster that was lost, has recovered or was removed."""
         for uid in self._pods.proxies:
             latest = self._placements.ledger.latest(uid)
             if latest is not None and latest.target == cluster:
                 self._queue.add(uid)
 
     def _on_forecasts(self, forecasts: Forecasts) -> None:
-        """Show when proxies are expected to start, unless they show about the same."""
+        """Requeue the proxies whose expected start time has changed significantly."""
         now_s = self._clock.now()
         for uid, forecast in forecasts.items():
-            if uid in self._pods.proxies and self._views.expect(uid, forecast, now_s):
+            if uid in self._pods.proxies and self._views.update_forecast(uid, forecast, now_s):
                 self._queue.add(uid)
 
     def _on_service(self, service: Served) -> None:
-        """A Service may select other pods: reconcile the proxies in its namespace."""
+        """Requeue the proxies in the namespace of a changed Service, whose selector may be new."""
         self._gateway.on_service(service)
         if not self.ready.is_set():
             return
@@ -217,74 +237,81 @@ class Feedback:
         return (f"proxy {key_of(proxy)}", proxy_fields(proxy)) if proxy else (f"proxy {uid}", {})
 
     async def _reconcile(self, uid: str) -> float | None:
-        proxy = self._writer.current(uid)
+        proxy = self._writer.get_latest(uid)
         if proxy is None:
-            self._delayed.pop(uid, None)
+            self._delayed_since_s.pop(uid, None)
             return None
         try:
             return await self._apply(self._views.of(proxy))
         except NotFound:
-            return None  # it is gone: the watch will show it
+            # The proxy is gone, and the watch will report that.
+            return None
         except Conflict as error:
-            text, fields = "proxy %s changed meanwhile, retrying: %s", proxy_fields(proxy)
+            text, fields = "conflict while updating proxy %s, retrying: %s", proxy_fields(proxy)
             _logger.info(text, key_of(proxy), error, extra=fields)
             self._writer.forget(uid)
             return CONFLICT_S
 
     async def _apply(self, view: View) -> float | None:
-        """Carry out the steps, each on the state that the one before returned."""
+        """Perform the steps that a proxy needs, each on the pod that the previous step returned."""
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
-        reachable = joined(target, self._joined)
+        reachable = joined(target, self._joined_networks)
         unready = None if reachable else self._gateway.unready(proxy, target)
-        if view.latest is not None and self._views.target_is_lost(view.latest):
+        if view.latest is not None and self._views.is_target_lost(view.latest):
             unready = lost(target)
         for step in reflect(view, self._keys):
             if isinstance(step, Collect) and view.latest is not None:
                 self._results.want(proxy, view.latest)
-            patch = self._writer.patch(step, proxy, reachable=reachable, unready=unready)
+            patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             if isinstance(step, Show | Explain):
-                later = isinstance(step, Show) and not step.urgent and patch is not None
-                if later and (delay_s := self._delay_s(uid)) > 0:
+                can_delay = isinstance(step, Show) and not step.urgent and patch is not None
+                if can_delay and (delay_s := self._get_remaining_delay_s(uid)) > 0:
                     return delay_s
-                self._delayed.pop(uid, None)
+                self._delayed_since_s.pop(uid, None)
                 if patch is None:
                     continue
             before, proxy = proxy, await self._writer.write(step, proxy, patch)
-            news = unready is not None and unready.reason != CONNECTING
-            if unready and news and shows(proxy, unready) and not shows(before, unready):
+            # Warn when the pod becomes unreachable, but not while the gateway is still connecting.
+            should_warn = unready is not None and unready.reason != CONNECTING
+            if unready and should_warn and shows(proxy, unready) and not shows(before, unready):
                 self._recorder.warn(proxy, unready.reason or "", unready.message or "")
             if isinstance(step, Finish) and step.reason:
                 self._recorder.warn(proxy, step.reason, step.message)
         return None
 
-    def _obsolete(self, event: RecordedEvent) -> bool:
-        """Whether an Event says where a proxy goes that is being deleted, or gone."""
+    def _is_obsolete(self, event: RecordedEvent) -> bool:
+        """Return whether a queued Event describes the placement of a proxy that was deleted."""
         if event.notice.reason not in WHEREABOUTS:
             return False
-        proxy = self._writer.current(event.uid)
+        proxy = self._writer.get_latest(event.uid)
         if proxy is None:
-            return self.ready.is_set()  # before, it may not have been listed yet
+            # Before the first list is complete, an unknown proxy may still exist.
+            return self.ready.is_set()
         return proxy.metadata.deletion_timestamp is not None
 
-    def _delay_s(self, uid: str) -> float:
-        """Seconds for which a status that is not urgent is still delayed."""
+    def _get_remaining_delay_s(self, uid: str) -> float:
+        """Return for how many more seconds to delay a status update that is not urgent."""
         now_s = self._clock.monotonic()
-        since_s = self._delayed.setdefault(uid, now_s)
-        burst = len(self._delayed) > BURST
+        since_s = self._delayed_since_s.setdefault(uid, now_s)
+        burst = len(self._delayed_since_s) > BURST_THRESHOLD
         left_s = since_s + (BURST_DELAY_S if burst else STATUS_DELAY_S) - now_s
-        return min(left_s, STATUS_DELAY_S)  # the burst may be over by then
+        # Check again after the short delay, because the burst may be over by then.
+        return min(left_s, STATUS_DELAY_S)
 
-    async def _find_ignored(self) -> None:
-        """Let new proxies say that nobody decides about them."""
+    async def _warn_about_undecided(self) -> None:
+        """Warn about proxies that have had no scheduling decision for `NO_DECISION_WARNING_S`."""
         while True:
-            await self._clock.sleep(IGNORED_S / 2)
-            before_s = self._clock.monotonic() - IGNORED_S
-            for uid in [uid for uid, since_s in self._new.items() if since_s <= before_s]:
-                del self._new[uid]
+            await self._clock.sleep(NO_DECISION_WARNING_S / 2)
+            before_s = self._clock.monotonic() - NO_DECISION_WARNING_S
+            for uid in [
+                uid for uid, since_s in self._undecided_since_s.items() if since_s <= before_s
+            ]:
+                del self._undecided_since_s[uid]
                 proxy = self._pods.proxies.get(uid)
                 if proxy is not None and gates(proxy.spec):
-                    self._new[uid] = self._clock.monotonic()
+                    # The pod has other scheduling gates, so no decision is expected yet.
+                    self._undecided_since_s[uid] = self._clock.monotonic()
                 elif proxy is not None:
                     self._views.ignored.add(uid)
                     if self._views.of(proxy).ignored:
@@ -292,13 +319,15 @@ class Feedback:
                         self._queue.add(uid)
 
     async def _forget_deleted(self) -> None:
-        """Forget deleted proxies, some time later: a decision about a new proxy may be read before
-        the watch shows that proxy.
+        """Periodically drop the state of proxies that were absent in two consecutive passes.
+
+        One pass is not enough, because a decision about a new proxy can arrive before its watch
+        event.
         """
         absent_before: set[str] = set()
         while True:
             await self._clock.sleep(FORGET_S)
-            absent = self._views.known() - self._pods.proxies.keys()
+            absent = self._views.list_uids() - self._pods.proxies.keys()
             for uid in absent & absent_before if self._pods.synced.is_set() else ():
                 self._views.forget(uid)
                 self._results.forget(uid)

@@ -1,4 +1,4 @@
-"""The placements and decisions of each proxy, folded from the log for feedback."""
+"""The state of each proxy according to the log, which is the input for reconciling it."""
 
 from __future__ import annotations
 
@@ -30,16 +30,18 @@ from mcs.projections.placement import Intent, Placement
 from mcs.runtime.timestamps import meta_time
 
 
-class Expected(NamedTuple):
-    """When a proxy starts, probably: Unix time, and in words."""
+class ExpectedStart(NamedTuple):
+    """The forecast start of a proxy, as a Unix time and as a message for the user."""
 
     likely_s: float
     text: str
 
 
 class ProxyViews:
-    """The views of the proxies of source ``name``, over its ``ledger``. ``ignored``: those that
-    waited too long for a first decision.
+    """The decisions and forecasts for the proxies of a source, combined with its ledger.
+
+    Attributes:
+        ignored: The uids of the proxies that have waited too long for a first decision.
     """
 
     def __init__(
@@ -53,27 +55,30 @@ class ProxyViews:
         self._released: dict[str, ProxyReleased] = {}
         self._evicted: set[str] = set()
         self.ignored: set[str] = set()
-        self._expected: dict[str, Expected] = {}
+        self._expected: dict[str, ExpectedStart] = {}
 
-    def expect(self, uid: str, forecast: Forecast, now_s: float) -> bool:
-        """Note when a proxy is expected to start; False if that is about what was known."""
-        known = self._expected.pop(uid, None)
+    def update_forecast(self, uid: str, forecast: Forecast, now_s: float) -> bool:
+        """Store a proxy's forecast start time, and return whether it changed significantly."""
+        previous = self._expected.pop(uid, None)
         if forecast.likely_s is None:
-            return known is not None
+            return previous is not None
         likely_s = now_s + forecast.likely_s
-        if known is not None and abs(likely_s - known.likely_s) < max(60, forecast.likely_s / 4):
-            self._expected[uid] = known
+        # Ignore changes below one minute or a quarter of the wait, because each costs a write.
+        if previous is not None and abs(likely_s - previous.likely_s) < max(
+            60, forecast.likely_s / 4
+        ):
+            self._expected[uid] = previous
             return False
         text = f"expected to start about {meta_time(likely_s)[:16]}Z"
         if forecast.within_s is not None:
             text += f", by {meta_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
-        self._expected[uid] = Expected(likely_s, text)
+        self._expected[uid] = ExpectedStart(likely_s, text)
         return True
 
     def apply(self, event: Decision | Observation, placement: Placement | None) -> str:
-        """Fold an event that the ledger has folded; returns the uid of its proxy, or "".
+        """Fold an event after the ledger has folded it, and return its proxy's uid or "".
 
-        A deferral holds until the next placement; evictions and releases are final.
+        A deferral applies until the next placement. Evictions and releases are final.
         """
         match event:
             case PodPlaced():
@@ -100,7 +105,7 @@ class ProxyViews:
         return event.uid
 
     def _restate(self, event: PlacementRestated) -> None:
-        """Fold what was decided about the proxy before the log begins."""
+        """Fold the eviction or release that a compaction carried over from the trimmed log."""
         if event.evicted:
             self._evicted.add(event.uid)
         if event.intent == Intent.RELEASED:
@@ -115,7 +120,7 @@ class ProxyViews:
             )
 
     def of(self, proxy: Pod) -> View:
-        """A proxy with its placements and decisions."""
+        """Return a proxy together with its latest placement and the decisions about it."""
         uid = proxy.metadata.uid
         latest = self._ledger.latest(uid)
         return View(
@@ -130,15 +135,15 @@ class ProxyViews:
             ignored=uid in self.ignored and latest is None and uid not in self._deferred,
         )
 
-    def target_is_lost(self, placement: Placement) -> bool:
-        """Whether another cluster is lost, or was removed after this placement."""
+    def is_target_lost(self, placement: Placement) -> bool:
+        """Return whether the target is a remote cluster that is lost or was since removed."""
         target, status = placement.target, self._cluster_status
         removal = status.removed.get(target)
         removed = removal is not None and placement.decided < removal.sequence
         return target != self._name and (target in status.lost or removed)
 
-    def known(self) -> set[str]:
-        """Return the uids of all proxies that have an entry here."""
+    def list_uids(self) -> set[str]:
+        """Return the uids of all proxies for which any state is stored."""
         return {
             *self._ledger.by_proxy,
             *self._deferred,

@@ -1,7 +1,7 @@
-"""Writes to proxies, and remembers each write until the watch shows it.
+"""Writes to proxies, with a cache of each result until the watch reports it.
 
-So feedback always compares with the latest state: a late watch event causes no second write, and a
-change by another client is corrected.
+The cache lets feedback always compare against the latest state. A delayed watch event causes no
+second write, and a change by another client is still corrected.
 """
 
 from __future__ import annotations
@@ -34,47 +34,56 @@ from mcs.runtime.log_fields import proxy_fields
 from mcs.runtime.pod_writes import key_of, patch_pod, post_to_pod
 from mcs.runtime.timestamps import meta_time
 
-DELETED_S: Final = 10.0  # if the watch has not shown a deletion by then, it did not happen
+# If the watch has not reported a deletion after this time, the proxy is assumed to still exist.
+DELETION_TIMEOUT_S: Final = 10.0
 
 _logger = logging.getLogger(__name__)
 
 
 class ProxyWriter:
-    """Carries out feedback's steps in ``cluster``."""
+    """A client that performs the reconciliation steps for proxies on the API server."""
 
     def __init__(self, cluster: Cluster, pods: PodInformer, keys: Keys, clock: Clock) -> None:
         self._cluster = cluster
         self._pods = pods
         self._keys = keys
         self._clock = clock
-        self._written: dict[str, Pod] = {}  # newer than the informer's, by uid
-        self._deleted: dict[str, float] = {}  # when each was deleted (monotonic), by uid
+        # The results of writes that the informer has not seen yet, by uid.
+        self._written: dict[str, Pod] = {}
+        # The monotonic time at which this process deleted each proxy, by uid.
+        self._deleted: dict[str, float] = {}
 
-    def current(self, uid: str) -> Pod | None:
-        """The proxy's latest known state; None if it is gone."""
+    def get_latest(self, uid: str) -> Pod | None:
+        """Return the latest known state of a proxy, or None if it is gone."""
         deleted_s = self._deleted.get(uid)
-        if deleted_s is not None and self._clock.monotonic() - deleted_s < DELETED_S:
+        if deleted_s is not None and self._clock.monotonic() - deleted_s < DELETION_TIMEOUT_S:
             return None
         return self._written.get(uid) or self._pods.proxies.get(uid)
 
     def on_pod(self, uid: str, after: Pod | None) -> None:
-        """Handle a watch event: ``after`` is the proxy's state, None if it was deleted."""
+        """Drop the cached write once the watch has caught up. `after` is None for a deletion."""
         written = self._written.get(uid)
-        if after is None or (written is not None and _version(after) >= _version(written)):
+        if after is None or (
+            written is not None and _parse_version(after) >= _parse_version(written)
+        ):
             self._written.pop(uid, None)
         if after is None:
             self._deleted.pop(uid, None)
 
     def forget(self, uid: str) -> None:
-        """Drop what was written: use the informer's state again."""
+        """Drop the cached write for a proxy, so that the informer's state is used again."""
         self._written.pop(uid, None)
 
-    def patch(
+    def build_patch(
         self, step: Step, proxy: Pod, *, reachable: bool, unready: Condition | None = None
     ) -> Json | None:
-        """The status patch of a step; None if nothing differs, or if the step needs none.
+        """Return the status patch for a step, or None if the status needs no change.
 
-        ``reachable`` and ``unready``: as in ``proxy_status.shown``.
+        Args:
+            step: The reconciliation step.
+            proxy: The current state of the proxy.
+            reachable: Whether this cluster can reach the delegate's IP address directly.
+            unready: A `Ready` condition that explains why Services cannot reach the delegate.
         """
         at = meta_time(self._clock.now())
         match step:
@@ -111,11 +120,11 @@ class ProxyWriter:
                 assert_never(step)
 
     async def write(self, step: Step, proxy: Pod, patch: Json | None) -> Pod:
-        """Carry out a step with its ``patch``; returns the proxy's new state.
+        """Perform a step with its status patch, and return the new state of the proxy.
 
         Raises:
-            NotFound: it is gone.
-            Conflict: it is bound already, or another pod has its name.
+            NotFound: The proxy is gone.
+            Conflict: The proxy is already bound, or another pod has taken its name.
         """
         if isinstance(step, Bind):
             return await self._bind(proxy, step.node)
@@ -130,8 +139,8 @@ class ProxyWriter:
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
         if is_gated(proxy):
-            opened = await patch_pod(self._cluster, proxy, run_elsewhere(proxy, self._keys))
-            proxy = self._remember(proxy, opened)
+            ungated = await patch_pod(self._cluster, proxy, run_elsewhere(proxy, self._keys))
+            proxy = self._remember(proxy, ungated)
         await post_to_pod(self._cluster, proxy, "binding", binding(proxy, node))
         fields = proxy_fields(proxy)
         _logger.debug("bound proxy %s to node %s", key_of(proxy), node, extra=fields)
@@ -154,21 +163,25 @@ class ProxyWriter:
         _logger.debug("deleted proxy %s", key_of(proxy), extra=proxy_fields(proxy))
 
     def _remember_deletion(self, proxy: Pod) -> None:
-        """Ignore the proxy from now on, though the watch may show it a few times more."""
+        """Treat the proxy as gone, although the watch may still deliver older events for it."""
         uid = proxy.metadata.uid
         if uid in self._pods.proxies:
             self._deleted[uid] = self._clock.monotonic()
 
     def _remember(self, before: Pod, after: Pod) -> Pod:
-        """Remember a write, unless the watch has shown it, or the pod's deletion, already."""
+        """Cache the result of a write, unless the watch has already reported it or a deletion."""
         uid = before.metadata.uid
-        shown = self._pods.proxies.get(uid)
-        if shown is not None and (_version(shown) < _version(after) or shown is before):
+        cached = self._pods.proxies.get(uid)
+        # A binding does not return the pod, so `after` then has the old resourceVersion. `cached is
+        # before` detects that the watch has reported nothing since.
+        if cached is not None and (
+            _parse_version(cached) < _parse_version(after) or cached is before
+        ):
             self._written[uid] = after
         return after
 
 
-def _version(pod: Pod) -> int:
-    """Resource versions of one kind can be compared as numbers (KEP 5504)."""
+def _parse_version(pod: Pod) -> int:
+    """Return a pod's resourceVersion as a number, which is ordered within a kind (KEP 5504)."""
     text = pod.metadata.resource_version
     return int(text) if text.isdigit() else 0

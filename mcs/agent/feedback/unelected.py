@@ -1,8 +1,8 @@
-"""Says on pods that ask for a cluster, and are not elected, why that is so and what helps.
+"""Warnings for pods that are configured for mcs but were not elected.
 
-Such a pod has an annotation of mcs or names its scheduler, but was no elected pod when it was
-created: the webhook never saw it, or left it alone. Each gets an Event, and if it waits for the
-scheduler of mcs, a condition, since no other component explains that.
+Such a pod has an mcs annotation or names the mcs scheduler, but the webhook did not see it or did
+not change it when it was created. Each pod gets an Event with the cause and the remedy. If it waits
+for the mcs scheduler, it also gets a condition, because no other component explains that wait.
 """
 
 from __future__ import annotations
@@ -22,12 +22,17 @@ from mcs.runtime.pod_writes import patch_pod
 from mcs.runtime.timestamps import meta_time
 from mcs.runtime.workqueue import WorkQueue
 
-REMEMBERED: Final = 10_000  # such pods; the Event of an older one may be written again
-RETRY_S: Final = 1.0  # after a conflict
+# The number of pods to remember. A pod that was dropped may get its Event a second time.
+MAX_REMEMBERED_PODS: Final = 10_000
+# The retry delay after a conflict.
+RETRY_S: Final = 1.0
 
 
-class UnelectedPods:
-    """Explains each such pod once. The agent runs ``pods``; create this before they run."""
+class UnelectedPodReporter:
+    """A controller that records once on each unelected pod why it was not elected.
+
+    Create it before the pod informer starts, so that it misses no event.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -35,58 +40,60 @@ class UnelectedPods:
         self._keys = context.keys
         self._recorder = context.recorder
         self._namespaces = context.namespaces
-        self._found: dict[str, Pod | None] = {}  # by uid; None: already explained
+        # The unelected pods by uid. The value becomes None once the Event is recorded.
+        self._pods: dict[str, Pod | None] = {}
         self._queue = WorkQueue(self._explain, context.clock, name="unelected pods", workers=1)
         context.pods.add_unelected_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Explain, until cancelled."""
+        """Record warnings for unelected pods until cancelled."""
         await self._namespaces.synced.wait()
         await self._queue.run()
 
     def _on_pod(self, pod: Pod) -> None:
         uid = pod.metadata.uid
-        if uid in self._found or (phase_of(pod).ended and not self._holds(pod)):
+        if uid in self._pods or (phase_of(pod).ended and not self._has_finalizer(pod)):
             return
-        if len(self._found) >= REMEMBERED:
-            del self._found[next(iter(self._found))]
-        self._found[uid] = pod
+        if len(self._pods) >= MAX_REMEMBERED_PODS:
+            del self._pods[next(iter(self._pods))]
+        self._pods[uid] = pod
         self._queue.add(uid)
 
     async def _explain(self, uid: str) -> float | None:
-        pod = self._found.get(uid)
+        pod = self._pods.get(uid)
         if pod is None:
             return None
         namespace = self._namespaces.get(pod.metadata.namespace)
-        why = why_not_elected(pod, namespace, self._keys)
+        message = why_not_elected(pod, namespace, self._keys)
         if pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name:
-            await self._show(pod, why)
-        if self._holds(pod) and not await self._let_go(pod):
+            await self._set_condition(pod, message)
+        if self._has_finalizer(pod) and not await self._remove_finalizer(pod):
             return RETRY_S
-        self._recorder.warn(pod, NOT_ELECTED, why)
-        self._found[uid] = None
+        self._recorder.warn(pod, NOT_ELECTED, message)
+        self._pods[uid] = None
         return None
 
-    def _holds(self, pod: Pod) -> bool:
-        """Whether our finalizer keeps the pod, although somebody opened its gate."""
+    def _has_finalizer(self, pod: Pod) -> bool:
+        """Return whether the pod kept the mcs finalizer after another client removed its gate."""
         return self._keys.finalizer in (pod.metadata.finalizers or ())
 
-    async def _let_go(self, pod: Pod) -> bool:
-        """Remove our finalizer, as mcs does not delete the pod; False: it was changed meanwhile."""
+    async def _remove_finalizer(self, pod: Pod) -> bool:
+        """Remove the mcs finalizer, which would block deletion. Return False to request a retry."""
         meta = pod.metadata
         patch = patch_of(pod, let_go=self._keys.finalizer)
         with contextlib.suppress(NotFound):
             try:
                 await patch_pod(self._cluster, pod, patch or {}, "status")
             except Conflict:
-                present = await self._cluster.get(PODS, meta.name, namespace=meta.namespace)
-                return present.metadata.uid != meta.uid
+                # If another pod has taken the name, there is nothing left to retry.
+                current = await self._cluster.get(PODS, meta.name, namespace=meta.namespace)
+                return current.metadata.uid != meta.uid
         return True
 
-    async def _show(self, pod: Pod, why: str) -> None:
-        """Show in a waiting pod's condition why no scheduler takes it."""
+    async def _set_condition(self, pod: Pod, message: str) -> None:
+        """Set the `PodScheduled` condition of a Pending pod to explain why it is not scheduled."""
         at = meta_time(self._clock.now())
-        patch = scheduled_condition.condition(pod, reason=NOT_ELECTED, message=why, at=at)
+        patch = scheduled_condition.condition(pod, reason=NOT_ELECTED, message=message, at=at)
         if patch is not None:
             with contextlib.suppress(NotFound, Conflict):
                 await patch_pod(self._cluster, pod, patch, "status")

@@ -5,7 +5,7 @@ import contextlib
 import msgspec
 
 from mcs.agent.feedback import feedback
-from mcs.agent.feedback.feedback import Feedback
+from mcs.agent.feedback.feedback import FeedbackController
 from mcs.errors import Unreachable
 from mcs.events.decisions import (
     Cause,
@@ -44,7 +44,7 @@ class Source(Member):
     def __init__(self, log=None, cluster=None, *, joined=(), **context):
         super().__init__(log or Log(), "c1", cluster)
         settings = AgentSettings(cluster="c1", joined_networks=joined)
-        self.feedback = Feedback(self.context(settings=settings, **context))
+        self.feedback = FeedbackController(self.context(settings=settings, **context))
         self.writes = []
         self.cluster.after = self._count
 
