@@ -72,10 +72,10 @@ async def check_cluster_name(log: EventLog, cluster: str, uid: str) -> None:
     if await _was_removed(log, cluster, known.epoch):
         return
     raise BadSettings(
-        f"the name {cluster} belongs to a cluster whose {IDENTITY_NAMESPACE} namespace has uid {known.uid}, "
-        f"but this cluster has uid {uid}. Check the kubeconfig and context, or choose another "
-        "name. Remove the other cluster only if it is permanently gone, because its pods would "
-        f"otherwise run twice: mcs cluster remove {cluster}"
+        f"the name {cluster} belongs to a cluster whose {IDENTITY_NAMESPACE} namespace has uid "
+        f"{known.uid}, but this cluster has uid {uid}. Check the kubeconfig and context, or choose "
+        "another name. Remove the other cluster only if it is permanently gone, because its pods "
+        f"would otherwise run twice: mcs cluster remove {cluster}"
     )
 
 

@@ -53,7 +53,10 @@ async def check_references(
             continue
         kind, item = _KINDS.get(dependency.kind), None
         if kind is None:
-            message = f"{dependency.kind} {dependency.name} exists only in cluster {placement.source}: run the pod there"
+            message = (
+                f"{dependency.kind} {dependency.name} exists only in cluster {placement.source}: "
+                "run the pod there"
+            )
             return rejections.of_dependency(placement, message)
         with contextlib.suppress(NotFound):
             item = await cluster.get(kind, dependency.name, namespace=placement.namespace)
