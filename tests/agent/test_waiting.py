@@ -2,7 +2,7 @@
 
 import asyncio
 
-from mcs.agent.observer.missing import WORKERS, MissingObjects
+from mcs.agent.observer.missing import WORKERS, MissingObjectTracker
 from mcs.agent.waiting import what_waits
 from mcs.events.constraints import Dependency
 from mcs.events.subjects import decision
@@ -64,10 +64,10 @@ async def test_a_queue_names_no_secret_that_a_pod_uses():
         await answers.wait()
 
     member.cluster.before = hang
-    missing = MissingObjects(member.cluster, member.clock, str)
+    missing = MissingObjectTracker(member.cluster, member.clock, str)
     async with running(missing):
         secrets = [Dependency(kind=SECRETS.name, name=f"db-{n}") for n in range(WORKERS + 1)]
-        missing.of("uid", "default", secrets)
+        missing.get_missing("uid", "default", secrets)
 
         async def queued():
             shown = what_waits(None)["queues"].get("references")

@@ -1,1 +1,1 @@
-"""The observer: publishes a cluster's nodes, pods, proxies and delegates as observations."""
+"""The observer, which publishes a cluster's nodes, pods, proxies and delegates to the log."""

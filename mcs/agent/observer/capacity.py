@@ -1,8 +1,8 @@
-"""Channel ``capacity``: real nodes, node pools, and what pods of others use of nodes.
+"""The `capacity` channel: real nodes, node pools, and the requests of pods not managed by mcs.
 
-The informers store exactly what was published, so changes are found by comparing before and after.
-During a resync every node and pod is published once, pods in columns.
-A new node is published when the pods that waited for it are bound (``new_nodes``).
+The informers store exactly what was published, so a change is detected by comparing the old and
+the new object. A resync publishes every node and pod once, with the pods in a columnar format.
+A new node is published only after the pods that were waiting for it are bound (see `new_nodes`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import msgspec
 from mcs.agent.observer.new_nodes import NewNodes
 from mcs.agent.observer.pod_columns import PodColumns
 from mcs.agent.observer.publisher import Publisher
-from mcs.agent.observer.usage import NodeUsage
+from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.decisions.reason_text import pool_text
 from mcs.events import subjects
 from mcs.events.constraints import Taint
@@ -34,100 +34,114 @@ from mcs.quantities import Resources
 
 
 class CapacityReporter:
-    """Publishes what the cluster has, what others use of it, and how it can grow.
-    ``pools``: those that can grow, as the operator stated them. ``labels``: the cluster's, which
-    each of its nodes gets in the log.
+    """A reporter of the cluster's nodes, their usage by other pods, and its autoscaling pools.
+
+    Args:
+        publisher: Appends the events to the log.
+        usage: The total requests on each node, which this reporter updates.
+        clock: The source of time.
+        pools: The autoscaling node pools that the operator declared.
+        labels: The cluster labels, which are added to every published node and pool.
     """
 
     def __init__(
         self,
         publisher: Publisher,
-        usage: NodeUsage,
+        usage: NodeRequestTotals,
         clock: Clock,
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] = {},
     ) -> None:
         self.new_nodes = NewNodes(clock, usage, self._publish)
-        self._stated = {pool.name: pool for pool in pools}
-        self._growing = dict(self._stated)
+        self._declared_pools = {pool.name: pool for pool in pools}
+        self._autoscaling_pools = dict(self._declared_pools)
         self._publisher = publisher
         self._labels = labels
         self._usage = usage
-        self._pools: Counter[str] = Counter()  # nodes by pool
+        # The number of nodes in each pool.
+        self._pool_sizes: Counter[str] = Counter()
         self._published_pools: dict[str, NodePoolObserved] = {}
-        self._columns: PodColumns | None = None  # pods of a resync, not yet published
-        self._resynced: set[str] | None = set()  # published in this resync; None: there is none
+        # The pods of the current resync that are not published yet.
+        self._columns: PodColumns | None = None
+        # The nodes and pods that the current resync has published. None if no resync is running.
+        self._resynced: set[str] | None = set()
 
     def begin(self) -> None:
-        """A resync begins: publish everything again."""
+        """Start a resync, during which every node and pod is published again."""
         self._resynced = set()
         self._columns = PodColumns()
         self._published_pools.clear()
 
     def complete(self) -> None:
-        """All nodes and pods were listed. Pools are counted only now."""
+        """Finish a resync by publishing the node pools, whose sizes are only final now."""
         self._resynced = None
         self._flush_columns()
         self._columns = None
-        for pool in sorted({*self._pools, *self._growing}):
+        for pool in sorted({*self._pool_sizes, *self._autoscaling_pools}):
             self._publish_pool(pool)
 
-    def pool_text(self, name: str) -> str:
-        """A pool and its size, for people."""
+    def format_pool(self, name: str) -> str:
+        """Format the name and size of a node pool for a message to users."""
         return pool_text(self._published_pools.get(name, NodePoolObserved(name=name, nodes=0)))
 
-    def growth(self) -> Resources:
-        """What the pools may still add, where that has a limit."""
-        there = ((pool, self._pools[name]) for name, pool in self._growing.items())
-        return limited_growth(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in there)
+    def get_scale_up_capacity(self) -> Resources:
+        """Return the resources that autoscaling can still add, counting only pools with a limit."""
+        sizes = ((pool, self._pool_sizes[name]) for name, pool in self._autoscaling_pools.items())
+        return limited_growth(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes)
 
     def list_pool_taints(self) -> list[Taint]:
-        """Return the taints that the new nodes of the growing pools will have."""
-        return [taint for pool in self._growing.values() for taint in pool.taints]
+        """Return the taints that new nodes of the autoscaling pools will have."""
+        return [taint for pool in self._autoscaling_pools.values() for taint in pool.taints]
 
-    def set_growing(self, pools: Iterable[NodePoolObserved]) -> None:
-        """Take the pools that can grow, in addition to those that the operator stated."""
-        before, self._growing = self._growing, {pool.name: pool for pool in pools} | self._stated
+    def set_autoscaling_pools(self, pools: Iterable[NodePoolObserved]) -> None:
+        """Replace the discovered autoscaling pools. Pools that the operator declared override them."""
+        before, self._autoscaling_pools = (
+            self._autoscaling_pools,
+            {pool.name: pool for pool in pools} | self._declared_pools,
+        )
         if self._resynced is None:
-            for name in sorted({*before, *self._growing}):
+            for name in sorted({*before, *self._autoscaling_pools}):
                 self._publish_pool(name)
 
     def on_node(self, before: NodeObserved | None, after: NodeObserved | None) -> None:
-        """Handle an event of a real node."""
+        """Publish the creation, change or deletion of a real node."""
         node = after or before
-        assert node is not None, "an event is about a node"
+        assert node is not None, "a node event has an old or a new state"
         if after is None:
             self.new_nodes.forget(node.name)
             self._publish(NodeGone(name=node.name))
         elif not self.new_nodes.holds(before, after) and (
-            self._is_missing(node.name) or before != after
+            self._add_to_resync(node.name) or before != after
         ):
             self._publish(after)
         if after != before:
-            self._count(before, after)
+            self._update_pool_sizes(before, after)
 
     def on_usage(self, before: PodObserved | None, after: PodObserved | None) -> None:
-        """Handle a change of what a pod of others uses, or needs while it has no node."""
+        """Handle a change to the node or the requests of a pod that mcs does not manage."""
         pod = after or before
-        assert pod is not None, "an event is about a pod"
-        waits = after is not None and not after.node
-        self._on_use(before if before and before.node else None, None if waits else after)
-        self.new_nodes.set_waiting(pod.uid, pod.requests if waits else None)
+        assert pod is not None, "a pod event has an old or a new state"
+        is_pending = after is not None and not after.node
+        self._on_bound_pod(
+            before if before and before.node else None, None if is_pending else after
+        )
+        # This may publish a held node, so it must come after publishing the pod that fills it.
+        self.new_nodes.set_waiting(pod.uid, pod.requests if is_pending else None)
 
-    def _on_use(self, before: PodObserved | None, after: PodObserved | None) -> None:
+    def _on_bound_pod(self, before: PodObserved | None, after: PodObserved | None) -> None:
         if before != after:
             if before is not None:
-                self._usage.free(before.node, before.requests)
+                self._usage.remove_pod(before.node, before.requests)
             if after is not None:
-                self._usage.take(after.node, after.requests)
+                self._usage.add_pod(after.node, after.requests)
         if after is None:
             if before is not None:
                 self._publish(PodGone(uid=before.uid))
-        elif self._is_missing(after.uid) or before != after:
+        elif self._add_to_resync(after.uid) or before != after:
             self._publish_usage(after)
 
-    def _is_missing(self, key: str) -> bool:
-        """Whether the current resync lacks this node or pod; from now on it does not."""
+    def _add_to_resync(self, key: str) -> bool:
+        """Mark a node or pod as part of the running resync, and return whether it was missing."""
         if self._resynced is None or key in self._resynced:
             return False
         self._resynced.add(key)
@@ -138,34 +152,35 @@ class CapacityReporter:
             self._publish(used)
             return
         self._columns.add(used)
-        if self._columns.full:
+        if self._columns.is_full:
             self._flush_columns()
 
-    def _count(self, before: NodeObserved | None, after: NodeObserved | None) -> None:
+    def _update_pool_sizes(self, before: NodeObserved | None, after: NodeObserved | None) -> None:
         for node, change in (before, -1), (after, 1):
             if node is not None:
-                self._pools[node.pool] += change
+                self._pool_sizes[node.pool] += change
         if self._resynced is None:
             for pool in {node.pool: None for node in (before, after) if node}:
                 self._publish_pool(pool)
 
     def _publish_pool(self, pool: str) -> None:
-        nodes, growing = self._pools[pool], self._growing.get(pool)
+        nodes, autoscaling = self._pool_sizes[pool], self._autoscaling_pools.get(pool)
         if not nodes:
-            del self._pools[pool]
-        if not nodes and growing is None:
+            del self._pool_sizes[pool]
+        if not nodes and autoscaling is None:
             if self._published_pools.pop(pool, None):
                 self._publish(NodePoolGone(name=pool))
             return
         event = msgspec.structs.replace(
-            growing or NodePoolObserved(name=pool, nodes=0), nodes=nodes
+            autoscaling or NodePoolObserved(name=pool, nodes=0), nodes=nodes
         )
         if self._published_pools.get(pool) != event:
             self._published_pools[pool] = event
             self._publish(event)
 
     def _publish(self, event: Observation) -> None:
-        self._flush_columns()  # those pods were seen before
+        # The buffered pods were observed before this event, so they must be published first.
+        self._flush_columns()
         if isinstance(event, NodeObserved | NodePoolObserved) and event.allocatable:
             labels = dict(sorted({**self._labels, **event.labels}.items()))
             event = msgspec.structs.replace(event, labels=labels)

@@ -1,6 +1,6 @@
-"""Publishes an observation on one channel only if it differs from the last one about its subject.
+"""Deduplication of observations, so that an object is published only when it has changed.
 
-At the beginning of a resync the filter is reset, so that everything is published again.
+The filter is reset at the start of a resync, so that every object is published again.
 """
 
 from __future__ import annotations
@@ -15,17 +15,20 @@ from mcs.agent.observer.throttle import Throttle
 from mcs.events.observations import Observation
 
 _encoder: Final = msgspec.json.Encoder()
-_DIGEST_BYTES: Final = 8  # an event is compared with its own predecessor only
+# A short digest is enough, because an event is compared only with its own predecessor.
+_DIGEST_BYTES: Final = 8
 
 
 def _fingerprint(event: Observation) -> bytes:
-    """A short digest of an event."""
+    """Return a short digest of an event."""
     return hashlib.blake2b(_encoder.encode(event), digest_size=_DIGEST_BYTES).digest()
 
 
 class ChangeFilter:
-    """Remembers, for each key, a digest of the last event, and one of its lasting part: manifests
-    and statuses are large.
+    """A filter for one channel that drops unchanged observations and throttles frequent ones.
+
+    For each key it stores two digests, one of the last event and one of that event without its
+    volatile fields. The events themselves would take too much memory.
     """
 
     def __init__(self, publisher: Publisher, channel: str, throttle: Throttle) -> None:
@@ -35,39 +38,47 @@ class ChangeFilter:
         self._published: dict[str, tuple[bytes, bytes]] = {}
 
     def reset(self) -> None:
-        """Forget what was published: a resync begins."""
+        """Forget all published events at the start of a resync."""
         self._published.clear()
 
     def publish(
         self,
         key: str,
         event: Observation,
-        lasting: Observation | None = None,
+        stable: Observation | None = None,
         *,
         urgent: bool = False,
     ) -> bool:
-        """Publish ``event``, unless it equals the last one of ``key``; returns whether it did.
-        ``lasting``: without what some programs write all the time. If only that has changed, it is
-        throttled, unless it is ``urgent``.
+        """Publish an event unless it is unchanged or throttled, and return whether it was published.
+
+        Args:
+            key: Identifies the observed object.
+            event: The current observation of the object.
+            stable: The event without the fields that some controllers update constantly. If only
+                those fields have changed, the event is throttled.
+            urgent: Whether to bypass the throttle.
         """
-        whole, known = _fingerprint(event), self._published.get(key, (b"", b""))
-        if whole == known[0]:
+        full_digest, previous = _fingerprint(event), self._published.get(key, (b"", b""))
+        if full_digest == previous[0]:
             return False
-        part = _fingerprint(lasting or event)
-        if part == known[1] and not urgent and not self._throttle.allows(key):
+        stable_digest = _fingerprint(stable or event)
+        if stable_digest == previous[1] and not urgent and not self._throttle.try_acquire(key):
             return False
-        self._published[key] = whole, part
+        self._published[key] = full_digest, stable_digest
         self._publisher.offer(self.channel, event)
         return True
 
     def forget(self, key: str, last: Observation | None = None) -> None:
-        """Forget ``key``, and publish ``last`` if an observation of it was published. If none
-        was, readers drop ``key`` by themselves when the resync completes.
+        """Drop a key, and publish the final event `last` if the object was published before.
+
+        An object that the current resync has not published needs no final event. Readers drop it
+        when the
+        resync completes.
         """
         self._throttle.forget(key)
         if self._published.pop(key, None) is not None and last is not None:
             self._publisher.offer(self.channel, last)
 
     def has(self, key: str) -> bool:
-        """Whether anything was published of ``key`` since the last reset."""
+        """Return whether an event with this key was published since the last reset."""
         return key in self._published

@@ -1,8 +1,8 @@
-"""Finds out which ConfigMaps, Secrets, claims and claim templates waiting proxies need that their
-cluster lacks.
+"""Detection of objects that pending proxies reference but that do not exist in the source.
 
-Each is looked up by name, and while it is missing again every few seconds. So its creation is soon
-noticed without a watch, and without the right to list Secrets.
+This covers ConfigMaps, Secrets, PersistentVolumeClaims and ResourceClaimTemplates. Each object is
+read by name, and polled every few seconds while it is missing. Its creation is therefore noticed
+quickly, without a watch and without permission to list Secrets.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ from mcs.ports import Clock, Cluster
 from mcs.runtime.workqueue import WorkQueue
 
 RETRY_S: Final = 2.0
-PER_SECOND: Final = 20  # requests for missing objects, however many there are
+# The overall polling rate for missing objects, regardless of how many there are.
+POLLS_PER_SECOND: Final = 20
 WORKERS: Final = 8
 
 _KINDS: Final[dict[str, Kind[Any]]] = {
@@ -31,7 +32,7 @@ _logger = logging.getLogger(__name__)
 
 
 class ObjectKey(NamedTuple):
-    """One object."""
+    """The kind, namespace and name of a referenced object."""
 
     kind: str
     namespace: str
@@ -41,28 +42,35 @@ class ObjectKey(NamedTuple):
         return f"{self.kind} {self.namespace}/{self.name}"
 
 
-class MissingObjects:
-    """What proxies need, by uid. ``notify`` is called with each proxy for which ``of`` changed."""
+class MissingObjectTracker:
+    """A tracker of which objects that proxies reference are missing from this cluster.
+
+    `notify` is called with the uid of a proxy whenever its result from `get_missing` may have
+    changed.
+    """
 
     def __init__(self, cluster: Cluster, clock: Clock, notify: Callable[[str], None]) -> None:
         self._cluster = cluster
         self._notify = notify
         self._needed: dict[str, tuple[ObjectKey, ...]] = {}
         self._users: dict[ObjectKey, dict[str, None]] = {}
+        # The result of each lookup. None means missing, and no entry means not yet looked up.
         self._found: dict[ObjectKey, Object | None] = {}
-        self._fewer = asyncio.Event()  # set, and made anew, when fewer objects are unknown
+        # This event is set and replaced whenever a lookup finishes or becomes unnecessary.
+        self._progress = asyncio.Event()
         self._queue = WorkQueue(
             self._look_up,
             clock,
             name="references",
             workers=WORKERS,
+            # The description appears in `/debug/placements`, so it must not name a Secret.
             describe=lambda key: (f"a {key.kind} in {key.namespace}", {}),
         )
 
-    def of(
+    def get_missing(
         self, uid: str, namespace: str, dependencies: Sequence[Dependency]
     ) -> tuple[Dependency, ...] | None:
-        """Which of its dependencies a proxy lacks; None: that is not known yet."""
+        """Track a proxy's dependencies and return the missing ones, or None until that is known."""
         needed = {
             ObjectKey(item.kind, namespace, item.name): item
             for item in dependencies
@@ -70,18 +78,18 @@ class MissingObjects:
         }
         if self._needed.get(uid, ()) != tuple(needed):
             self.forget(uid)
-            self._need(uid, tuple(needed))
+            self._track(uid, tuple(needed))
         if any(key not in self._found for key in needed):
             return None
         return tuple(item for key, item in needed.items() if self._found[key] is None)
 
-    def templates(self, uid: str) -> dict[str, ClaimTemplate]:
-        """The claim templates that a proxy needs, by name, as far as they exist."""
+    def get_templates(self, uid: str) -> dict[str, ClaimTemplate]:
+        """Return the existing ResourceClaimTemplates that a proxy references, by name."""
         found = ((key.name, self._found.get(key)) for key in self._needed.get(uid, ()))
         return {name: item for name, item in found if isinstance(item, ClaimTemplate)}
 
     def forget(self, uid: str) -> None:
-        """A proxy does not wait any more."""
+        """Stop tracking the dependencies of a proxy."""
         for key in self._needed.pop(uid, ()):
             users = self._users[key]
             del users[uid]
@@ -91,20 +99,20 @@ class MissingObjects:
                 self._wake()
 
     async def run(self) -> None:
-        """Look up objects, until cancelled."""
+        """Look up referenced objects until cancelled."""
         await self._queue.run()
 
-    async def settled(self) -> None:
-        """Wait until all objects that are needed now were looked up."""
+    async def wait_for_lookups(self) -> None:
+        """Wait until every object that is currently needed has been looked up once."""
         for key in list(self._users):
             while key in self._users and key not in self._found:
-                await self._fewer.wait()
+                await self._progress.wait()
 
     def _wake(self) -> None:
-        self._fewer.set()
-        self._fewer = asyncio.Event()
+        self._progress.set()
+        self._progress = asyncio.Event()
 
-    def _need(self, uid: str, keys: tuple[ObjectKey, ...]) -> None:
+    def _track(self, uid: str, keys: tuple[ObjectKey, ...]) -> None:
         if keys:
             self._needed[uid] = keys
         for key in keys:
@@ -118,7 +126,8 @@ class MissingObjects:
         found = await self._get(key)
         users = self._users.get(key)
         if users is None:
-            return None  # forgotten meanwhile
+            # The last proxy that needed the object was dropped during the request.
+            return None
         changed = key not in self._found or self._found[key] != found
         self._found[key] = found
         self._wake()
@@ -127,8 +136,8 @@ class MissingObjects:
                 self._notify(uid)
         if _is_final(key, found):
             return None
-        again = sum(not _is_final(*each) for each in self._found.items())
-        return max(RETRY_S, again / PER_SECOND)
+        polled = sum(not _is_final(*entry) for entry in self._found.items())
+        return max(RETRY_S, polled / POLLS_PER_SECOND)
 
     async def _get(self, key: ObjectKey) -> Object | None:
         kind = _KINDS[key.kind]
@@ -138,11 +147,12 @@ class MissingObjects:
             return None
         except Forbidden as error:
             if key not in self._found:
-                _logger.warning("%s counts as present: %s", key, error)
+                _logger.warning("no permission to read %s, assuming that it exists: %s", key, error)
             return Object()
+        # Only templates are needed later. The content of other objects is not kept in memory.
         return found if kind is CLAIM_TEMPLATES else Object()
 
 
 def _is_final(key: ObjectKey, found: Object | None) -> bool:
-    """Whether an object need not be looked up again: it exists, and a claim template was read."""
+    """Return whether polling can stop: the object exists and, if it is a template, was read."""
     return found is not None and (key.kind != CLAIM_TEMPLATE or isinstance(found, ClaimTemplate))

@@ -1,4 +1,4 @@
-"""The clusters that a Namespace prefers for its elected pods, by its annotation ``prefer``."""
+"""Default cluster preferences of elected pods, from the `prefer` annotation of their Namespace."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ _MAX_WARNED: Final = 10_000
 
 
 class NamespacePreferences:
-    """Reads the annotation, and says on each pod if it is malformed. The agent runs
-    ``namespaces`` and ``recorder``.
+    """A reader of the `prefer` annotation that warns on each affected pod if it is malformed.
+
+    The caller must run `namespaces` and `recorder`.
     """
 
     def __init__(self, namespaces: NamespaceInformer, recorder: EventRecorder, keys: Keys) -> None:
@@ -25,10 +26,11 @@ class NamespacePreferences:
         self._namespaces = namespaces
         self._recorder = recorder
         self._key = keys.prefer
-        self._warned = set[str]()  # pods, by uid
+        # The uids of the pods that already have a warning.
+        self._warned = set[str]()
 
-    def of(self, pod: Pod) -> tuple[Preference, ...]:
-        """What a pod prefers that says nothing of its own."""
+    def get_defaults(self, pod: Pod) -> tuple[Preference, ...]:
+        """Return the namespace's cluster preferences, which apply if the pod declares none."""
         name = pod.metadata.namespace
         namespace = self._namespaces.get(name)
         annotations = (namespace.metadata.annotations if namespace else None) or {}

@@ -1,9 +1,12 @@
-"""A new node belongs to the pods that waited for it.
+"""Delayed publication of new nodes until the pods that triggered the scale-up are bound.
 
-An autoscaler adds a node for pods that kube-scheduler could not place. Until these are bound, the
-node looks free; a pod that mcs sends there comes too late, and a second node is bought for it. So
-news of more capacity are held back while a pod waits in this cluster that would fit there: one of a
-user here, or a delegate. Who waits longer than kube-scheduler needs does so for another reason.
+An autoscaler adds a node for pods that kube-scheduler could not place. Until those pods are bound,
+the node looks empty. A pod that mcs placed on it would arrive too late and trigger a second
+scale-up (invariant I11).
+
+So an increase in capacity is held back while a Pending pod in this cluster fits on the node. That
+pod can be a delegate or any other pod. The hold has a time limit, because a pod that stays Pending
+for longer than kube-scheduler needs must be blocked by something else.
 """
 
 from __future__ import annotations
@@ -12,52 +15,65 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
-from mcs.agent.observer.usage import NodeUsage
+from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events.observations import NodeObserved
 from mcs.ports import Clock
 from mcs.quantities import PODS, Resources
 from mcs.runtime.workqueue import WorkQueue
 
 PATIENCE_S: Final = 30.0
-"""kube-scheduler tries a pod again within ten seconds of a new node (``podMaxBackoffSeconds``)."""
+"""The longest time for which a node is held back.
 
-_Ask = tuple[tuple[str, int], ...]
+kube-scheduler retries a pod within ten seconds of a new node (`podMaxBackoffSeconds`).
+"""
+
+_PodRequests = tuple[tuple[str, int], ...]
 
 
 class NewNodes:
-    """Holds back nodes, and calls ``publish`` with each once no pod waits for it."""
+    """A gate that holds back new nodes, and passes each to `publish` once no Pending pod fits it."""
 
     def __init__(
-        self, clock: Clock, usage: NodeUsage, publish: Callable[[NodeObserved], None]
+        self, clock: Clock, usage: NodeRequestTotals, publish: Callable[[NodeObserved], None]
     ) -> None:
         self._usage = usage
         self._publish = publish
-        self._waiting: dict[str, _Ask] = {}  # by uid
-        self._asks: Counter[_Ask] = Counter()
+        # The requests of each Pending pod, by uid.
+        self._waiting: dict[str, _PodRequests] = {}
+        # The number of Pending pods with each distinct set of requests.
+        self._request_counts: Counter[_PodRequests] = Counter()
         self._held: dict[str, NodeObserved] = {}
-        self._late = WorkQueue(self._give_up, clock, name="new nodes", workers=1)
+        self._timeouts = WorkQueue(self._release_after_timeout, clock, name="new nodes", workers=1)
 
     async def run(self) -> None:
-        """Publish nodes that were held back for too long, until cancelled."""
-        await self._late.run()
+        """Publish the nodes that reach the time limit of their hold, until cancelled."""
+        await self._timeouts.run()
 
     def set_waiting(self, uid: str, requests: Resources | None) -> None:
-        """Note that a pod waits for a node, or (None) no longer. Publish first where it went."""
+        """Record the requests of a Pending pod, or pass None when it stops being Pending.
+
+        This can release held nodes, so the caller must first publish the node that the pod was
+        bound to.
+        """
         before = self._waiting.pop(uid, None)
         if before is not None:
-            self._asks[before] -= 1
-            self._asks += Counter()  # drops zeros
+            self._request_counts[before] -= 1
+            # Adding an empty Counter removes the entries with a count of zero.
+            self._request_counts += Counter()
         if requests is not None:
-            ask = self._waiting[uid] = tuple(requests.items())
-            self._asks[ask] += 1
+            needed = self._waiting[uid] = tuple(requests.items())
+            self._request_counts[needed] += 1
         elif before is not None:
             for node in list(self._held.values()):
                 if not self._is_awaited(node):
                     self._release(node.name)
 
     def holds(self, before: NodeObserved | None, after: NodeObserved) -> bool:
-        """Whether the news of a node must wait: that it can take a pod which waited until now. One
-        that was held back is published here once no pod waits for it.
+        """Hold back a node update if it lets a Pending pod fit for the first time.
+
+        Returns:
+            True if the caller must not publish the node, because this object has published it or
+            will do so later.
         """
         held = after.name in self._held
         if held:
@@ -66,30 +82,35 @@ class NewNodes:
             self._release(after.name)
             return held
         if not held:
+            # A Pending pod fitted before and no taint was removed, so this is not new capacity.
             if before and {*before.taints} <= {*after.taints} and self._is_awaited(before):
                 return False
             self._held[after.name] = after
-            self._late.add_after(after.name, PATIENCE_S)
+            self._timeouts.add_after(after.name, PATIENCE_S)
         return True
 
     def forget(self, name: str) -> None:
-        """The node is gone."""
+        """Drop a deleted node without publishing it."""
         self._held.pop(name, None)
 
     def _is_awaited(self, node: NodeObserved) -> bool:
+        """Return whether the node has enough free capacity for any Pending pod."""
         if not node.ready or node.cordoned:
             return False
         used, pods = self._usage.used.get(node.name, {}), self._usage.pods.get(node.name, 0)
         if pods >= node.allocatable.get(PODS, pods + 1):
             return False
         return any(
-            all(node.allocatable.get(name, 0) - used.get(name, 0) >= amount for name, amount in ask)
-            for ask in self._asks
+            all(
+                node.allocatable.get(name, 0) - used.get(name, 0) >= amount
+                for name, amount in needed
+            )
+            for needed in self._request_counts
         )
 
     def _release(self, name: str) -> None:
         if (node := self._held.pop(name, None)) is not None:
             self._publish(node)
 
-    async def _give_up(self, name: str) -> None:
+    async def _release_after_timeout(self, name: str) -> None:
         self._release(name)

@@ -1,4 +1,4 @@
-"""Channel ``capacity``: the objects that delegates may refer to, in namespaces that take them."""
+"""The `capacity` channel: objects that delegates may reference, in namespaces that opted in."""
 
 from __future__ import annotations
 
@@ -12,38 +12,51 @@ from mcs.runtime.informers.objects import ObjectInformer
 
 
 class ObjectReporter:
-    """Publishes what ``objects`` holds at the end of a resync, and its changes at other times."""
+    """A reporter of the objects that delegates may reference, such as ServiceAccounts.
+
+    It publishes all objects at the end of a resync, and individual changes between resyncs.
+    """
 
     def __init__(self, publisher: Publisher, objects: ObjectInformer) -> None:
         self._publisher = publisher
         self._objects = objects
-        self._opted_in: set[str] = {""}  # namespaces; classes have none
+        # The namespaces that opted in. The empty name stands for cluster-scoped objects.
+        self._opted_in: set[str] = {""}
         self._resyncing = True
-        self._freed: dict[str, int] = {}  # how often quotas had room again, by namespace
+        # How often quota was freed after a rejection, by namespace.
+        self._freed: dict[str, int] = {}
         objects.add_event_handler(self._on_object)
 
     def begin(self) -> None:
-        """A resync begins."""
+        """Start a resync, during which individual changes are not published."""
         self._resyncing = True
 
     def complete(self) -> None:
-        """Publish everything: the resync ends."""
+        """Finish a resync by publishing all objects."""
         self._resyncing = False
         self._publish(*self._objects)
 
-    def on_room(self, namespace: str) -> None:
-        """The quotas of a namespace have room again: publish them with another value."""
+    def on_quota_freed(self, namespace: str) -> None:
+        """Republish the ResourceQuotas of a namespace in which quota was freed.
+
+        A counter is appended to their value. The scheduler sees a change, and retries the rejected
+        pods.
+        """
         if namespace not in self._opted_in:
             return
         self._freed[namespace] = self._freed.get(namespace, 0) + 1
         if not self._resyncing:
             self._publish(
-                *(each for each in self._objects if _is_quota(each) and each.namespace == namespace)
+                *(
+                    other
+                    for other in self._objects
+                    if _is_quota(other) and other.namespace == namespace
+                )
             )
 
     def _on_object(self, before: ObjectObserved | None, after: ObjectObserved | None) -> None:
         item = after or before
-        assert item is not None, "an event is about an object"
+        assert item is not None, "an object event has an old or a new state"
         reported = item.namespace in self._opted_in
         if item.kind == NAMESPACES.name:
             change = self._opted_in.discard if after is None else self._opted_in.add
@@ -56,15 +69,17 @@ class ObjectReporter:
             gone = ObjectGone(kind=item.kind, name=item.name, namespace=item.namespace)
             self._publisher.offer(subjects.CAPACITY, gone)
         elif item.kind == NAMESPACES.name and not reported:
-            self._publish(*(each for each in self._objects if each.namespace == item.namespace))
+            self._publish(*(other for other in self._objects if other.namespace == item.namespace))
         elif after is not None:
             self._publish(after)
 
     def _publish(self, *items: ObjectObserved) -> None:
-        found = [self._valued(item) for item in items if item.namespace in self._opted_in]
-        self._publisher.offer(subjects.CAPACITY, *found)
+        events = [
+            self._with_freed_count(item) for item in items if item.namespace in self._opted_in
+        ]
+        self._publisher.offer(subjects.CAPACITY, *events)
 
-    def _valued(self, item: ObjectObserved) -> ObjectObserved:
+    def _with_freed_count(self, item: ObjectObserved) -> ObjectObserved:
         freed = self._freed.get(item.namespace)
         if freed is None or not _is_quota(item):
             return item

@@ -1,12 +1,12 @@
-"""Publishes the nodes, pods, proxies and delegates of this cluster: first all, then changes.
+"""Publication of this cluster's nodes, pods, proxies and delegates: a full resync, then changes.
 
-Each channel begins with a resync. ``ResyncStarted`` is stored before the lists are read, so what
-they contain is newer than anything published before. ``ResyncCompleted`` ends it: readers drop the
-nodes, pods and proxies that were not named in between. The end of a delegate is always published as
-an event of its own, even if only an earlier epoch saw the delegate.
+Each channel begins with a resync. `ResyncStarted` is stored before the objects are listed, so the
+lists are newer than anything that was published earlier. At `ResyncCompleted`, readers drop the
+nodes, pods and proxies that the resync did not mention. The end of a delegate is always published
+as a separate event, even if only an earlier epoch saw that delegate.
 
-The observer runs the node and pod informers, since their first lists belong to the epoch's first
-resync; the other controllers only add event handlers.
+The observer runs the node and pod informers, because their initial lists form the first resync of
+the epoch. Other controllers only add event handlers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from mcs.agent.observer.objects import ObjectReporter
 from mcs.agent.observer.proxies import ProxyReporter
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.observer.quotas import QuotaReporter
-from mcs.agent.observer.usage import NodeUsage
+from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.observations import NodePoolObserved, ResyncCompleted, ResyncStarted
 from mcs.kubernetes.kinds import Node
@@ -39,21 +39,24 @@ from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ObjectInformer
 from mcs.runtime.informers.pods import PodEvent, PodInformer
 
-RESYNC_EVERY_S: Final = 10.0  # a resync publishes all pods: on request no more often than this
+# The minimum interval between requested resyncs of a channel. A resync republishes every pod.
+MIN_RESYNC_INTERVAL_S: Final = 10.0
 
 _logger = logging.getLogger(__name__)
 
 
 class Observer:
-    """Publishes the observations of one epoch. ``placements`` and ``objects`` are None in a cluster
-    that is no target, ``source`` False in one that is no source. The agent runs ``placements`` and
-    ``cluster_status``.
+    """The controller that publishes the state of the cluster during one epoch.
 
-    ``pools``: node pools that can grow, as the operator stated them. ``labels``: the cluster's.
-    ``preferences``: what its namespaces prefer for their pods.
+    The caller must run `publisher`, `cluster_status` and `placements`. `placements` and `objects`
+    are
+    None if the cluster is not a target, and `source` is False if it is not a source. `pools` are
+    the
+    autoscaling node pools that the operator declared, and `labels` are the cluster labels.
 
-    ``resyncs``: sequence of the ``ResyncStarted`` of each channel's last completed resync.
-    ``complete`` is set after the epoch's first resync.
+    Attributes:
+        resyncs: For each channel, the sequence at which its last completed resync started.
+        complete: Set once the first resync of the epoch has finished.
     """
 
     def __init__(
@@ -72,16 +75,16 @@ class Observer:
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] | None = None,
         preferences: NamespacePreferences | None = None,
-        resync_every_s: float = RESYNC_EVERY_S,
+        resync_every_s: float = MIN_RESYNC_INTERVAL_S,
     ) -> None:
         self.resyncs: dict[str, int] = {}
         self.complete = asyncio.Event()
-        self.usage = NodeUsage()
+        self.usage = NodeRequestTotals()
         self.capacity = CapacityReporter(publisher, self.usage, clock, pools, labels or {})
         self.objects = ObjectReporter(publisher, objects) if objects is not None else None
         self.proxies = ProxyReporter(publisher, keys, pods, cluster, clock) if source else None
         if self.proxies is not None and preferences is not None:
-            self.proxies.defaults = preferences.of
+            self.proxies.defaults = preferences.get_defaults
         self.delegates = None
         if placements is not None:
             self.delegates = DelegateReporter(
@@ -91,11 +94,11 @@ class Observer:
                 placements,
                 self.usage,
                 clock=clock,
-                pool_text=self.capacity.pool_text,
+                format_pool=self.capacity.format_pool,
             )
         self._quotas = None
         if placements is not None and self.objects is not None:
-            self._quotas = QuotaReporter(cluster, clock, placements, self.objects.on_room)
+            self._quotas = QuotaReporter(cluster, clock, placements, self.objects.on_quota_freed)
         self._preferences = preferences
         self._publisher = publisher
         self._clock = clock
@@ -106,43 +109,51 @@ class Observer:
         self._cluster_status = cluster_status
         self._placements = placements
         self._every_s = resync_every_s
-        self._requested: dict[str, str] = {}  # channels to resync, and why
-        self._begun_s: dict[str, float] = {}  # when each channel's last resync began (monotonic)
+        # The channels that need a resync, each with the reason.
+        self._requested: dict[str, str] = {}
+        # The monotonic time at which the last resync of each channel started.
+        self._started_s: dict[str, float] = {}
         self._wake = asyncio.Event()
 
     def request_resync(self, channel: str = "") -> bool:
-        """Request a resync of a channel (empty: of all); False if there is no such channel, or if
-        its last resync began less than ``resync_every_s`` ago.
+        """Request a resync of one channel, or of all channels if `channel` is empty.
+
+        Returns:
+            False if the channel does not exist, or if its last resync started less than
+            `resync_every_s` seconds ago.
         """
         now_s = self._clock.monotonic()
         channels = [
             name
-            for name in (subjects.CLUSTER, *self._channels())
+            for name in (subjects.CLUSTER, *self._list_channels())
             if channel in {"", name}
-            and now_s >= self._begun_s.get(name, -self._every_s) + self._every_s
+            and now_s >= self._started_s.get(name, -self._every_s) + self._every_s
         ]
         for name in channels:
             self._request(name)
         return bool(channels)
 
     def set_schema(self, schema: int) -> None:
-        """Publish events of ``schema`` from now on, after a resync if that is a change."""
+        """Switch to another version of the event schema, and resync all channels if it changed."""
         if self._publisher.set_schema(schema):
-            for channel in self._channels():
+            for channel in self._list_channels():
                 self._request(channel)
 
-    def summary(self) -> Summary:
-        """The cluster's capacity, as far as it was observed."""
+    def summarize_capacity(self) -> Summary:
+        """Return the total and free capacity of the cluster, as observed so far."""
         return summary(self._nodes.real.values(), self.usage.used, self.usage.pods)
 
     async def run(self) -> None:
-        """Publish everything, then changes, until cancelled.
+        """Publish the full state of the cluster, then its changes, until cancelled.
 
-        Raises (in an exception group):
-            LogLost: as ``StreamConsumer.run``.
-            Unavailable: the publisher stopped.
+        Errors are wrapped in an exception group.
+
+        Raises:
+            LogLost: The log was replaced or has lost messages.
+            Unavailable: The publisher has stopped.
         """
-        # A source's first placement here opens its channel.
+        # The first placement from a new source opens that source's channel, which then needs a
+        # complete resync. The reasons for resyncs are stored in the log.
         self._publisher.on_open = lambda channel: self._request(channel, "after first use")
         self._nodes.add_event_handler(self._on_node)
         self._nodes.add_real_node_handler(self.capacity.on_node)
@@ -159,13 +170,15 @@ class Observer:
             for reporter in (self.proxies, self.delegates):
                 if reporter is not None:
                     tasks.create_task(reporter.throttle.run())
-            started = await self._start(dict.fromkeys(self._channels(), "a new epoch"))
+            started = await self._start_resyncs(dict.fromkeys(self._list_channels(), "a new epoch"))
             if self.proxies is not None:
                 tasks.create_task(self.proxies.missing.run())
             tasks.create_task(self._devices.run())
-            await self._devices.synced.wait()  # a node without its devices would be one more to buy
+            # Devices come first. A node that is published without them could cause a scale-up.
+            await self._devices.synced.wait()
             tasks.create_task(self._nodes.run())
-            await self._nodes.synced.wait()  # virtual nodes decide which pods are foreign
+            # Nodes come before pods, because a pod is classified by whether its node is virtual.
+            await self._nodes.synced.wait()
             if self._preferences is not None:
                 await self._preferences.synced.wait()
             tasks.create_task(self._pods.run())
@@ -173,7 +186,7 @@ class Observer:
             if self._objects is not None:
                 tasks.create_task(self._objects.run())
                 await self._objects.synced()
-            await self._finish(started)
+            await self._finish_resyncs(started)
             self.complete.set()
             if self._quotas is not None:
                 tasks.create_task(self._quotas.run())
@@ -184,13 +197,13 @@ class Observer:
 
     async def _resync(self) -> None:
         requested, self._requested = self._requested, {}
-        started = await self._start(requested)
+        started = await self._start_resyncs(requested)
         for channel in requested:
-            self._publish_again(channel)
-        await self._finish(started)
+            self._republish(channel)
+        await self._finish_resyncs(started)
 
-    def _publish_again(self, channel: str) -> None:
-        """Publish all that the informers have for a channel."""
+    def _republish(self, channel: str) -> None:
+        """Republish all objects of a channel from the informer caches."""
         source = subjects.delegate_source(channel)
         if channel == subjects.CAPACITY:
             for node in self._nodes.real.values():
@@ -206,19 +219,21 @@ class Observer:
             for event in self._pods.delegates_of(source):
                 self.delegates.on_pod(event)
 
-    async def _start(self, reasons: dict[str, str]) -> dict[str, int]:
-        """Begin resyncs, each with its reason; returns the sequence of each ``ResyncStarted``."""
+    async def _start_resyncs(self, reasons: dict[str, str]) -> dict[str, int]:
+        """Start a resync of each channel in `reasons`, and return the sequences of their starts."""
         started: dict[str, int] = {}
         for channel, reason in reasons.items():
             _logger.info("resync of channel %s: %s", channel, reason)
-            self._begun_s[channel] = self._clock.monotonic()
-            self._begin(channel)
+            self._started_s[channel] = self._clock.monotonic()
+            # There must be no `await` between the reset and queuing the event. Otherwise an object
+            # could count as republished although it precedes `ResyncStarted`.
+            self._reset_reporters(channel)
             event = ResyncStarted(reason=reason)
             started[channel] = await self._publisher.publish(channel, event)
         return started
 
-    def _begin(self, channel: str) -> None:
-        """Have everything published again, from the moment ``ResyncStarted`` is offered."""
+    def _reset_reporters(self, channel: str) -> None:
+        """Reset the reporters of a channel, so that they publish every object again."""
         source = subjects.delegate_source(channel)
         if channel == subjects.CAPACITY:
             self.capacity.begin()
@@ -229,8 +244,8 @@ class Observer:
         elif source is not None and self.delegates is not None:
             self.delegates.begin(source)
 
-    async def _finish(self, started: dict[str, int]) -> None:
-        """End resyncs: everything was published."""
+    async def _finish_resyncs(self, started: dict[str, int]) -> None:
+        """Complete the resyncs after all objects were passed to the reporters."""
         for channel, sequence in started.items():
             source = subjects.delegate_source(channel)
             if channel == subjects.CAPACITY:
@@ -238,19 +253,23 @@ class Observer:
                 if self.objects is not None:
                     self.objects.complete()
             elif channel == subjects.PROXY and self.proxies is not None:
-                await self.proxies.missing.settled()
+                # A proxy is published only after its dependencies are looked up. Completing the
+                # resync earlier would make readers drop it.
+                await self.proxies.missing.wait_for_lookups()
             elif source is not None and self.delegates is not None and self._placements is not None:
+                # The ledger must contain all observations from before the resync, to show which
+                # delegates have disappeared.
                 await self._placements.observations.reached(sequence)
                 self.delegates.complete(source)
             await self._publisher.publish(channel, ResyncCompleted(started=sequence))
             self.resyncs[channel] = sequence
 
-    def _channels(self) -> list[str]:
+    def _list_channels(self) -> list[str]:
         channels = [subjects.CAPACITY]
         if self.proxies is not None:
             channels.append(subjects.PROXY)
         if self.delegates is not None:
-            channels += [subjects.delegate_channel(name) for name in self.delegates.sources()]
+            channels += [subjects.delegate_channel(name) for name in self.delegates.list_sources()]
         return channels
 
     def _request(self, channel: str, reason: str = "on request") -> None:
@@ -261,6 +280,7 @@ class Observer:
         if self.proxies is not None:
             self.proxies.on_node(before, after)
         if before is None or after is None:
+            # Pods may be bound to the virtual node that has just appeared or disappeared.
             self._pods.reclassify()
 
     def _on_pod(self, event: PodEvent) -> None:
@@ -268,7 +288,9 @@ class Observer:
             self.proxies.on_pod(event)
         if self.delegates is not None:
             self.delegates.on_pod(event)
-        if event.owner is not None:  # a new node is published after the delegate that it came for
-            waits = event.after is not None and lacks_node(event.after)
-            requests = effective_requests(event.pod.spec) if waits else None
+        # This comes last, so that a held node is published after the delegate that it was added
+        # for.
+        if event.owner is not None:
+            is_pending = event.after is not None and lacks_node(event.after)
+            requests = effective_requests(event.pod.spec) if is_pending else None
             self.capacity.new_nodes.set_waiting(event.pod.metadata.uid, requests)

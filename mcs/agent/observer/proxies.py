@@ -1,7 +1,7 @@
-"""Channel ``proxy``: this cluster's proxies and virtual nodes.
+"""The `proxy` channel: the proxies and virtual nodes of this cluster.
 
-Of labels, annotations and the like only a digest is published, and seldom if a controller writes
-them all the time.
+Labels, annotations and the rest of the manifest are published only as a digest. Changes to the
+digest are throttled, because some controllers update their pods constantly.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable
 import msgspec
 
 from mcs.agent.observer.change_filter import ChangeFilter
-from mcs.agent.observer.missing import MissingObjects
+from mcs.agent.observer.missing import MissingObjectTracker
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.observer.throttle import Throttle
 from mcs.events import subjects
@@ -38,26 +38,30 @@ _logger = logging.getLogger(__name__)
 
 
 class ProxyReporter:
-    """Publishes proxies and virtual nodes. One that waits is published once it is known what it
-    lacks (``missing``). ``defaults``: what pods prefer that say nothing of their own.
+    """A reporter of the proxies and virtual nodes in a source.
+
+    A pending proxy is published only after `missing` has looked up its dependencies.
+
+    Attributes:
+        defaults: Returns the cluster preferences for a pod that declares none.
     """
 
     def __init__(
         self, publisher: Publisher, keys: Keys, pods: PodInformer, cluster: Cluster, clock: Clock
     ) -> None:
         self.defaults: Callable[[Pod], tuple[Preference, ...]] = lambda _: ()
-        self.missing = MissingObjects(cluster, clock, self._publish_again)
-        self.throttle = Throttle(clock, self._publish_again, name="proxy changes")
+        self.missing = MissingObjectTracker(cluster, clock, self._republish)
+        self.throttle = Throttle(clock, self._republish, name="proxy changes")
         self._filter = ChangeFilter(publisher, subjects.PROXY, self.throttle)
         self._keys = keys
         self._pods = pods
 
     def begin(self) -> None:
-        """A resync begins: publish everything again."""
+        """Start a resync, during which every proxy and virtual node is published again."""
         self._filter.reset()
 
     def on_pod(self, event: PodEvent) -> None:
-        """Handle an event of a pod."""
+        """Publish the change or deletion of an elected pod, and ignore all other pods."""
         if event.role not in {Role.PROXY, Role.HOME}:
             return
         before, after, metadata = event.before, event.after, event.pod.metadata
@@ -65,14 +69,14 @@ class ProxyReporter:
             gone = ProxyGone(uid=metadata.uid, namespace=metadata.namespace, name=metadata.name)
             self.missing.forget(metadata.uid)
             self._filter.forget(metadata.uid, gone)
-            self._filter.forget(_deletion(metadata.uid))
+            self._filter.forget(_make_deletion_key(metadata.uid))
             fields = proxy_fields(event.pod)
             _logger.debug("proxy %s: published its end", key_of(event.pod), extra=fields)
         elif before is None or not self._filter.has(metadata.uid) or _may_differ(before, after):
             self._publish(after)
 
     def on_node(self, before: Node | None, after: Node | None) -> None:
-        """Handle an event of a virtual node."""
+        """Publish the creation, change or deletion of a virtual node."""
         node = after or before
         observed = virtual_node_observed(node, self._keys) if node is not None else None
         if observed is None:
@@ -84,18 +88,20 @@ class ProxyReporter:
             self._filter.publish(key, observed)
 
     def publish_now(self, uid: str) -> None:
-        """Publish a proxy as it is, though it changes often: its target waits for that."""
+        """Publish a proxy without throttling, because its target is waiting for the new digest."""
         pod = self._pods.proxies.get(uid)
         if pod is not None:
             self._publish(pod, urgent=True)
 
     def _must_stay(self, proxy: ProxyObserved) -> bool:
-        """Whether only this cluster may run the pod, as it is. What it lacks then keeps it waiting
-        on its node, as it does with any pod.
+        """Return whether the pod can run only as a local pod.
+
+        Such a pod is not held back for missing objects. It waits for them on its node, like any
+        other pod.
         """
         return proxy.may_stay and proxy.pinned_to == self._pods.home
 
-    def _observed(self, pod: Pod) -> ProxyObserved:
+    def _build_observation(self, pod: Pod) -> ProxyObserved:
         observed = proxy_observed(pod, self._keys)
         if observed.problem or observed.constraints.preferred:
             return observed
@@ -103,60 +109,67 @@ class ProxyReporter:
         constraints = msgspec.structs.replace(observed.constraints, preferred=preferred)
         return msgspec.structs.replace(observed, constraints=constraints)
 
-    def _looked_up(self, pod: Pod, observed: ProxyObserved) -> tuple[Dependency, ...]:
-        """The dependencies to look up: all while a pod waits, and then still its claim templates,
-        as it goes on to request their devices. Where devices are not counted, it stays with them.
+    def _select_dependencies(self, pod: Pod, observed: ProxyObserved) -> tuple[Dependency, ...]:
+        """Return the dependencies of a proxy that must be looked up.
+
+        Most dependencies matter only until the pod is placed. ResourceClaimTemplates always matter,
+        because they determine its device requests. If the agent cannot count devices, the templates
+        are
+        not resolved, which keeps the pod in its source.
         """
-        waits, counted = _waits(pod), self._pods.devices is not None
+        is_pending, counts_devices = _is_pending(pod), self._pods.devices is not None
         return tuple(
-            each
-            for each in observed.dependencies
-            if (counted if each.kind == CLAIM_TEMPLATE else waits)
+            dependency
+            for dependency in observed.dependencies
+            if (counts_devices if dependency.kind == CLAIM_TEMPLATE else is_pending)
         )
 
-    def _publish_again(self, uid: str) -> None:
+    def _republish(self, uid: str) -> None:
         pod = self._pods.proxies.get(uid)
         if pod is not None:
             self._publish(pod)
 
     def _publish(self, pod: Pod, *, urgent: bool = False) -> None:
         uid, name = pod.metadata.uid, key_of(pod)
-        plain = uid not in self._pods.proxies  # it runs here
-        if plain and self._filter.has(uid) and not phase_of(pod).ended:
+        # An elected pod that is not a proxy runs locally.
+        is_local = uid not in self._pods.proxies
+        if is_local and self._filter.has(uid) and not phase_of(pod).ended:
             return
-        observed = self._observed(pod)
-        if plain or observed.ended or self._must_stay(observed):
+        observed = self._build_observation(pod)
+        if is_local or observed.ended or self._must_stay(observed):
             self.missing.forget(uid)
         else:
-            needed = self._looked_up(pod, observed)
-            missing = self.missing.of(uid, pod.metadata.namespace, needed)
+            needed = self._select_dependencies(pod, observed)
+            missing = self.missing.get_missing(uid, pod.metadata.namespace, needed)
             if missing is None:
-                return  # it is published when that is known
-            if _waits(pod):
+                # `missing` triggers another attempt when the lookups are done.
+                return
+            if _is_pending(pod):
                 observed = msgspec.structs.replace(observed, missing=missing)
-            if templates := self.missing.templates(uid):
+            if templates := self.missing.get_templates(uid):
                 observed = with_claims(observed, templates)
-        lasting = msgspec.structs.replace(observed, digest="")
-        if self._filter.publish(uid, observed, lasting, urgent=urgent):
+        stable = msgspec.structs.replace(observed, digest="")
+        if self._filter.publish(uid, observed, stable, urgent=urgent):
             _logger.debug("proxy %s: published", name, extra=proxy_fields(pod))
-        deleted = None if plain else proxy_deleted(pod)
-        if deleted is not None and self._filter.publish(_deletion(uid), deleted):
+        deleted = None if is_local else proxy_deleted(pod)
+        if deleted is not None and self._filter.publish(_make_deletion_key(uid), deleted):
             _logger.debug("proxy %s: published its deletion", name, extra=proxy_fields(pod))
 
 
-def _deletion(uid: str) -> str:
+def _make_deletion_key(uid: str) -> str:
     return f"{uid}/deletion"
 
 
-def _waits(pod: Pod) -> bool:
-    """Whether the proxy may still be placed."""
+def _is_pending(pod: Pod) -> bool:
+    """Return whether the proxy is unbound and can still be placed."""
     ended = phase_of(pod).ended
     return not (pod.spec.node_name or ended or pod.metadata.deletion_timestamp)
 
 
 def _may_differ(before: Pod, after: Pod) -> bool:
-    """Whether the observation may differ. Feedback writes a proxy's status often, and parsing the
-    manifest each time is expensive.
+    """Return whether a pod update can change the observation of the proxy.
+
+    This avoids parsing the manifest, which is expensive, after each of feedback's status updates.
     """
     old, new = before.metadata, after.metadata
     return (

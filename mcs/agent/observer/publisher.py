@@ -1,14 +1,14 @@
-"""Appends a cluster's observations to the log, as numbered frames and in order; the only writer.
+"""The writer that appends a cluster's observations to the log, in order and in numbered frames.
 
-One append is in flight at a time, over all channels; events that are offered meanwhile share the
-next frames. Only events that were offered one after the other share a frame: merging with an
-earlier frame of the same channel would let an event overtake another channel's.
+Only one append is in flight at a time, across all channels. Events that are queued during an
+append are batched into the next frames. Only consecutive events share a frame, because merging an
+event into an earlier frame would let it overtake the events of another channel.
 
-On every channel but ``cluster`` (which begins with the join) the publisher puts a ``ResyncStarted``
-before the first event of an epoch, if that is none.
+In each epoch, the first event on a channel must be `ResyncStarted`, and the publisher inserts one
+if necessary. The exception is the `cluster` channel, which begins with the join.
 
-A frame is retried byte for byte until the log has confirmed it. It may be stored twice; readers
-ignore a number that they have read, so no event counts twice and none is missing.
+A frame is retried byte for byte until the log confirms it, so it may be stored twice. Readers
+ignore a frame number that they have already read. No event is lost or counted twice (I6).
 """
 
 from __future__ import annotations
@@ -30,26 +30,30 @@ from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.timestamps import timestamp
 
-BACKOFF_S: Final = 0.05  # after a first failure: a broker's failover takes longer
-# When an outage of the log ends, the rest of the back-off counts as silence of this cluster, in
-# addition to ``max_gap_s``. It must be short, or the scheduler declares the cluster lost.
+# The first retry delay for a failed append. It doubles up to `MAX_BACKOFF_S`.
+BACKOFF_S: Final = 0.05
+# When an outage of the log ends, the remaining back-off counts as time without heartbeats, in
+# addition to `max_gap_s`. It must be short, or the scheduler declares the cluster lost.
 MAX_BACKOFF_S: Final = 0.5
-BACKLOG_BYTES: Final = 64 * 1024 * 1024  # beyond it a resync is cheaper than the backlog
+# The limit for events that queue up during an outage. Beyond it, a full resync is cheaper.
+BACKLOG_BYTES: Final = 64 * 1024 * 1024
 
 Append = Callable[[Sequence[tuple[str, bytes]]], Awaitable[int]]
-"""``EventLog.append`` without ``expected_last``."""
+"""The signature of `EventLog.append`, without `expected_last`."""
 
-_OVERFLOW: Final = "too many events waited for the log"
+_OVERFLOW: Final = "too many events queued up while the log was unavailable"
 _logger = logging.getLogger(__name__)
 _encoder = msgspec.json.Encoder()
 
 
 class Publisher:
-    """Appends the observations of one cluster in one epoch.
+    """A queue that appends the observations of one cluster to the log during one epoch.
 
-    ``joined`` is the digest of the frame with the epoch's ``ClusterJoined``, which is number 0 of
-    the channel ``cluster`` and was appended before. ``on_open`` is called with each channel for
-    which the publisher began a resync by itself: the observer must complete it.
+    `joined` is the digest of the epoch's join frame, which is frame 0 of the `cluster` channel.
+
+    Attributes:
+        on_open: Called with each channel on which the publisher had to insert `ResyncStarted`. The
+            observer must then complete a resync of that channel.
     """
 
     def __init__(
@@ -67,72 +71,84 @@ class Publisher:
         self._append = append
         self._clock = clock
         self._cluster = cluster
-        # By channel: the next frame's number, and the digest of the frame before it.
+        # For each channel, the number of the next frame and the digest of the previous one.
         self._next: dict[str, tuple[int, str]] = {subjects.CLUSTER: (1, joined)}
-        self._opened = {subjects.CLUSTER}  # channels that had their ``ResyncStarted``
+        # The channels that already had their `ResyncStarted`.
+        self._opened = {subjects.CLUSTER}
         self._schema = SCHEMA
         self._queue: deque[_Batch] = deque()
         self._in_flight: _Batch | None = None
         self._queued_bytes = 0
         self._backlog_bytes = backlog_bytes
         self._wake = asyncio.Event()
-        self._failing = False  # the last append failed
-        self._overflowed = False  # events were dropped: this epoch cannot go on
+        # Whether the last append failed.
+        self._failing = False
+        # Whether events were dropped, in which case the epoch must end.
+        self._overflowed = False
         self._stopped = False
 
     def offer(self, channel: str, *events: Observation) -> None:
-        """Queue events, to be stored in this order. Events that are offered after the publisher
-        stopped are dropped; the next epoch's resync covers them.
+        """Queue events to be stored in order, without waiting for the log.
+
+        Events are dropped after the publisher has stopped. The resync of the next epoch makes up
+        for them.
         """
-        for event in (older for each in events for older in downgrade(each, self._schema)):
+        for event in (
+            downgraded for original in events for downgraded in downgrade(original, self._schema)
+        ):
             starts = isinstance(event, ResyncStarted)
             if channel not in self._opened:
                 self._opened.add(channel)
                 if not starts:
                     self.offer(channel, ResyncStarted(reason="first use"))
                     self.on_open(channel)
-            self._put(channel, msgspec.Raw(_encoder.encode(event)), first=starts)
+            self._enqueue(channel, msgspec.Raw(_encoder.encode(event)), first=starts)
 
     def set_schema(self, schema: int) -> bool:
-        """Write later events in ``schema``; returns whether that is a change."""
+        """Set the schema version for later events, and return whether it changed."""
         changed = schema != self._schema
         self._schema = schema
         return changed
 
     async def publish(self, channel: str, *events: Observation) -> int:
-        """Store events; returns the sequence of the frame that holds the last of them.
+        """Queue events, wait until they are stored, and return the sequence of the last frame.
 
         Raises:
-            TooLarge: the last event exceeds the server's limit.
-            Unavailable: the publisher stopped before they were known to be stored.
+            TooLarge: The last event exceeds the message size limit of the server.
+            Unavailable: The publisher stopped before the log confirmed the events.
         """
-        assert events, "no event, no sequence"
+        assert events, "publish requires at least one event"
         self.offer(channel, *events)
         if self._stopped or self._overflowed:
             raise Unavailable("the publisher has stopped")
+        # Other callers may wait for the same frame, so a cancellation must not reach the future.
         return await asyncio.shield(self._queue[-1].stored)
 
     async def flush(self) -> None:
-        """Wait until all events offered so far are stored.
+        """Wait until all events that are queued so far have been stored.
 
-        Raises: as ``publish``.
+        Raises:
+            TooLarge: The last event exceeds the message size limit of the server.
+            Unavailable: The publisher stopped before the log confirmed the events.
         """
         batch = self._queue[-1] if self._queue else self._in_flight
         if batch is not None:
             await asyncio.shield(batch.stored)
 
     async def run(self) -> None:
-        """Append queued events, until cancelled.
+        """Append queued events to the log until cancelled.
 
         Raises:
-            Unavailable: the backlog overflowed while the log was unreachable; join again.
-            LogLost: as ``append`` does.
+            Unavailable: The queue overflowed during an outage of the log. The agent must join
+                again.
+            LogLost: The log was replaced or has lost messages.
         """
         try:
             while True:
                 await self._wake.wait()
                 while self._queue:
-                    if self._overflowed:  # events were dropped, although the log is back
+                    # Even if the log is back, dropped events leave a gap that needs a new epoch.
+                    if self._overflowed:
                         raise Unavailable(_OVERFLOW)
                     self._in_flight = self._queue.popleft()
                     self._queued_bytes -= self._in_flight.size
@@ -142,9 +158,10 @@ class Publisher:
         finally:
             self._stop()
 
-    def _put(self, channel: str, event: msgspec.Raw, *, first: bool) -> None:
-        """Queue one event. ``first``: it must begin a frame, as readers expect of a resync."""
-        size = len(event) + 1  # and its comma
+    def _enqueue(self, channel: str, event: msgspec.Raw, *, first: bool) -> None:
+        """Queue one encoded event. With `first`, start a new frame, as `ResyncStarted` requires."""
+        # The extra byte is the comma between two events.
+        size = len(event) + 1
         if self._stopped or self._overflowed:
             return
         tail = self._queue[-1] if self._queue else None
@@ -155,12 +172,12 @@ class Publisher:
         tail.events.append(event)
         tail.size += size
         self._queued_bytes += size
-        # Only while appends fail: the resync of a large cluster may exceed the limit.
+        # The limit applies only while appends fail, because a large resync can exceed it.
         self._overflowed = self._failing and self._queued_bytes > self._backlog_bytes
         self._wake.set()
 
     async def _store(self, batch: _Batch) -> None:
-        """Append a batch as one frame; retry until it is stored."""
+        """Append a batch as one frame, and retry until it is stored."""
         subject = subjects.observation(self._cluster, batch.channel)
         number, previous = self._next.get(batch.channel, (0, ""))
         frame = ObservationFrame(
@@ -171,7 +188,7 @@ class Publisher:
             number=number,
             previous=previous,
             at=timestamp(self._clock.now()),
-            # Encoded when offered; the encoder copies Raw as it stands.
+            # The events were encoded when they were queued. msgspec copies `Raw` values verbatim.
             events=cast("tuple[Observation, ...]", tuple(batch.events)),
         )
         data = codec.encode(frame)
@@ -185,6 +202,7 @@ class Publisher:
         _logger.debug("appended %d events to %s as %d", len(batch.events), subject, sequence)
 
     async def _insist(self, subject: str, data: bytes) -> int:
+        """Append the same bytes with back-off until the log confirms them."""
         wait_s, logged = BACKOFF_S, ""
         while True:
             try:
@@ -197,14 +215,17 @@ class Publisher:
                     raise Unavailable(_OVERFLOW) from error
                 COUNTERS["append_retries", subject] += 1
                 level = logging.DEBUG if str(error) == logged else logging.WARNING
-                _logger.log(level, "append to %s: retrying in %.3g s: %s", subject, wait_s, error)
+                _logger.log(
+                    level, "cannot append to %s, retrying in %.3g s: %s", subject, wait_s, error
+                )
                 logged = str(error)
             await self._clock.sleep(wait_s)
             wait_s = min(2 * wait_s, MAX_BACKOFF_S)
 
     def _split(self, batch: _Batch, error: TooLarge) -> None:
-        """Queue a frame that is too large again as two; drop a single event that is too large, so
-        that it does not block the others.
+        """Requeue an oversized batch as two halves.
+
+        A single event that is too large is dropped, so that it does not block the others.
         """
         if len(batch.events) == 1:
             head = bytes(batch.events[0])[:120]
@@ -217,6 +238,7 @@ class Publisher:
             part.events = events
             part.size = sum(len(event) + 1 for event in events)
             self._queued_bytes += part.size
+        # Callers wait for the last event, which is in the second half.
         second.stored = batch.stored
         self._queue.extendleft((second, first))
 
@@ -229,7 +251,7 @@ class Publisher:
 
 
 class _Batch:
-    """Events that share a frame. ``stored`` becomes the frame's sequence."""
+    """The events for one frame. The future `stored` resolves to the frame's sequence."""
 
     __slots__ = ("channel", "events", "schema", "size", "stored")
 
@@ -239,10 +261,10 @@ class _Batch:
         self.events: list[msgspec.Raw] = []
         self.size = 0
         self.stored: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self.stored.add_done_callback(_retrieved)  # maybe nobody waits
+        self.stored.add_done_callback(_mark_retrieved)
 
 
-def _retrieved(stored: asyncio.Future[int]) -> None:
-    """Keep asyncio from reporting an error for which nobody waited."""
+def _mark_retrieved(stored: asyncio.Future[int]) -> None:
+    """Mark a future's exception as retrieved, so that asyncio does not log it if nobody waits."""
     if not stored.cancelled():
         stored.exception()

@@ -1,8 +1,7 @@
-"""Notices that a ResourceQuota which rejected delegates has room again.
+"""Detection of freed quota after a ResourceQuota has rejected delegates.
 
-Nothing about the quota is published while it is not full. After a rejection its use is read every
-few seconds until it falls; then the scheduler tries the rejected pods again, before their back-off
-ends.
+Quota usage is not published in normal operation. After a rejection, the usage is polled every few
+seconds until it drops. The scheduler then retries the rejected pods before their back-off ends.
 """
 
 from __future__ import annotations
@@ -20,13 +19,18 @@ from mcs.projections.placement import Placement
 from mcs.quantities import Resources, parse_all
 from mcs.runtime.workqueue import WorkQueue
 
-EVERY_S: Final = 2.0
-PER_SECOND: Final = 20  # pods of a namespace that are tried again, however many were rejected
-GIVE_UP: Final = 300  # looks without a new rejection: by then the scheduler has tried again
+# The interval between two polls of a namespace's quotas.
+POLL_S: Final = 2.0
+# Each notification makes the scheduler retry all rejected pods of the namespace. Notifications are
+# spaced out so that the retries do not exceed this rate.
+RETRIES_PER_SECOND: Final = 20
+# Polling stops after this many polls without a new rejection. The scheduler's back-off has ended by
+# then.
+MAX_POLLS: Final = 300
 
 
 class QuotaReporter:
-    """Calls ``notify`` with a namespace whose quotas have more room than before."""
+    """A poller that calls `notify` with a namespace when its quota usage drops after a rejection."""
 
     def __init__(
         self,
@@ -37,14 +41,17 @@ class QuotaReporter:
     ) -> None:
         self._cluster = cluster
         self._notify = notify
-        self._rejected: dict[str, int] = {}  # delegates since the last notification, by namespace
-        self._looks: dict[str, int] = {}  # since the last rejection
-        self._used: dict[str, dict[str, Resources]] = {}  # by namespace and quota
-        self._queue = WorkQueue(self._look, clock, name="quotas", workers=1)
+        # The number of rejected delegates in each namespace since the last notification.
+        self._rejected: dict[str, int] = {}
+        # The number of polls in each namespace since the last rejection.
+        self._polls: dict[str, int] = {}
+        # The usage at the last poll, by namespace and quota name.
+        self._used: dict[str, dict[str, Resources]] = {}
+        self._queue = WorkQueue(self._poll, clock, name="quotas", workers=1)
         placements.subscribe(self._on_event)
 
     async def run(self) -> None:
-        """Read quotas that rejected delegates, until cancelled."""
+        """Poll the quotas that have rejected delegates until cancelled."""
         await self._queue.run()
 
     def _on_event(
@@ -53,26 +60,26 @@ class QuotaReporter:
         if isinstance(event, DelegateRejected) and event.reason == QUOTA_EXCEEDED:
             namespace = event.namespace
             self._rejected[namespace] = self._rejected.get(namespace, 0) + 1
-            self._looks[namespace] = 0
+            self._polls[namespace] = 0
             if namespace not in self._used:
                 self._queue.add(namespace)
 
-    async def _look(self, namespace: str) -> float | None:
+    async def _poll(self, namespace: str) -> float | None:
         listed = await self._cluster.list(QUOTAS, namespace=namespace)
         used = {item.metadata.name: parse_all(item.status.used or {}) for item in listed.items}
         before, self._used[namespace] = self._used.get(namespace, {}), used
         rejected = self._rejected.get(namespace, 0)
-        if rejected and any(_fell(before[name], used.get(name, {})) for name in before):
+        if rejected and any(_has_dropped(before[name], used.get(name, {})) for name in before):
             self._rejected[namespace] = 0
             self._notify(namespace)
-            return max(EVERY_S, rejected / PER_SECOND)
-        self._looks[namespace] += 1
-        if self._looks[namespace] > GIVE_UP:
-            for table in (self._rejected, self._looks, self._used):
+            return max(POLL_S, rejected / RETRIES_PER_SECOND)
+        self._polls[namespace] += 1
+        if self._polls[namespace] > MAX_POLLS:
+            for table in (self._rejected, self._polls, self._used):
                 table.pop(namespace, None)
             return None
-        return EVERY_S
+        return POLL_S
 
 
-def _fell(before: Resources, now: Resources) -> bool:
+def _has_dropped(before: Resources, now: Resources) -> bool:
     return any(now.get(name, 0) < amount for name, amount in before.items())

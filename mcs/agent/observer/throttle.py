@@ -1,4 +1,4 @@
-"""Limits how often the changes of one object are published, as some programs write all the time."""
+"""Rate limiting for the observations of objects that a controller updates constantly."""
 
 from __future__ import annotations
 
@@ -8,28 +8,32 @@ from typing import Final
 from mcs.ports import Clock
 from mcs.runtime.workqueue import WorkQueue
 
-BURST: Final = 10  # changes of one object that are published at once
-INTERVAL_S: Final = 30.0  # between later ones
+# The number of changes to one object that are published without delay.
+BURST: Final = 10
+# The interval between further changes once the burst is used up.
+INTERVAL_S: Final = 30.0
 
 
 class Throttle:
-    """A token bucket for each key, as client-go's event recorder has one for each object.
+    """A token bucket for each key, like the spam filter of client-go's event recorder.
 
-    ``again`` is called with a key that was not allowed once it may be.
+    After a change was throttled, `on_allowed` is called with its key as soon as a token is
+    available.
     """
 
-    def __init__(self, clock: Clock, again: Callable[[str], None], *, name: str) -> None:
+    def __init__(self, clock: Clock, on_allowed: Callable[[str], None], *, name: str) -> None:
         self._clock = clock
-        self._again = again
-        self._full_s: dict[str, float] = {}  # when each bucket is full again (monotonic)
+        self._on_allowed = on_allowed
+        # The monotonic time at which each bucket will be full again.
+        self._full_s: dict[str, float] = {}
         self._delayed = WorkQueue(self._retry, clock, name=name, workers=1)
 
     async def run(self) -> None:
-        """Retry what was not allowed, until cancelled."""
+        """Call `on_allowed` for throttled keys when they are due, until cancelled."""
         await self._delayed.run()
 
-    def allows(self, key: str) -> bool:
-        """Whether a change of ``key`` may be published now; if so, it is counted."""
+    def try_acquire(self, key: str) -> bool:
+        """Take a token for `key` and return True, or schedule a retry and return False."""
         now_s = self._clock.monotonic()
         full_s = max(self._full_s.get(key, now_s), now_s)
         wait_s = full_s - (BURST - 1) * INTERVAL_S - now_s
@@ -40,8 +44,8 @@ class Throttle:
         return True
 
     def forget(self, key: str) -> None:
-        """Drop a key that is gone."""
+        """Drop the bucket of a deleted object."""
         self._full_s.pop(key, None)
 
     async def _retry(self, key: str) -> None:
-        self._again(key)
+        self._on_allowed(key)

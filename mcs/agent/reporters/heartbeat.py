@@ -33,11 +33,11 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
 
 
 def _heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat:
-    summary, placements = context.observer.summary(), context.placements
+    summary, placements = context.observer.summarize_capacity(), context.placements
     read = [context.cluster_status.last, *([placements.last] if placements else [])]
     return ClusterHeartbeat(
         allocatable=summary.totals,
-        growth=context.observer.capacity.growth(),
+        growth=context.observer.capacity.get_scale_up_capacity(),
         free=summary.free,
         kubernetes=kubernetes,
         nodes=summary.nodes,

@@ -33,11 +33,11 @@ class KarpenterReader:
         try:
             listed = await self._cluster.list(KARPENTER_POOLS)
         except (NotFound, Forbidden):  # no such kind, or an administrator withheld the right
-            self._capacity.set_growing(())
+            self._capacity.set_autoscaling_pools(())
             return ABSENT_S
         except ClusterError as error:
             _logger.warning("Karpenter's NodePools: %s; retrying in %.0f s", error, EVERY_S)
             return EVERY_S
         found = (karpenter_pool(item) for item in listed.items)
-        self._capacity.set_growing([pool for pool in found if pool is not None])
+        self._capacity.set_autoscaling_pools([pool for pool in found if pool is not None])
         return EVERY_S

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from mcs.agent.observer.missing import MissingObjects
+from mcs.agent.observer.missing import MissingObjectTracker
 from mcs.errors import Forbidden, Unreachable
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.kinds import CLAIMS, CONFIG_MAPS, SECRETS
@@ -24,7 +24,7 @@ class Source:
         self.asked = Counter()
         self.cluster.before = self.count
         self.changed = []
-        self.missing = MissingObjects(self.cluster, self.clock, self.changed.append)
+        self.missing = MissingObjectTracker(self.cluster, self.clock, self.changed.append)
 
     async def count(self, request):
         self.asked[request.verb, request.kind.name, request.name] += 1
@@ -33,7 +33,7 @@ class Source:
         await self.cluster.create(kind, {"metadata": {"name": name}}, namespace="default")
 
     def of(self, uid, *needed):
-        return self.missing.of(uid, "default", needed)
+        return self.missing.get_missing(uid, "default", needed)
 
     @asynccontextmanager
     async def running(self):
@@ -46,7 +46,7 @@ async def test_a_missing_object_is_noticed_soon_after_its_creation(kind):
     source, needed = Source(), Dependency(kind=kind.name, name="a")
     async with source.running():
         assert source.of("u1", needed) is None
-        await source.missing.settled()
+        await source.missing.wait_for_lookups()
         assert source.of("u1", needed) == (needed,)
 
         await source.create(kind, "a")
@@ -69,7 +69,7 @@ async def test_an_object_that_many_proxies_need_is_looked_up_once():
     async with source.running():
         for number in range(100):
             source.of(f"u{number}", MAP)
-        await source.missing.settled()
+        await source.missing.wait_for_lookups()
 
         assert source.of("u99", MAP) == ()
         assert source.asked["get", "ConfigMap", "settings"] == 1
@@ -79,7 +79,7 @@ async def test_nothing_is_looked_up_for_proxies_that_no_longer_wait():
     source = Source()
     async with source.running():
         source.of("u1", MAP)
-        await source.missing.settled()
+        await source.missing.wait_for_lookups()
         source.missing.forget("u1")
         before = source.asked.copy()
         await source.clock.advance(60)
@@ -92,7 +92,7 @@ async def test_thousands_of_missing_objects_cost_few_requests():
     async with source.running():
         for number in range(1000):
             source.of(f"u{number}", Dependency(kind="Secret", name=f"s{number}"))
-        await source.missing.settled()
+        await source.missing.wait_for_lookups()
         before = source.asked.total()
         await source.clock.advance(100)
 
@@ -108,10 +108,10 @@ async def test_an_object_that_may_not_be_read_counts_as_present(caplog):
     source.cluster.before = refuse
     async with source.running():
         source.of("u1", MAP)
-        await source.missing.settled()
+        await source.missing.wait_for_lookups()
 
         assert source.of("u1", MAP) == ()
-    assert "ConfigMap default/settings counts as present" in caplog.text
+    assert "ConfigMap default/settings, assuming that it exists" in caplog.text
 
 
 async def test_a_lookup_that_nobody_needs_any_more_delays_no_resync():
@@ -119,7 +119,7 @@ async def test_a_lookup_that_nobody_needs_any_more_delays_no_resync():
     source.of("u1", MAP)
     source.missing.forget("u1")
 
-    waiting = asyncio.create_task(source.missing.settled())
+    waiting = asyncio.create_task(source.missing.wait_for_lookups())
     await turns()
 
     assert waiting.done()
@@ -134,7 +134,7 @@ async def test_no_resync_waits_for_what_was_looked_up_in_vain_and_is_no_longer_n
     source.cluster.before = fail
     async with source.running():
         source.of("u1", MAP)
-        waiting = asyncio.create_task(source.missing.settled())
+        waiting = asyncio.create_task(source.missing.wait_for_lookups())
         await turns()
         source.missing.forget("u1")
         await turns()

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.agent.observer.new_nodes import PATIENCE_S, NewNodes
-from mcs.agent.observer.usage import NodeUsage
+from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events.constraints import Taint
 from tests.log_builder import node
 from tests.support.clocks import HandClock, turns
@@ -14,7 +14,7 @@ BIG, SMALL = {"cpu": 800}, {"cpu": 100}
 
 @pytest.fixture
 def usage():
-    return NodeUsage()
+    return NodeRequestTotals()
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def test_without_waiting_pods_nothing_is_held_back(new):
 def test_a_new_node_waits_for_the_pod_that_it_came_for(new, usage, published):
     new.set_waiting("u", BIG)
     assert new.holds(None, node())
-    usage.take("n1", BIG)
+    usage.add_pod("n1", BIG)
     new.set_waiting("u", None)
 
     assert published == [node()]
@@ -51,10 +51,10 @@ def test_a_node_is_held_until_all_are_bound_that_fit(new, usage, published):
         new.set_waiting(uid, SMALL)
     new.set_waiting("elsewhere", {"gpu": 1})
     assert new.holds(None, node())
-    usage.take("n1", SMALL)
+    usage.add_pod("n1", SMALL)
     new.set_waiting("a", None)
     assert published == []
-    usage.take("n1", SMALL)
+    usage.add_pod("n1", SMALL)
     new.set_waiting("b", None)
 
     assert published == [node()]
@@ -79,7 +79,7 @@ def test_only_more_capacity_is_held_back(new, published):
 def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage, published):
     new.set_waiting("u", BIG)
     new.holds(None, node())
-    usage.take("n1", BIG)  # by another pod
+    usage.add_pod("n1", BIG)  # by another pod
 
     assert new.holds(node(), node())
     assert published == [node()]
@@ -87,7 +87,7 @@ def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage,
 
 def test_a_node_without_room_for_another_pod_is_not_held(new, usage):
     new.set_waiting("u", SMALL)
-    usage.take("n1", {})
+    usage.add_pod("n1", {})
 
     assert not new.holds(None, node(pods=1))
 

@@ -114,12 +114,12 @@ async def test_the_quota_counter_of_a_namespace_is_dropped_when_the_namespace_op
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     async with made.running():
-        made.observer.objects.on_room("ci")
+        made.observer.objects.on_quota_freed("ci")
         assert "ci" in made.observer.objects._freed
 
         await made.change(NAMESPACES, "ci", labels={"multicluster-scheduler": None})
         await made.settled()
-        made.observer.objects.on_room("ci")
+        made.observer.objects.on_quota_freed("ci")
 
         assert not made.observer.objects._freed
 

@@ -604,7 +604,7 @@ async def test_a_change_of_schema_publishes_everything_again(monkeypatch):
             else event,
         )
 
-    for module in ("events.downgrades", "services.observer.observer"):
+    for module in ("events.downgrades", "agent.observer.observer"):
         monkeypatch.setattr(f"mcs.{module}.SCHEMA", 2)
     monkeypatch.setitem(DOWNGRADES, 2, without_group)
     target = Target()
@@ -676,7 +676,7 @@ async def test_the_summary_adds_up_what_was_observed():
     await target.pod("other", nodeName="n1")
     await target.delegate("d", "u1", nodeName="n2")
     async with target.running():
-        summary = target.observer.summary()
+        summary = target.observer.summarize_capacity()
 
     assert summary.totals == {"cpu": 1880, "pods": 220}
     assert summary.free == {"cpu": 1480, "pods": 218}

@@ -43,7 +43,7 @@ def test_values_shared_by_pods_are_written_once():
 
 def test_columns_are_full_before_they_exceed_a_frame():
     columns = PodColumns()
-    while not columns.full:
+    while not columns.is_full:
         uid = f"{len(columns):036d}"
         requests = {f"example.com/{each}-{uid}": 2**63 - 1 for each in range(9)}
         columns.add(
@@ -56,7 +56,7 @@ def test_columns_are_full_before_they_exceed_a_frame():
 
 def test_columns_have_room_for_a_thousand_ordinary_pods():
     columns = PodColumns()
-    while not columns.full:
+    while not columns.is_full:
         uid = f"{len(columns):036d}"
         columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))
     assert len(columns) == MAX_PODS

@@ -221,7 +221,7 @@ async def test_dropped_events_end_the_publisher_even_when_the_log_returns():
         bench.clock.slept.append(0)
         bench.publisher.offer("capacity", *pods("x" * 2000), NodeGone(name="lost"))
 
-    with pytest.raises(Unavailable, match="waited for the log"):
+    with pytest.raises(Unavailable, match="too many events queued up"):
         await bench.publisher.run()
     assert len(bench.frames) == 1
 

@@ -1,10 +1,10 @@
 """Running sums of what pods use."""
 
-from mcs.agent.observer.usage import NodeUsage
+from mcs.agent.observer.usage import NodeRequestTotals
 
 
 def test_requests_on_a_node_add_up():
-    usage = NodeUsage()
+    usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.set_delegate("b", "n1", {"cpu": 300, "memory": 5})
     usage.set_delegate("c", "n2", {"cpu": 1})
@@ -14,7 +14,7 @@ def test_requests_on_a_node_add_up():
 
 
 def test_a_delegates_new_requests_replace_the_old_ones():
-    usage = NodeUsage()
+    usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.set_delegate("a", "n2", {"cpu": 100})
@@ -24,7 +24,7 @@ def test_a_delegates_new_requests_replace_the_old_ones():
 
 
 def test_a_removed_delegate_uses_nothing():
-    usage = NodeUsage()
+    usage = NodeRequestTotals()
     usage.set_delegate("a", "n1", {"cpu": 200})
     usage.remove_delegate("a")
     usage.remove_delegate("a")
@@ -34,10 +34,10 @@ def test_a_removed_delegate_uses_nothing():
 
 
 def test_requests_of_other_pods_are_added_and_removed():
-    usage = NodeUsage()
-    usage.take("n1", {"cpu": 200})
-    usage.take("n1", {"memory": 5})
-    usage.free("n1", {"cpu": 200})
+    usage = NodeRequestTotals()
+    usage.add_pod("n1", {"cpu": 200})
+    usage.add_pod("n1", {"memory": 5})
+    usage.remove_pod("n1", {"cpu": 200})
 
     assert usage.used == {"n1": {"cpu": 0, "memory": 5}}
     assert usage.pods == {"n1": 1}

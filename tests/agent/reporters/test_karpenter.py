@@ -41,7 +41,7 @@ async def test_a_stated_pool_is_published_before_it_has_a_node():
         ("a100", 1, 2),
     ]
     assert pools(target)[0].allocatable == {"cpu": 4000}
-    assert target.observer.capacity.growth() == {"cpu": 4000}
+    assert target.observer.capacity.get_scale_up_capacity() == {"cpu": 4000}
 
 
 async def test_nodes_that_are_there_and_those_that_may_come_have_the_labels_of_their_cluster():
