@@ -94,7 +94,7 @@ class CapacityReporter:
         return [taint for pool in self._autoscaling_pools.values() for taint in pool.taints]
 
     def set_autoscaling_pools(self, pools: Iterable[NodePoolObserved]) -> None:
-        """Replace the discovered autoscaling pools. Pools that the operator declared override them."""
+        """Replace the discovered autoscaling pools. Declared pools take precedence over them."""
         before, self._autoscaling_pools = (
             self._autoscaling_pools,
             {pool.name: pool for pool in pools} | self._declared_pools,

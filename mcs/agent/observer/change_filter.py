@@ -49,7 +49,7 @@ class ChangeFilter:
         *,
         urgent: bool = False,
     ) -> bool:
-        """Publish an event unless it is unchanged or throttled, and return whether it was published.
+        """Publish an event and return True, or return False if it is unchanged or throttled.
 
         Args:
             key: Identifies the observed object.

@@ -105,7 +105,7 @@ class DelegateReporter:
         self._publish(owner, pod)
 
     def set_refused(self, owner: Owner, reason: str) -> None:
-        """Publish why the autoscaler adds no node for a delegate, or clear it with an empty reason."""
+        """Publish why the autoscaler adds no node for a delegate, or clear that with ""."""
         pod = self._pods.delegates.get(owner.placement)
         if pod is not None and self._refusals.get(owner.placement, "") != reason:
             self._refusals[owner.placement] = reason
@@ -167,7 +167,7 @@ class DelegateReporter:
         return msgspec.structs.replace(observed, requests=requests) if devices else observed
 
     def _with_scale_up_status(self, observed: DelegateObserved) -> DelegateObserved:
-        """Return the observation of an unbound delegate, with the scale-up status as its problem."""
+        """Return an unbound delegate's observation with the scale-up status as its problem."""
         if refusal := self._refusals.get(observed.placement):
             return msgspec.structs.replace(observed, problem=refusal, refused=True)
         placement = self._placements.ledger.placements.get(observed.placement)

@@ -31,7 +31,7 @@ _PodRequests = tuple[tuple[str, int], ...]
 
 
 class NewNodes:
-    """A gate that holds back new nodes, and passes each to `publish` once no Pending pod fits it."""
+    """A buffer that holds back each new node until no Pending pod fits on it."""
 
     def __init__(
         self, clock: Clock, usage: NodeRequestTotals, publish: Callable[[NodeObserved], None]

@@ -30,7 +30,7 @@ MAX_POLLS: Final = 300
 
 
 class QuotaReporter:
-    """A poller that calls `notify` with a namespace when its quota usage drops after a rejection."""
+    """A poller that calls `notify` when a namespace's quota usage drops after a rejection."""
 
     def __init__(
         self,
