@@ -1,1 +1,1 @@
-"""The mutating admission webhook's certificate and registration, and the admission policies."""
+"""Support for the admission webhooks: their certificate, registration and some of their checks."""

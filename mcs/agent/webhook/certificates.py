@@ -1,8 +1,8 @@
-"""The webhook's certificate, in a Secret that all replicas of an agent share.
+"""The webhook's TLS certificate, which all replicas of an agent share through a Secret.
 
-The replica that first finds it due for renewal writes the next one; the resourceVersion lets only
-one of them succeed, and the others read what it wrote. A Secret that cert-manager keeps is only
-read.
+The first replica that finds the certificate due for renewal writes a new one. The resourceVersion
+precondition lets only one write succeed, and the other replicas read its result. A Secret that
+cert-manager maintains is only read.
 """
 
 from __future__ import annotations
@@ -19,29 +19,36 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY, SECRETS, Secret
 from mcs.ports import Clock, Cluster
 
-_ATTEMPTS: Final = 5  # a replica needs a second one after losing a race
+# A replica that loses the race to write the Secret needs another attempt to read it.
+_ATTEMPTS: Final = 5
 
 
 class ServingCertificate(msgspec.Struct, frozen=True, kw_only=True):
-    """Certificate and key to serve with, and the authorities that API servers must trust (PEM)."""
+    """A TLS certificate, its key, and the CA bundle that API servers must trust, all as PEM."""
 
     certificate: bytes
     key: bytes
     ca_bundle: bytes
 
 
-class Issuer(Protocol):
-    """Makes and renews the Secret's data."""
+class CertificateIssuer(Protocol):
+    """A certificate authority that creates and renews the content of the certificate Secret."""
 
     def renewed(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
-        """The new data; None if nothing is due."""
+        """Return the new data for the Secret, or None if nothing is due for renewal."""
 
 
 class CertificateSecret:
-    """The Secret ``namespace/name``; without an ``issuer`` it is only read."""
+    """The Secret that stores the webhook's certificate. Without an `issuer`, it is read-only."""
 
     def __init__(
-        self, cluster: Cluster, clock: Clock, issuer: Issuer | None, *, namespace: str, name: str
+        self,
+        cluster: Cluster,
+        clock: Clock,
+        issuer: CertificateIssuer | None,
+        *,
+        namespace: str,
+        name: str,
     ) -> None:
         self._cluster = cluster
         self._clock = clock
@@ -50,25 +57,27 @@ class CertificateSecret:
         self._name = name
 
     async def current(self) -> ServingCertificate:
-        """The certificate to serve with now; renews it if it is due.
+        """Return the certificate to serve, after renewing it if it is due.
 
         Raises:
-            BadSettings: there is no issuer, and the Secret is missing or incomplete.
-            ClusterError: the API server refused to read or write it.
+            BadSettings: The Secret is missing or incomplete, and there is no issuer to fill it.
+            ClusterError: The Secret cannot be read or written.
         """
         for _ in range(_ATTEMPTS):
             secret = await self._read()
-            data = _decoded(secret)
-            wanted = self._issuer.renewed(data, self._clock.now()) if self._issuer else None
-            if wanted is None:
-                return self._certificate(data)
+            data = _decode_data(secret)
+            renewed = self._issuer.renewed(data, self._clock.now()) if self._issuer else None
+            if renewed is None:
+                return self._to_certificate(data)
             try:
-                await self._write(secret, wanted)
+                await self._write(secret, renewed)
             except (AlreadyExists, Conflict, NotFound):
+                # Another replica changed the Secret first, so read it again.
                 continue
-            return self._certificate(wanted)
+            return self._to_certificate(renewed)
         raise Conflict(
-            f"Secret {self._namespace}/{self._name}: others changed it during {_ATTEMPTS} attempts",
+            f"cannot update Secret {self._namespace}/{self._name}: "
+            f"all {_ATTEMPTS} attempts conflicted with another writer",
             code=409,
         )
 
@@ -98,22 +107,22 @@ class CertificateSecret:
             namespace=self._namespace,
         )
 
-    def _certificate(self, data: Mapping[str, bytes]) -> ServingCertificate:
+    def _to_certificate(self, data: Mapping[str, bytes]) -> ServingCertificate:
         missing = [key for key in (CERTIFICATE, KEY, CA) if not data.get(key)]
         if missing:
             raise BadSettings(
                 f"Secret {self._namespace}/{self._name} has no {', '.join(missing)}: create it "
-                f"(cert-manager's Certificate does), or let the agent make its own certificate"
+                f"with a cert-manager Certificate, or let the agent issue its own certificate"
             )
         return ServingCertificate(certificate=data[CERTIFICATE], key=data[KEY], ca_bundle=data[CA])
 
 
-def _decoded(secret: Secret | None) -> dict[str, bytes]:
-    """The Secret's data, without values that are not base64."""
-    found: dict[str, bytes] = {}
+def _decode_data(secret: Secret | None) -> dict[str, bytes]:
+    """Return the decoded data of the Secret, skipping values that are not valid base64."""
+    decoded: dict[str, bytes] = {}
     for key, value in ((secret.data if secret else None) or {}).items():
         try:
-            found[key] = base64.b64decode(value, validate=True)
+            decoded[key] = base64.b64decode(value, validate=True)
         except binascii.Error:
             continue
-    return found
+    return decoded

@@ -1,6 +1,6 @@
-"""The user name that this process has in a cluster, with any kind of credentials.
+"""Lookup of the Kubernetes user name of this process, which works with any kind of credentials.
 
-Admission policies allow only this user to write to virtual nodes.
+Admission policies allow only this user to modify virtual nodes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class _ReviewStatus(Camel, frozen=True, kw_only=True):
 
 
 class SelfSubjectReview(Object, frozen=True, kw_only=True):
-    """``authentication.k8s.io/v1``; every user may create one."""
+    """A SelfSubjectReview (`authentication.k8s.io/v1`), which every user may create."""
 
     status: _ReviewStatus = _ReviewStatus()
 
@@ -35,17 +35,17 @@ REVIEWS: Final = Kind(
 
 
 async def whoami(cluster: Cluster, clock: Clock) -> str:
-    """The user name of this process in ``cluster``; retries until the API server answers.
+    """Return the user name of this process, retrying while the API server is unavailable.
 
     Raises:
-        ClusterError: it answers with an error.
+        ClusterError: The API server refused the request.
     """
     manifest = {"apiVersion": REVIEWS.api, "kind": REVIEWS.name}
     review = await retry(
         lambda: cluster.create(REVIEWS, manifest),
         clock,
         on=(Unreachable, Busy),
-        what="asking the API server for this agent's user name",
+        what="cannot get this agent's user name from the API server",
         wait_s=RETRY_S,
     )
     return review.status.user_info.username

@@ -1,6 +1,6 @@
-"""Limits how much the pods of one namespace add to the log, by refusing more pods for a while.
+"""A rate limit on how much data the pods of one namespace can add to the event log.
 
-A token bucket for each namespace, as API Priority and Fairness and kubelets have for requests.
+Each namespace has a token bucket. While it is empty, the webhook denies new elected pods.
 """
 
 from __future__ import annotations
@@ -14,28 +14,31 @@ HOUR_S: Final = 3600.0
 
 
 class LogBudget:
-    """Counts bytes by namespace. ``per_hour``: how many may be added at once, and in each hour; 0
-    for no limit.
+    """A token bucket for each namespace, measured in bytes of the event log.
+
+    `per_hour` is both the size of a bucket and its hourly refill. 0 disables the limit.
     """
 
     def __init__(self, clock: Clock, per_hour: int) -> None:
         self._clock = clock
         self._per_hour = per_hour
-        self._full_s: dict[str, float] = {}  # when each budget is whole again (monotonic)
+        # The monotonic time at which each bucket will be full again.
+        self._full_s: dict[str, float] = {}
 
     def refusal(self, namespace: str, size: int) -> str:
-        """Count ``size`` bytes; or, if too many were counted, the reason for which they are not."""
+        """Charge `size` bytes to a namespace and return "", or return why its pod is denied."""
         if not self._per_hour:
             return ""
         now_s = self._clock.monotonic()
         full_s = max(self._full_s.get(namespace, now_s), now_s)
         if (wait_s := full_s - now_s - HOUR_S) > 0:
             return (
-                f"the pods of namespace {namespace} have used its budget of the log, "
-                f"{self._per_hour >> 20} MiB an hour: try again in {math.ceil(wait_s)} s, or have "
-                "it raised (mcs agent --log-budget)"
+                f"namespace {namespace} has used up its event log budget of "
+                f"{self._per_hour >> 20} MiB per hour: try again in {math.ceil(wait_s)} s, or ask "
+                "an administrator to raise it (mcs agent --log-budget)"
             )
-        if namespace not in self._full_s:  # a good time to forget others
+        # Drop full buckets whenever one is added, so that the table stays small.
+        if namespace not in self._full_s:
             self._full_s = {name: at for name, at in self._full_s.items() if at > now_s}
         self._full_s[namespace] = full_s + size / self._per_hour * HOUR_S
         return ""

@@ -1,4 +1,8 @@
-"""Creates and repairs the registration of the webhooks, and knows the paths that it has."""
+"""Creation and repair of the MutatingWebhookConfiguration, and tracking of its URL paths.
+
+The paths end in a random suffix. The webhook server accepts only registered paths, so a client
+that cannot read the configuration cannot call the webhooks.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +30,26 @@ from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.settings import SOURCE, TARGET
 
-READ_S: Final = 1.0  # at least between two readings because of unknown paths
+# The minimum interval between two reads of the configuration that unknown paths trigger.
+MIN_READ_INTERVAL_S: Final = 1.0
 _NEVER: Final = float("-inf")
 _logger: Final = logging.getLogger(__name__)
 
 
 class Registration:
-    """The webhooks of a cluster with these ``roles``, which API servers reach ``at`` an address.
+    """The MutatingWebhookConfiguration that makes API servers call the agent's webhooks.
 
-    ``home``: see ``webhook_configuration``. ``writes``: create and repair the registration;
-    otherwise it is only checked. ``agents``: namespace and name of the Deployment that serves the
-    webhooks; None: this process does.
+    Args:
+        cluster: The API server.
+        keys: The names of the mcs labels and annotations.
+        clock: The source of time.
+        at: The URL or Service at which API servers reach the webhooks.
+        roles: The roles of the cluster, which determine the webhooks that it needs.
+        home: The cluster name if elected pods may run locally while no agent responds, otherwise
+            "".
+        writes: Whether to create and repair the configuration. If False, it is only verified.
+        agents: The namespace and name of the Deployment that serves the webhooks, or None if this
+            process serves them.
     """
 
     def __init__(
@@ -60,113 +73,128 @@ class Registration:
         self._home = home
         self._writes = writes
         self._agents = agents
-        self._paths: tuple[frozenset[str], ...] = ()  # as read last, and before that
+        # The registered paths from the last two reads, newest first.
+        self._paths: tuple[frozenset[str], ...] = ()
         self._read_s = _NEVER
         self._reading = asyncio.Lock()
 
     def missing(self) -> str:
-        """Why API servers do not call the webhooks yet, or nothing."""
+        """Return why API servers do not call the webhooks yet, or "" once they are registered."""
         return "" if self._registered else "the webhook is not registered yet"
 
     async def is_registered(self, path: str) -> bool:
-        """Whether API servers call this path. An unknown one may be new: the registration is read.
+        """Return whether a URL path belongs to a registered webhook.
 
-        After a change, some API servers call the paths of before for a moment.
+        An unknown path may be new, so the configuration is read again. The previous paths stay
+        valid,
+        because some API servers keep calling them briefly after a change.
         """
-        asked_s = self._clock.monotonic()
-        if not self._knows(path):
+        requested_s = self._clock.monotonic()
+        if not self._is_known_path(path):
             async with self._reading:
-                if self._read_s <= asked_s:  # else somebody else has read it since
-                    await self._clock.sleep(max(0.0, self._read_s + READ_S - asked_s))
+                # Skip the read if another request has started one since this request arrived.
+                if self._read_s <= requested_s:
+                    await self._clock.sleep(
+                        max(0.0, self._read_s + MIN_READ_INTERVAL_S - requested_s)
+                    )
                     try:
                         await self._read()
                     except ClusterError as error:
-                        _logger.warning("cannot read which paths are registered: %s", error)
-        return self._knows(path)
+                        _logger.warning(
+                            "cannot read the webhook configuration to check a path: %s", error
+                        )
+        return self._is_known_path(path)
 
-    def _knows(self, path: str) -> bool:
+    def _is_known_path(self, path: str) -> bool:
         return any(path in paths for paths in self._paths)
 
     async def _read(self) -> Json:
-        """The registration; empty if there is none."""
+        """Read the configuration and remember its paths. Return {} if it does not exist."""
         self._read_s = self._clock.monotonic()
         try:
-            found = await self._cluster.read(WEBHOOKS, WEBHOOK)
+            current = await self._cluster.read(WEBHOOKS, WEBHOOK)
         except NotFound:
-            found = {}
-        self._know(found)
-        return found
+            current = {}
+        self._remember_paths(current)
+        return current
 
-    def _know(self, registered: Json) -> None:
+    def _remember_paths(self, registered: Json) -> None:
         self._paths = (registered_paths(registered), *self._paths[:1])
 
     async def ensure_webhook(self, ca_bundle: bytes) -> None:
-        """Register the webhooks with the certificate authorities of ``ca_bundle`` (PEM).
+        """Create, repair or verify the webhook configuration for the PEM-encoded `ca_bundle`.
 
         Raises:
-            ClusterError: the API server refused, or the registration is wrong and only checked.
+            ClusterError: The API server refused a request, or the configuration is wrong and this
+                process may not repair it.
         """
-        found = await self._read()
-        word = registered_word(found) or await self._new_word()
-        wanted = self._wanted(ca_bundle, word, self._home)
-        if not self._writes and drift(wanted, found):
-            wanted = self._wanted(ca_bundle, word, "")  # who writes it may refuse them
-        if not found:
-            await self._create(wanted)
-        elif patch := drift(wanted, found):
+        current = await self._read()
+        suffix = registered_word(current) or await self._generate_suffix()
+        desired = self._build_desired(ca_bundle, suffix, self._home)
+        if not self._writes and drift(desired, current):
+            # Also accept a configuration that denies elected pods while no agent responds. That
+            # choice belongs to the process that writes it.
+            desired = self._build_desired(ca_bundle, suffix, "")
+        if not current:
+            await self._create(desired)
+        elif patch := drift(desired, current):
             await self._repair(patch)
-        if registered_paths(wanted) not in self._paths[:1]:
-            self._know(wanted)
+        if registered_paths(desired) not in self._paths[:1]:
+            self._remember_paths(desired)
         self._registered = True
 
-    def _wanted(self, ca_bundle: bytes, word: str, home: str) -> Json:
+    def _build_desired(self, ca_bundle: bytes, suffix: str, home: str) -> Json:
         return webhook_configuration(
             *(self._at, ca_bundle, self._keys),
             source=SOURCE in self._roles,
             target=TARGET in self._roles,
             home=home,
-            word=word,
+            word=suffix,
         )
 
-    async def _new_word(self) -> str:
-        """A random end for the paths; none as long as older agents may be asked there."""
+    async def _generate_suffix(self) -> str:
+        """Return a random path suffix, or "" while older agents may still serve the webhooks."""
         if not self._writes:
             return ""
         if self._agents is not None:
             namespace, name = self._agents
             try:
-                serving = await self._cluster.get(DEPLOYMENTS, name, namespace=namespace)
+                deployment = await self._cluster.get(DEPLOYMENTS, name, namespace=namespace)
             except ClusterError as error:
-                _logger.warning("the webhooks' paths get no secret word yet: %s", error)
+                _logger.warning(
+                    "cannot read the agent Deployment, so the webhook paths get no suffix yet: %s",
+                    error,
+                )
                 return ""
-            answering = serving.spec.template.metadata.annotations or {}
-            if missing(serving) or not ANSWERS.items() <= answering.items():
+            annotations = deployment.spec.template.metadata.annotations or {}
+            if missing(deployment) or not ANSWERS.items() <= annotations.items():
                 return ""
         return uuid.uuid4().hex
 
-    async def _create(self, wanted: Json) -> None:
+    async def _create(self, desired: Json) -> None:
         if not self._writes:
-            raise _advice("missing")
+            raise _make_error("missing")
         try:
-            await self._cluster.create(WEBHOOKS, wanted)
-        except AlreadyExists:  # another replica was first
-            if patch := drift(wanted, await self._cluster.read(WEBHOOKS, WEBHOOK)):
+            await self._cluster.create(WEBHOOKS, desired)
+        # Another replica created the configuration first.
+        except AlreadyExists:
+            if patch := drift(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
                 await self._repair(patch)
         except Forbidden as error:
-            raise _advice(f"missing, and may not be created here: {error.message}") from error
+            raise _make_error(f"missing and cannot be created: {error.message}") from error
         else:
             _logger.info("registered the webhooks")
 
     async def _repair(self, patch: Json) -> None:
         if not self._writes:
-            raise _advice("not that of this version, or does not trust the webhook's certificate")
+            raise _make_error("outdated, or does not trust the webhook's certificate")
         await self._cluster.patch(WEBHOOKS, WEBHOOK, patch)
-        _logger.info("repaired the registration of the webhooks")
+        _logger.info("repaired the webhook configuration")
 
 
-def _advice(state: str) -> Forbidden:
+def _make_error(state: str) -> Forbidden:
     return Forbidden(
-        f"MutatingWebhookConfiguration {WEBHOOK} is {state}; apply the output of `mcs manifests "
-        f"agent`, and look at the log of mcs-cert-controller",
+        f"MutatingWebhookConfiguration {WEBHOOK} is {state}: apply the output of `mcs manifests "
+        f"agent`, and check the log of mcs-cert-controller",
         code=403,
     )

@@ -1,9 +1,9 @@
-"""Keeps the webhook working: its certificate, which is in a Secret, and its registration.
+"""The controller that keeps the webhook's certificate and registration valid.
 
-Who may write both renews and repairs them: `mcs cert-controller`, whose account has that right, or
-an agent that a user runs. The agents of `mcs manifests` serve what they find and check the
-registration. A new authority is registered before a certificate that it signed is served (see
-``mcs.adapters.http.certificates``).
+`mcs cert-controller` has permission to renew and repair both, and so does an agent that runs with
+a user's credentials. The agents from `mcs manifests` only serve the stored certificate and verify
+the registration. A new CA is registered before any certificate that it signed is served (see
+`mcs.adapters.http.certificates`).
 """
 
 from __future__ import annotations
@@ -17,27 +17,29 @@ from mcs.errors import McsError
 from mcs.ports import Clock
 from mcs.runtime.retry import retry
 
-INTERVAL_S: Final = 60.0  # between two checks of the certificate and the registration
-RETRY_S: Final = 2.0  # after an error: elected pods may be waiting for admission
+# The interval between two checks of the certificate and the registration.
+INTERVAL_S: Final = 60.0
+# The retry delay after an error. It is short because elected pods may be waiting for admission.
+RETRY_S: Final = 2.0
 _logger: Final = logging.getLogger(__name__)
 
 
-class Server(Protocol):
-    """The HTTPS server."""
+class TlsServer(Protocol):
+    """An HTTPS server whose certificate can be replaced while it runs."""
 
     async def use(self, certificate: bytes, key: bytes) -> None:
-        """Serve with this PEM chain and key from now on."""
+        """Switch to this PEM certificate chain and private key."""
 
 
 class WebhookController:
-    """Checks certificate and registration every minute, and retries sooner after an error.
+    """A controller that periodically checks the webhook's certificate and registration.
 
-    Without a ``server`` others serve the certificate.
+    `server` is None if other processes serve the webhooks.
     """
 
     def __init__(
         self,
-        server: Server | None,
+        server: TlsServer | None,
         source: CertificateSecret,
         registrar: Registration,
         clock: Clock,
@@ -49,10 +51,10 @@ class WebhookController:
         self._served: ServingCertificate | None = None
 
     async def step(self) -> None:
-        """Read or renew the certificate, serve it, then register the webhook.
+        """Load or renew the certificate, start serving it, and then register the webhooks.
 
         Raises:
-            McsError: a later step may succeed.
+            McsError: The attempt failed. A later one may succeed.
         """
         certificate = await self._source.current()
         if self._server is not None and (
@@ -62,17 +64,17 @@ class WebhookController:
         ):
             await self._server.use(certificate.certificate, certificate.key)
             self._served = certificate
-            _logger.info("the webhook serves with a new certificate")
+            _logger.info("loaded a new webhook certificate")
         await self._registrar.ensure_webhook(certificate.ca_bundle)
 
     async def run(self) -> None:
-        """Repeat ``step``, until cancelled."""
+        """Reconcile the certificate and the registration every minute until cancelled."""
         while True:
             await retry(
                 self.step,
                 self._clock,
                 on=McsError,
-                what="the webhook's certificate or registration",
+                what="cannot set up the webhook's certificate or registration",
                 wait_s=RETRY_S,
             )
             await self._clock.sleep(INTERVAL_S)

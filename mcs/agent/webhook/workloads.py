@@ -1,4 +1,4 @@
-"""Warns who elects the pods of a workload that a Service sends traffic to."""
+"""Admission warnings for workloads whose elected pods receive traffic from a Service."""
 
 from __future__ import annotations
 
@@ -20,7 +20,11 @@ _logger = logging.getLogger(__name__)
 
 
 class WorkloadReviewer:
-    """Reviews workloads in cluster ``name``. ``joined``: see ``joined_networks``."""
+    """An admission handler that warns if a Service may not reach a workload's remote pods.
+
+    `name` is this cluster's name. `joined` lists the clusters whose pod networks it reaches
+    directly.
+    """
 
     def __init__(self, name: str, cluster: Cluster, joined: Sequence[str], keys: Keys) -> None:
         self._name = name
@@ -29,15 +33,17 @@ class WorkloadReviewer:
         self._keys = keys
 
     async def answer(self, body: bytes) -> tuple[int, bytes]:
-        """HTTP status and body of the response to an AdmissionReview."""
+        """Handle an AdmissionReview, and return the HTTP status and the response body."""
         try:
             review = workload_review(body)
         except (msgspec.DecodeError, UnicodeError) as error:
-            return _BAD_REQUEST, msgspec.json.encode({"message": f"not a workload: {error}"})
+            return _BAD_REQUEST, msgspec.json.encode(
+                {"message": f"not a valid AdmissionReview of a workload: {error}"}
+            )
         try:
             services = (await self._cluster.list(SERVICES, namespace=review.namespace)).items
         except ClusterError as error:
             _logger.warning("cannot list Services in %s: %s", review.namespace, error)
             return _OK, review.answer([])
-        found = warnings(review, services, self._name, self._joined, self._keys)
-        return _OK, review.answer(found)
+        messages = warnings(review, services, self._name, self._joined, self._keys)
+        return _OK, review.answer(messages)
