@@ -257,7 +257,7 @@ class FeedbackController:
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
         reachable = joined(target, self._joined_networks)
-        unready = None if reachable else self._gateway.unready(proxy, target)
+        unready = None if reachable else self._gateway.get_unready_condition(proxy, target)
         if view.latest is not None and self._views.is_target_lost(view.latest):
             unready = lost(target)
         for step in reflect(view, self._keys):

@@ -1,1 +1,1 @@
-"""The gateway: connections of this cluster to pods that run elsewhere."""
+"""The gateway, which forwards connections from a source's Services to their remote pods."""

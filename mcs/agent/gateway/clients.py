@@ -1,6 +1,7 @@
-"""Says whether NetworkPolicies of this cluster let a client connect to a pod that runs elsewhere.
+"""Enforcement of the source's NetworkPolicies for connections through the gateway.
 
-The cluster's network sees a connection to the agent, and the pod one from its own node.
+The network plugins cannot enforce them. The source sees only a connection to the agent, and the
+pod sees only a connection from its own node.
 """
 
 from __future__ import annotations
@@ -14,13 +15,19 @@ from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, NetworkPolicy, Pod
 from mcs.kubernetes.objects.network_policies import Client, admits, isolating
 from mcs.runtime.informers.informer import Informer
 
-REMEMBERED_S: Final = 10.0  # a page opens several connections; an address may get another pod
-REMEMBERED: Final = 1024
+# How long the pod behind a client address is cached. A browser opens several connections in quick
+# succession, but the address can later be assigned to another pod.
+CACHE_TTL_S: Final = 10.0
+MAX_CACHE_ENTRIES: Final = 1024
+# A field selector for the pods that have an IP address of their own.
 _HAS_ADDRESS: Final = "spec.hostNetwork!=true,status.phase!=Succeeded,status.phase!=Failed"
 
 
-class Clients:
-    """Judges by the policies of the pod's own cluster, once ``synced``."""
+class ClientAuthorizer:
+    """A check of gateway clients against the NetworkPolicies that select a proxy.
+
+    Wait for `synced` before using it.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -30,44 +37,43 @@ class Clients:
             context.cluster, NETWORK_POLICIES, context.clock, keep=lambda policy: policy.spec
         )
         self.synced = self._policies.synced
-        self._known: dict[str, tuple[float, asyncio.Task[Client]]] = {}  # until when, by address
+        # The expiry time and the lookup task for each client address.
+        self._cache: dict[str, tuple[float, asyncio.Task[Client]]] = {}
 
     async def run(self) -> None:
-        """Follow the policies, until cancelled."""
+        """Watch the NetworkPolicies until cancelled."""
         await self._policies.run()
 
-    async def admitted(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
-        """Whether a client with this address may connect to a port of the pod; ``names``: those of
-        the port.
-        """
+    async def is_allowed(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
+        """Return whether the client at `address` may connect to a pod's port with these `names`."""
         meta = proxy.metadata
         policies = self._policies.objects.get(meta.namespace, {}).values()
-        limits = isolating(policies, meta.labels or {})
-        if not limits:
+        applicable = isolating(policies, meta.labels or {})
+        if not applicable:
             return True
-        return admits(limits, meta.namespace, await self._client(address), port, names)
+        return admits(applicable, meta.namespace, await self._get_client(address), port, names)
 
-    async def _client(self, address: str) -> Client:
-        """The pod that has this address; of connections at the same time, one asks for it."""
+    async def _get_client(self, address: str) -> Client:
+        """Return the client behind an address. Concurrent connections share one lookup."""
         now_s = self._clock.monotonic()
-        known = self._known.get(address)
-        if known is None or known[0] <= now_s:
-            if len(self._known) >= REMEMBERED:
-                self._known.clear()
-            known = now_s + REMEMBERED_S, asyncio.create_task(self._find(address))
-            self._known[address] = known
-        return await asyncio.shield(known[1])
+        entry = self._cache.get(address)
+        if entry is None or entry[0] <= now_s:
+            if len(self._cache) >= MAX_CACHE_ENTRIES:
+                self._cache.clear()
+            entry = now_s + CACHE_TTL_S, asyncio.create_task(self._look_up_client(address))
+            self._cache[address] = entry
+        return await asyncio.shield(entry[1])
 
-    async def _find(self, address: str) -> Client:
-        """Ask the API server. Without its answer it is no pod."""
+    async def _look_up_client(self, address: str) -> Client:
+        """Look up the pod with this address. If that fails, treat the client as external."""
         try:
-            found = await self._cluster.list(PODS, fields=f"status.podIP={address},{_HAS_ADDRESS}")
+            listed = await self._cluster.list(PODS, fields=f"status.podIP={address},{_HAS_ADDRESS}")
         except ClusterError:
-            self._known.pop(address, None)
+            self._cache.pop(address, None)
             return Client(address)
-        if len(found.items) != 1:
+        if len(listed.items) != 1:
             return Client(address)
-        meta = found.items[0].metadata
+        meta = listed.items[0].metadata
         namespace = self._namespaces.get(meta.namespace)
-        of = (namespace.metadata.labels if namespace else None) or {}
-        return Client(address, meta.namespace, of, meta.labels or {})
+        namespace_labels = (namespace.metadata.labels if namespace else None) or {}
+        return Client(address, meta.namespace, namespace_labels, meta.labels or {})

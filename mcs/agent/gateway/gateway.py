@@ -1,11 +1,11 @@
-"""Lets Services of a source reach their pods that run elsewhere.
+"""The gateway through which the Services of a source reach their remote pods.
 
-The agent is the gateway. It listens on a port of its own for each port of such a Service, and an
-EndpointSlice sends the Service's connections there. It passes each on to one of the pods, on the
-way of ``kubectl port-forward``, so no cluster has to accept connections of another.
+The agent listens on a separate port for each port of such a Service, and an EndpointSlice directs
+the Service's traffic there. The agent forwards each connection to one of the pods over the same
+path as `kubectl port-forward`, so no cluster has to accept inbound connections from another.
 
-The way is tried once for all pods of a namespace that run in one target, since the same rights
-apply to them, and again after a connection failed.
+The same RBAC permissions apply to all pods of one namespace in one target. The gateway therefore
+probes that route once for all of those pods, and again after a connection fails.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
-from mcs.agent.gateway.clients import Clients
-from mcs.agent.gateway.pod_connections import Pace, connect, join
-from mcs.agent.gateway.slices import ServiceSlices
+from mcs.agent.gateway.clients import ClientAuthorizer
+from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
+from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
@@ -48,53 +48,68 @@ from mcs.runtime.informers.services import Served, ServiceInformer
 from mcs.runtime.workqueue import WorkQueue
 
 WORKERS: Final = 8
-SOON_S: Final = 0.2  # after a change: of many pods that start, one look is enough
-ENDED_S: Final = 2.0  # until the end of a pod is known here: that closes no way to others
-LEAVE_S: Final = 2.0  # for an agent that stops, so that no connection goes to its address
-RETRY_S: Final = 10.0  # before a way is tried again; an agent may just start
-CONNECTIONS: Final = 256  # half of what a target serves: kubectl needs some, too
-POD_CONNECTIONS: Final = 64  # of these
-POD_SHARE: Final = 8  # the same once half of them are used, so that others get some
-POD_RATE: Final = 4 * 1024 * 1024  # bytes a second, both ways together
-RATE: Final = 4 * POD_RATE  # of all pods: the agent has other work
-NO_ADDRESS: Final = "a headless Service needs an address for each pod, and UDP a joined network"
+# The delay between a change and the next sync, so that a burst of pods causes only one sync.
+SOON_S: Final = 0.2
+# The delay before a route is probed after a failed connection. The pod may have just exited, and
+# probing it would mark the route as broken for all other pods.
+ENDED_S: Final = 2.0
+# How long a stopping agent tries to delete its EndpointSlices, which point to its address.
+SHUTDOWN_TIMEOUT_S: Final = 2.0
+# The delay before a failed probe or sync is retried. The target's agent may just be starting.
+RETRY_S: Final = 10.0
+# The limit for all connections. It is half of what a target serves, to leave some for kubectl.
+MAX_CONNECTIONS: Final = 256
+# The limit for the connections to one pod.
+MAX_POD_CONNECTIONS: Final = 64
+# The lower limit for one pod once half of all connections are in use, so that others get some.
+MAX_POD_CONNECTIONS_WHEN_BUSY: Final = 8
+# The bandwidth limit for one pod in bytes per second, for both directions together.
+POD_BYTES_PER_SECOND: Final = 4 * 1024 * 1024
+# The bandwidth limit for all pods together, which leaves the agent time for its other work.
+TOTAL_BYTES_PER_SECOND: Final = 4 * POD_BYTES_PER_SECOND
+UNSUPPORTED_SERVICE: Final = "the gateway supports neither headless Services nor UDP"
 
 _logger = logging.getLogger(__name__)
 
 
-class Way(NamedTuple):
-    """From this cluster to the pods of a namespace in one target."""
+class Route(NamedTuple):
+    """The path from this cluster to the remote pods of one namespace in one target."""
 
     namespace: str
     target: str
 
 
-class _Listening(NamedTuple):
-    """Where the gateway serves the ports of a Service, until the stack is closed."""
+class _Listeners(NamedTuple):
+    """The gateway's port for each port of a Service. Closing `stack` stops the listeners."""
 
     ports: dict[ServicePort, int]
     stack: AsyncExitStack
 
 
-class _Remote:
-    """A pod that runs elsewhere."""
+class _RemotePod:
+    """A remote pod, with the state for load balancing and rate limiting its connections."""
 
-    def __init__(self, pod: Pod, pace: Pace) -> None:
+    def __init__(self, pod: Pod, limiter: BandwidthLimiter) -> None:
         self.pod = pod
-        self.pace = pace
+        self.limiter = limiter
         self.connections = 0
-        self.turn = 0  # when it was asked last, counted for all pods
+        # The round-robin position. The pod with the lowest value gets the next connection.
+        self.turn = 0
 
     @property
-    def way(self) -> Way:
-        """The way to it."""
+    def route(self) -> Route:
+        """The route that leads to this pod."""
         node = self.pod.spec.node_name or ""
-        return Way(self.pod.metadata.namespace, node.removeprefix(VIRTUAL_NODE_PREFIX))
+        return Route(self.pod.metadata.namespace, node.removeprefix(VIRTUAL_NODE_PREFIX))
 
 
 class ServiceGateway:
-    """Create it before the informers run. Without ``context.servers`` it serves nothing, as no
-    client could connect. ``changed`` gets each proxy that can be reached now, or no longer.
+    """A TCP proxy that serves as the endpoint of Services whose pods are remote.
+
+    Create it before the informers start, so that it misses no event. Without `context.servers` it
+    does
+    nothing, because no client could connect. `changed` is called with the uid of each proxy that
+    becomes reachable or unreachable.
     """
 
     def __init__(
@@ -103,28 +118,33 @@ class ServiceGateway:
         self._clock = context.clock
         self._servers = context.servers
         self._streams = context.streams
-        self._joined = (context.name, *context.settings.joined_networks)
+        self._joined_networks = (context.name, *context.settings.joined_networks)
         self._services = services
         self._changed = changed
-        self._clients = Clients(context)
+        self._clients = ClientAuthorizer(context)
         self._connections = 0
         self._turns = itertools.count(1)
-        self._pace = Pace(context.clock, RATE)
-        self._pods: defaultdict[str, dict[str, _Remote]] = defaultdict(dict)  # by namespace, uid
-        self._ways: dict[Way, str] = {}  # why each cannot be used; empty: it can
-        self._listening: dict[ServiceKey, _Listening] = {}
-        self._left = set[int]()  # ports by which nodes may still connect to what an agent served
-        self._offered = set[ServiceKey]()  # Services whose slice is written
-        self._queue = WorkQueue(self._follow, context.clock, name="gateway", workers=WORKERS)
-        self._slices = ServiceSlices(context, self._queue.add)
-        self._trying = WorkQueue(self._try, context.clock, name="gateway ways", workers=WORKERS)
+        self._limiter = BandwidthLimiter(context.clock, TOTAL_BYTES_PER_SECOND)
+        # The remote pods by namespace and uid.
+        self._pods: defaultdict[str, dict[str, _RemotePod]] = defaultdict(dict)
+        # The result of each route's last probe: the error message, or "" if the route works.
+        self._route_errors: dict[Route, str] = {}
+        self._listening: dict[ServiceKey, _Listeners] = {}
+        # The ports in the EndpointSlices of a previous agent. Nodes may still send traffic for
+        # those Services there, so other Services must not get these ports.
+        self._inherited_ports = set[int]()
+        # The Services whose EndpointSlice is written.
+        self._offered = set[ServiceKey]()
+        self._queue = WorkQueue(self._sync_service, context.clock, name="gateway", workers=WORKERS)
+        self._slices = EndpointSliceWriter(context, self._queue.add)
+        self._probes = WorkQueue(self._probe, context.clock, name="gateway ways", workers=WORKERS)
         informers = context.pods, context.namespaces, services, self._slices, self._clients
-        self._synced = [each.synced for each in informers]
+        self._synced = [candidate.synced for candidate in informers]
         if self._servers is not None:
             context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Serve, until cancelled; without servers it returns at once."""
+        """Serve connections until cancelled. Return immediately if the gateway cannot listen."""
         if self._servers is None:
             return
         try:
@@ -133,38 +153,38 @@ class ServiceGateway:
                 tasks.create_task(self._clients.run())
                 for synced in self._synced:
                     await synced.wait()
-                self._left = self._slices.ports()
-                tasks.create_task(self._trying.run())
+                self._inherited_ports = self._slices.list_ports()
+                tasks.create_task(self._probes.run())
                 tasks.create_task(self._queue.run())
         finally:
             served = [*self._listening]
             await asyncio.gather(*map(self._stop, served))
-            with contextlib.suppress(McsError, TimeoutError):  # the next leader writes them anew
-                async with asyncio.timeout(LEAVE_S):
-                    await asyncio.gather(*map(self._slices.withdraw, served))
+            # A failure is harmless, because the next leader rewrites the EndpointSlices.
+            with contextlib.suppress(McsError, TimeoutError):
+                async with asyncio.timeout(SHUTDOWN_TIMEOUT_S):
+                    await asyncio.gather(*map(self._slices.delete, served))
 
     def on_service(self, service: Served) -> None:
-        """A Service changed."""
+        """Schedule a sync of a Service that has changed."""
         if self._servers is not None:
             self._queue.add_after(ServiceKey(service.namespace, service.name), SOON_S)
 
-    def unready(self, proxy: Pod, target: str) -> Condition | None:
-        """The condition ``Ready`` of a proxy that is ready in ``target``, while a Service that
-        should send it traffic cannot.
-        """
+    def get_unready_condition(self, proxy: Pod, target: str) -> Condition | None:
+        """Return a false `Ready` condition if a Service cannot reach a remote pod, else None."""
         namespace = proxy.metadata.namespace
-        why = self._ways.get(Way(namespace, target))
+        reason = self._route_errors.get(Route(namespace, target))
         for name in self._services.selecting(proxy):
-            place = ServiceKey(namespace, name)
+            key = ServiceKey(namespace, name)
             ports = self._services.objects[namespace][name].spec.ports or ()
             if self._servers is None:
                 return unreachable(name, target, join_networks(target))
-            if not ports or self._ports(place) != ports:
-                return unreachable(name, target, f"{NO_ADDRESS}; {join_networks(target)}")
-            if why:
-                return unreachable(name, target, why)
-            if why is None or place not in self._offered:
-                # After this process began to lead, pods stay ready that were.
+            if not ports or self._get_ports(key) != ports:
+                return unreachable(name, target, f"{UNSUPPORTED_SERVICE}; {join_networks(target)}")
+            if reason:
+                return unreachable(name, target, reason)
+            if reason is None or key not in self._offered:
+                # The route is not set up yet. A pod that is already ready stays ready, so that a
+                # change of leader does not disturb it.
                 return None if is_ready(proxy) else connecting(name, target)
         return None
 
@@ -174,177 +194,209 @@ class ServiceGateway:
         meta = event.pod.metadata
         pods = self._pods[meta.namespace]
         remote = pods.get(meta.uid)
-        if event.role is Role.PROXY and event.after and self._is_elsewhere(event.after):
+        if event.role is Role.PROXY and event.after and self._needs_gateway(event.after):
             if remote is None:
-                remote = pods[meta.uid] = _Remote(event.after, Pace(self._clock, POD_RATE))
+                remote = pods[meta.uid] = _RemotePod(
+                    event.after, BandwidthLimiter(self._clock, POD_BYTES_PER_SECOND)
+                )
             remote.pod = event.after
         elif remote is None:
             return
         else:
             del pods[meta.uid]
         for pod in event.before, event.after:
-            for served in self._selecting(pod) if pod else ():
+            for served in self._find_services(pod) if pod else ():
                 self.on_service(served)
 
-    def _is_elsewhere(self, pod: Pod) -> bool:
-        """Whether a proxy runs where only the gateway reaches it."""
+    def _needs_gateway(self, pod: Pod) -> bool:
+        """Return whether a proxy is running in a cluster that only the gateway can reach."""
         node = pod.spec.node_name or ""
         return (
             is_virtual_name(node)
-            and not joined(node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined)
+            and not joined(node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined_networks)
             and pod.metadata.deletion_timestamp is None
             and phase_of(pod) is Phase.RUNNING
         )
 
-    def _served(self, place: ServiceKey) -> Served | None:
-        return self._services.objects.get(place.namespace, {}).get(place.name)
+    def _get_service(self, key: ServiceKey) -> Served | None:
+        return self._services.objects.get(key.namespace, {}).get(key.name)
 
-    def _ports(self, place: ServiceKey) -> tuple[ServicePort, ...]:
-        """The ports of a Service that the gateway can serve."""
-        served = self._served(place)
+    def _get_ports(self, key: ServiceKey) -> tuple[ServicePort, ...]:
+        """Return the ports of a Service that the gateway can forward."""
+        served = self._get_service(key)
         return forwarded(served.spec) if served else ()
 
-    def _selecting(self, pod: Pod) -> Iterator[Served]:
-        """The Services that select a pod."""
+    def _find_services(self, pod: Pod) -> Iterator[Served]:
+        """Yield the Services that select a pod."""
         for served in self._services.objects.get(pod.metadata.namespace, {}).values():
             if selects(served.spec.selector or {}, pod.metadata.labels or {}):
                 yield served
 
-    def _selected(self, place: ServiceKey) -> Iterator[_Remote]:
-        """The pods elsewhere that a Service selects."""
-        if served := self._served(place):
-            for each in self._pods.get(place.namespace, {}).values():
-                if selects(served.spec.selector or {}, each.pod.metadata.labels or {}):
-                    yield each
+    def _find_pods(self, key: ServiceKey) -> Iterator[_RemotePod]:
+        """Yield the remote pods that a Service selects."""
+        if served := self._get_service(key):
+            for candidate in self._pods.get(key.namespace, {}).values():
+                if selects(served.spec.selector or {}, candidate.pod.metadata.labels or {}):
+                    yield candidate
 
-    def _able(self, place: ServiceKey) -> list[_Remote]:
-        """Those that can take a connection."""
-        pods = self._selected(place) if self._ports(place) else ()
+    def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
+        """Return the ready remote pods of a Service that have a working route."""
+        pods = self._find_pods(key) if self._get_ports(key) else ()
         return [
-            each for each in pods if self._ways.get(each.way) == "" and is_ready_elsewhere(each.pod)
+            candidate
+            for candidate in pods
+            if self._route_errors.get(candidate.route) == "" and is_ready_elsewhere(candidate.pod)
         ]
 
-    async def _try(self, way: Way) -> float | None:
-        """Find out whether this cluster reaches the pods, by one connection to one of them. If that
-        fails, the next time it is to another: only this one's node may not answer.
+    async def _probe(self, route: Route) -> float | None:
+        """Test a route by opening one connection to one of its pods.
+
+        After a failure, the next probe uses another pod, because the cause may be just one node.
         """
-        pods = [each for each in self._pods.get(way.namespace, {}).values() if each.way == way]
-        found = next(
+        pods = [
+            candidate
+            for candidate in self._pods.get(route.namespace, {}).values()
+            if candidate.route == route
+        ]
+        probe_target = next(
             (
-                (each, port)
-                for each in sorted(
-                    pods, key=lambda each: (not is_ready_elsewhere(each.pod), each.turn)
+                (candidate, port)
+                for candidate in sorted(
+                    pods,
+                    key=lambda candidate: (not is_ready_elsewhere(candidate.pod), candidate.turn),
                 )
-                for served in self._selecting(each.pod)
+                for served in self._find_services(candidate.pod)
                 for port in forwarded(served.spec)
             ),
             None,
         )
-        if found is None:
-            self._ways.pop(way, None)
+        if probe_target is None:
+            self._route_errors.pop(route, None)
             return None
-        remote, port = found
+        remote, port = probe_target
         try:
-            number = _number(port, remote.pod) or port.port
-            await (await connect(self._streams, way.target, remote.pod, number)).close()
-            why = ""
-        except Refused:  # its agent is busy, or stops: what is known stays
+            number = _resolve_target_port(port, remote.pod) or port.port
+            await (await connect_to_pod(self._streams, route.target, remote.pod, number)).close()
+            reason = ""
+        # The target's agent is busy or stopping, which says nothing about the route.
+        except Refused:
             return RETRY_S
         except Unavailable as error:
-            why = str(error).replace(f' "{remote.pod.metadata.name}"', "")  # it concerns all
+            # Remove the pod name, because the message is shown on all pods of the route.
+            reason = str(error).replace(f' "{remote.pod.metadata.name}"', "")
             remote.turn = next(self._turns)
-        if self._ways.get(way) != why:
-            self._ways[way] = why
-            for served in self._services.objects.get(way.namespace, {}).values():
+        if self._route_errors.get(route) != reason:
+            self._route_errors[route] = reason
+            for served in self._services.objects.get(route.namespace, {}).values():
                 self.on_service(served)
-            self._tell(each for each in self._pods[way.namespace].values() if each.way == way)
-        return RETRY_S if why else None
+            self._notify(
+                candidate
+                for candidate in self._pods[route.namespace].values()
+                if candidate.route == route
+            )
+        return RETRY_S if reason else None
 
-    def _tell(self, pods: Iterable[_Remote]) -> None:
-        for each in pods:
-            self._changed(each.pod.metadata.uid)
+    def _notify(self, pods: Iterable[_RemotePod]) -> None:
+        for candidate in pods:
+            self._changed(candidate.pod.metadata.uid)
 
-    async def _follow(self, place: ServiceKey) -> float | None:
-        """Offer the gateway to a Service while it reaches one of its pods."""
-        pods = [*self._selected(place)]
-        if self._ports(place):
-            for way in {each.way for each in pods} - self._ways.keys():
-                self._trying.add(way)
-        before = place in self._offered
-        if pods and self._able(place):
-            if not await self._offer(place):
+    async def _sync_service(self, key: ServiceKey) -> float | None:
+        """Keep an EndpointSlice for a Service as long as the gateway reaches one of its pods."""
+        pods = [*self._find_pods(key)]
+        if self._get_ports(key):
+            for route in {candidate.route for candidate in pods} - self._route_errors.keys():
+                self._probes.add(route)
+        before = key in self._offered
+        if pods and self._list_available_pods(key):
+            if not await self._expose(key):
                 return RETRY_S
-            self._offered.add(place)
+            self._offered.add(key)
         else:
-            self._offered.discard(place)
-            await self._slices.withdraw(place)
-            if not pods:  # else connections go on
-                await self._stop(place)
-            if self._served(place) is None:
-                COUNTERS.pop(("gateway_bytes", "/".join(place)), None)
-        if before != (place in self._offered):
-            self._tell(pods)
+            self._offered.discard(key)
+            await self._slices.delete(key)
+            # Keep listening while pods remain, so that established connections continue.
+            if not pods:
+                await self._stop(key)
+            if self._get_service(key) is None:
+                COUNTERS.pop(("gateway_bytes", "/".join(key)), None)
+        if before != (key in self._offered):
+            self._notify(pods)
         return None
 
-    async def _offer(self, place: ServiceKey) -> bool:
-        """Listen for a Service, and write its slice."""
-        assert self._servers is not None, "else no pod is known"
-        service = self._services.objects[place.namespace][place.name]
-        listening, ports = self._listening.get(place), forwarded(service.spec)
+    async def _expose(self, key: ServiceKey) -> bool:
+        """Listen for a Service and write its EndpointSlice. Return False to request a retry."""
+        assert self._servers is not None, "pods are tracked only if the gateway can listen"
+        service = self._services.objects[key.namespace][key.name]
+        listening, ports = self._listening.get(key), forwarded(service.spec)
         if listening is None or (*listening.ports,) != ports:
-            await self._stop(place)
+            await self._stop(key)
             try:
-                listening = await self._listen(place, ports)
+                listening = await self._listen(key, ports)
             except BadSettings as error:
-                _logger.warning("Service %s reaches no pods elsewhere: %s", "/".join(place), error)
+                _logger.warning(
+                    "cannot open a gateway port for Service %s: %s", "/".join(key), error
+                )
                 return False
         spec = slice_spec(self._servers.address, listening.ports)
-        return await self._slices.offer(place, service.uid, spec)
+        return await self._slices.apply(key, service.uid, spec)
 
-    async def _listen(self, place: ServiceKey, ports: tuple[ServicePort, ...]) -> _Listening:
-        """Listen on a port for each of the Service's. Raises BadSettings."""
-        assert self._servers is not None, "as in ``_offer``"
+    async def _listen(self, key: ServiceKey, ports: tuple[ServicePort, ...]) -> _Listeners:
+        """Open one listening port for each port of a Service.
+
+        Raises:
+            BadSettings: No port is available.
+        """
+        assert self._servers is not None, "pods are tracked only if the gateway can listen"
         async with AsyncExitStack() as stack:
             numbers = {}
             for port in ports:
-                accept = functools.partial(self._accept, place, port)
-                listening = self._servers.listen(accept, avoid=self._left)
+                accept = functools.partial(self._accept, key, port)
+                listening = self._servers.listen(accept, avoid=self._inherited_ports)
                 numbers[port] = await stack.enter_async_context(listening)
-            self._listening[place] = _Listening(numbers, stack.pop_all())
-        return self._listening[place]
+            self._listening[key] = _Listeners(numbers, stack.pop_all())
+        return self._listening[key]
 
-    async def _stop(self, place: ServiceKey) -> None:
-        if listening := self._listening.pop(place, None):
+    async def _stop(self, key: ServiceKey) -> None:
+        if listening := self._listening.pop(key, None):
             await listening.stack.aclose()
 
     async def _accept(
-        self, place: ServiceKey, port: ServicePort, client: Connection, address: str
+        self, key: ServiceKey, port: ServicePort, client: Connection, address: str
     ) -> None:
-        """Pass a client's connection on to one of the pods, in turn. Raises Unavailable."""
-        able = self._able(place)
-        if not able:
-            raise Unavailable(f"no pod of Service {'/'.join(place)} is ready")
-        limit = POD_CONNECTIONS if self._connections < CONNECTIONS // 2 else POD_SHARE
-        remote = min(able, key=lambda each: (each.connections >= limit, each.turn))
-        if remote.connections >= limit or self._connections >= CONNECTIONS:
-            raise Unavailable(f"Service {'/'.join(place)} has too many connections elsewhere")
+        """Forward a client connection to one of the Service's pods, chosen by round robin.
+
+        Raises:
+            Unavailable: No pod can take the connection, a NetworkPolicy denies it, or it fails.
+        """
+        available = self._list_available_pods(key)
+        if not available:
+            raise Unavailable(f"no pod of Service {'/'.join(key)} is ready")
+        limit = (
+            MAX_POD_CONNECTIONS
+            if self._connections < MAX_CONNECTIONS // 2
+            else MAX_POD_CONNECTIONS_WHEN_BUSY
+        )
+        remote = min(available, key=lambda other: (other.connections >= limit, other.turn))
+        if remote.connections >= limit or self._connections >= MAX_CONNECTIONS:
+            raise Unavailable(f"Service {'/'.join(key)} has too many connections to remote pods")
         remote.turn = next(self._turns)
-        number = _number(port, remote.pod)
+        number = _resolve_target_port(port, remote.pod)
         if number is None:
             raise Unavailable(f"pod {remote.pod.metadata.name} has no port {port.target_port}")
-        names = [name for name, each in named_ports(remote.pod).items() if each == number]
+        names = [name for name, other in named_ports(remote.pod).items() if other == number]
+        # Count the connection before the first `await`, so that concurrent ones respect the limits.
         remote.connections += 1
         self._connections += 1
         try:
-            if not await self._clients.admitted(address, remote.pod, number, *names):
-                raise Unavailable(f"no NetworkPolicy lets {address} connect")
+            if not await self._clients.is_allowed(address, remote.pod, number, *names):
+                raise Unavailable(f"no NetworkPolicy allows connections from {address}")
             try:
-                pod = await connect(self._streams, remote.way.target, remote.pod, number)
+                pod = await connect_to_pod(self._streams, remote.route.target, remote.pod, number)
             except Unavailable:
-                self._trying.add_after(remote.way, ENDED_S)
+                self._probes.add_after(remote.route, ENDED_S)
                 raise
             try:
-                await join("/".join(place), client, pod, remote.pace, self._pace)
+                await forward_traffic("/".join(key), client, pod, remote.limiter, self._limiter)
             finally:
                 await pod.close()
         finally:
@@ -352,7 +404,7 @@ class ServiceGateway:
             self._connections -= 1
 
 
-def _number(port: ServicePort, pod: Pod) -> int | None:
-    """The pod's port to which a Service's port leads."""
+def _resolve_target_port(port: ServicePort, pod: Pod) -> int | None:
+    """Return the container port that a Service port targets, or None for an unknown name."""
     wanted = port.target_port or port.port
     return named_ports(pod).get(wanted) if isinstance(wanted, str) else wanted

@@ -1,5 +1,6 @@
-"""Connections to ports of pods that run elsewhere, on the way of ``kubectl port-forward``: by NATS
-to the agent of the pod's cluster, and from there through its API server.
+"""Connections to the ports of remote pods, over the same path as `kubectl port-forward`.
+
+The data travels through NATS to the agent of the target, and from there through its API server.
 """
 
 from __future__ import annotations
@@ -17,84 +18,96 @@ from mcs.kubernetes.nodes.port_forward import PortFrames, framed, port_request
 from mcs.ports import Clock, Connection, Exchange
 from mcs.runtime.counters import COUNTERS
 
-BURST_S: Final = 2.0  # a page that loads is not slowed down
+# The burst size of the rate limit, in seconds of traffic. It lets a web page load at full speed.
+BURST_S: Final = 2.0
 
 
 class PodConnection:
-    """A ``Connection`` to a port of a pod."""
+    """A `Connection` to one port of a remote pod, using the port-forward WebSocket protocol."""
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
         self._frames = PortFrames()
 
     async def read(self) -> bytes:
-        """See ``mcs.ports.Connection.read``."""
+        """Return the next bytes from the pod, or an empty result when the connection has ended."""
         while not self._frames.ended and (received := await self._exchange.read()):
             if data := self._frames.data(received):
                 return data
         return b""
 
     async def write(self, data: bytes) -> None:
-        """See ``mcs.ports.Connection.write``."""
+        """Send bytes to the pod."""
         await self._exchange.write(framed(data))
 
     async def close(self) -> None:
-        """See ``mcs.ports.Connection.close``."""
+        """Close the connection to the pod."""
         await self._exchange.close()
 
 
-async def connect(streams: SealedStreams, target: str, proxy: Pod, port: int) -> PodConnection:
-    """A connection to the pod that runs for ``proxy`` in cluster ``target``.
+async def connect_to_pod(
+    streams: SealedStreams, target: str, proxy: Pod, port: int
+) -> PodConnection:
+    """Open a connection to a port of the proxy's delegate in cluster `target`.
 
     Raises:
-        Refused: that cluster's agent serves no more connections now.
-        Unavailable: it does not answer, or does not allow this; says why, and the remedy.
+        Refused: The target's agent is at its connection limit.
+        Unavailable: The target does not respond or denies access. The message includes the remedy.
     """
     meta = proxy.metadata
-    question = PodQuestion(meta.uid, port_request(meta.namespace, meta.name, port))
-    exchange = await streams.open(target, msgspec.msgpack.encode(question))
+    request = PodQuestion(meta.uid, port_request(meta.namespace, meta.name, port))
+    exchange = await streams.open(target, msgspec.msgpack.encode(request))
     if exchange.response.upgraded:
         return PodConnection(exchange)
     raise Unavailable(await error_text(exchange))
 
 
-class Pace:
-    """Lets ``rate`` bytes a second pass, and after a pause those of ``BURST_S`` at once."""
+class BandwidthLimiter:
+    """A bandwidth limit of `rate` bytes per second that allows a burst of `BURST_S` seconds."""
 
     def __init__(self, clock: Clock, rate: float) -> None:
         self._clock = clock
         self._rate = rate
-        self._until_s = 0.0  # when all that passed would have, at this rate
+        # The time at which all bytes so far would have been sent at exactly this rate.
+        self._until_s = 0.0
 
-    async def passed(self, size: int) -> None:
-        """Wait until more may follow these bytes."""
+    async def consume(self, size: int) -> None:
+        """Account for `size` transferred bytes, and wait if the rate is exceeded."""
         now_s = self._clock.monotonic()
         self._until_s = max(self._until_s, now_s) + size / self._rate
         if (wait_s := self._until_s - now_s - BURST_S) > 0:
             await self._clock.sleep(wait_s)
 
 
-async def join(service: str, client: Connection, pod: Connection, *paces: Pace) -> None:
-    """Pass bytes both ways until one side ends, counted for a Service. Raises Unavailable."""
-    ways = {
-        asyncio.create_task(_pass_on(service, client, pod, paces)),
-        asyncio.create_task(_pass_on(service, pod, client, paces)),
+async def forward_traffic(
+    service: str, client: Connection, pod: Connection, *limiters: BandwidthLimiter
+) -> None:
+    """Copy bytes between a client and a pod in both directions until either side closes.
+
+    The bytes are counted in the metrics of `service`.
+
+    Raises:
+        Unavailable: One of the connections failed.
+    """
+    directions = {
+        asyncio.create_task(_copy(service, client, pod, limiters)),
+        asyncio.create_task(_copy(service, pod, client, limiters)),
     }
     try:
-        ended, _ = await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-        for each in ended:
-            each.result()
+        ended, _ = await asyncio.wait(directions, return_when=asyncio.FIRST_COMPLETED)
+        for task in ended:
+            task.result()
     finally:
-        for each in ways:
-            each.cancel()
-        await asyncio.gather(*ways, return_exceptions=True)
+        for task in directions:
+            task.cancel()
+        await asyncio.gather(*directions, return_exceptions=True)
 
 
-async def _pass_on(
-    service: str, origin: Connection, sink: Connection, paces: tuple[Pace, ...]
+async def _copy(
+    service: str, origin: Connection, sink: Connection, limiters: tuple[BandwidthLimiter, ...]
 ) -> None:
     while data := await origin.read():
         await sink.write(data)
         COUNTERS["gateway_bytes", service] += len(data)
-        for pace in paces:
-            await pace.passed(len(data))
+        for limiter in limiters:
+            await limiter.consume(len(data))

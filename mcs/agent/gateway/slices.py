@@ -1,4 +1,4 @@
-"""Writes the EndpointSlices of the gateway, one for each Service that needs it."""
+"""The EndpointSlices that direct a Service's traffic to the gateway, one for each Service."""
 
 from __future__ import annotations
 
@@ -23,76 +23,83 @@ from mcs.kubernetes.objects.gateway_slices import (
 from mcs.runtime.informers.informer import Informer
 
 
-class _Known(NamedTuple):
-    place: ServiceKey  # of its Service
+class _CachedSlice(NamedTuple):
+    """The cached fields of a gateway EndpointSlice, with the key of its Service."""
+
+    service: ServiceKey
     uid: str
     spec: EndpointSlice
 
 
-class ServiceSlices:
-    """``changed`` is called with the Service of each slice that appears, changes or goes."""
+class EndpointSliceWriter:
+    """A client that watches, writes and deletes the gateway's EndpointSlices.
+
+    `changed` is called with the Service of each slice that is created, updated or deleted.
+    """
 
     def __init__(self, context: AgentContext, changed: Callable[[ServiceKey], None]) -> None:
-        def notify(before: _Known | None, after: _Known | None) -> None:
-            if known := after or before:
-                changed(known.place)
+        def notify(before: _CachedSlice | None, after: _CachedSlice | None) -> None:
+            if cached := after or before:
+                changed(cached.service)
 
         self._cluster = context.cluster
-        self._informer: Informer[EndpointSlice, _Known] = Informer(
+        self._informer: Informer[EndpointSlice, _CachedSlice] = Informer(
             context.cluster,
             SLICES,
             context.clock,
-            keep=_known,
+            keep=_to_cached,
             on_change=notify,
             labels=f"{MANAGED_BY}={GATEWAY}",
         )
         self.synced = self._informer.synced
 
     async def run(self) -> None:
-        """Follow them, until cancelled."""
+        """Watch the gateway's EndpointSlices until cancelled."""
         await self._informer.run()
 
-    async def offer(self, place: ServiceKey, service: str, spec: EndpointSlice) -> bool:
-        """Give a Service, whose uid is ``service``, its slice; False: it changes just now."""
-        manifest, known = slice_manifest(place.name, service, spec), self._known(place)
-        if known is None:
+    async def apply(self, key: ServiceKey, service_uid: str, spec: EndpointSlice) -> bool:
+        """Create or update the EndpointSlice of a Service. Return False to request a retry."""
+        manifest, cached = slice_manifest(key.name, service_uid, spec), self._get_cached(key)
+        if cached is None:
             try:
-                await self._cluster.create(SLICES, manifest, namespace=place.namespace)
+                await self._cluster.create(SLICES, manifest, namespace=key.namespace)
             except AlreadyExists:
                 return False
-        elif known.spec.address_type != spec.address_type:  # it cannot change
-            await self.withdraw(place)
+        elif cached.spec.address_type != spec.address_type:
+            # The address type is immutable, so the retry has to create a new slice.
+            await self.delete(key)
             return False
-        elif known.spec != spec:
-            patch = {**manifest, "metadata": {"uid": known.uid}}
-            name = slice_name(place.name)
+        elif cached.spec != spec:
+            patch = {**manifest, "metadata": {"uid": cached.uid}}
+            name = slice_name(key.name)
             try:
-                await self._cluster.patch(SLICES, name, patch, namespace=place.namespace)
+                await self._cluster.patch(SLICES, name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
                 return False
         return True
 
-    async def withdraw(self, place: ServiceKey) -> None:
-        """Delete the slice of a Service, if it has one."""
-        if known := self._known(place):
-            name = slice_name(place.name)
-            with contextlib.suppress(NotFound, Conflict):  # ``changed`` will be called
-                await self._cluster.delete(SLICES, name, namespace=place.namespace, uid=known.uid)
+    async def delete(self, key: ServiceKey) -> None:
+        """Delete the gateway's EndpointSlice of a Service, if it exists."""
+        if cached := self._get_cached(key):
+            name = slice_name(key.name)
+            # The cache is stale. The watch event will trigger another sync.
+            with contextlib.suppress(NotFound, Conflict):
+                await self._cluster.delete(SLICES, name, namespace=key.namespace, uid=cached.uid)
 
-    def ports(self) -> set[int]:
-        """The gateway's ports in all slices."""
+    def list_ports(self) -> set[int]:
+        """Return all gateway ports that the existing EndpointSlices refer to."""
         return {
             port.port
             for named in self._informer.objects.values()
-            for known in named.values()
-            for port in known.spec.ports or ()
+            for cached in named.values()
+            for port in cached.spec.ports or ()
         }
 
-    def _known(self, place: ServiceKey) -> _Known | None:
-        return self._informer.objects.get(place.namespace, {}).get(slice_name(place.name))
+    def _get_cached(self, key: ServiceKey) -> _CachedSlice | None:
+        return self._informer.objects.get(key.namespace, {}).get(slice_name(key.name))
 
 
-def _known(found: EndpointSlice) -> _Known:
-    meta = found.metadata
-    place = ServiceKey(meta.namespace, meta.name.removesuffix(f"-{GATEWAY}"))
-    return _Known(place, meta.uid, msgspec.structs.replace(found, metadata=Metadata()))
+def _to_cached(endpoint_slice: EndpointSlice) -> _CachedSlice:
+    meta = endpoint_slice.metadata
+    key = ServiceKey(meta.namespace, meta.name.removesuffix(f"-{GATEWAY}"))
+    return _CachedSlice(key, meta.uid, msgspec.structs.replace(endpoint_slice, metadata=Metadata()))

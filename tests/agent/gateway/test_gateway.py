@@ -269,7 +269,7 @@ async def test_pods_stay_ready_while_their_cluster_serves_too_many_connections()
         assert await source.slice()
 
 
-@pytest.mark.parametrize("limit", ["CONNECTIONS", "POD_CONNECTIONS"])
+@pytest.mark.parametrize("limit", ["MAX_CONNECTIONS", "MAX_POD_CONNECTIONS"])
 async def test_connections_are_limited(monkeypatch, limit):
     monkeypatch.setattr(gateway, limit, 1)
     async with Home().acting() as source:
@@ -288,8 +288,8 @@ async def test_connections_are_limited(monkeypatch, limit):
 
 
 async def test_one_pod_leaves_connections_to_others(monkeypatch):
-    monkeypatch.setattr(gateway, "CONNECTIONS", 4)
-    monkeypatch.setattr(gateway, "POD_SHARE", 1)
+    monkeypatch.setattr(gateway, "MAX_CONNECTIONS", 4)
+    monkeypatch.setattr(gateway, "MAX_POD_CONNECTIONS_WHEN_BUSY", 1)
     async with Home().acting() as source:
         await source.serve()
         await running(source)
@@ -338,7 +338,7 @@ async def test_a_pod_is_not_ready_while_one_port_of_its_service_stays_closed():
         await settled()
 
         assert [each.name for each in found.ports] == ["http"]
-        assert await _says(proxy, "UDP a joined network")
+        assert await _says(proxy, "nor UDP")
 
 
 async def test_joined_networks_need_no_gateway():
@@ -429,7 +429,7 @@ async def test_network_policies_hold_for_clients_of_the_gateway():
         await settled()
 
         async with source.connected(Client(b"spy"), "10.0.0.6") as connection:
-            with pytest.raises(Unavailable, match="no NetworkPolicy lets"):
+            with pytest.raises(Unavailable, match="no NetworkPolicy allows"):
                 await connection
         asked = []
 

@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters.http.exchange import HttpConnection
-from mcs.agent.gateway.pod_connections import BURST_S, Pace, connect
+from mcs.agent.gateway.pod_connections import BURST_S, BandwidthLimiter, connect_to_pod
 from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Metadata, Pod
@@ -69,7 +69,7 @@ class Kubelet:
 async def test_a_pods_port_answers_until_it_closes():
     large = b"x" * 300_000
     async with Kubelet() as kubelet:
-        pod = await connect(kubelet, "c2", PROXY, 8888)
+        pod = await connect_to_pod(kubelet, "c2", PROXY, 8888)
         found = b""
         for said in b"hello", large, b"bye":
             await pod.write(said)
@@ -82,7 +82,7 @@ async def test_a_pods_port_answers_until_it_closes():
 
 async def test_a_port_on_which_nothing_listens_is_an_error():
     async with Kubelet() as kubelet:
-        pod = await connect(kubelet, "c2", PROXY, 1)
+        pod = await connect_to_pod(kubelet, "c2", PROXY, 1)
         with pytest.raises(Unavailable, match="connection refused"):
             await pod.read()
         await pod.close()
@@ -99,7 +99,7 @@ async def test_a_target_that_refuses_without_end_is_not_read_to_it():
 
     with pytest.raises(Unavailable, match="nonono"):
         async with asyncio.timeout(5):
-            await connect(Streams(), "c2", PROXY, 80)
+            await connect_to_pod(Streams(), "c2", PROXY, 80)
 
 
 class Clock:
@@ -119,13 +119,13 @@ async def passing(pace, clock, *sizes):
     """The seconds that these parts take."""
     begun_s = clock.now_s
     for size in sizes:
-        await pace.passed(size)
+        await pace.consume(size)
     return clock.now_s - begun_s
 
 
 async def test_a_page_passes_at_once_and_bulk_data_at_the_rate():
     clock = Clock()
-    pace = Pace(clock, 100.0)
+    pace = BandwidthLimiter(clock, 100.0)
 
     assert await passing(pace, clock, 100, 100 * (BURST_S - 1)) == 0
     assert await passing(pace, clock, *[50] * 20) == 10
