@@ -17,10 +17,10 @@ from mcs.agent.copies.shared_services import ServiceController, ServiceResponder
 from mcs.agent.executor.executor import Executor
 from mcs.agent.feedback.feedback import FeedbackController
 from mcs.agent.peers.evictions import ProxyEvictor
-from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
-from mcs.agent.peers.pod_streams import PodStreams
-from mcs.agent.peers.results import ResultReader
-from mcs.agent.peers.usage import UsageReporter
+from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
+from mcs.agent.peers.pod_streams import PodStreamServer
+from mcs.agent.peers.results import ResultResponder
+from mcs.agent.peers.usage import UsageResponder
 from mcs.agent.reporters.delegate_events import DelegateEvents
 from mcs.agent.reporters.karpenter import KarpenterReader
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
@@ -49,14 +49,14 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     """
     feedback = FeedbackController(context)
     originals = ObjectResponder(context, feedback.ledger)
-    manifests = ProxyManifests(context, feedback.ledger)
+    manifests = ManifestResponder(context, feedback.ledger)
     services = ServiceResponder(context, feedback.ledger, feedback.services, feedback.ready)
     feedback.subscribe(manifests.on_event)
     async with EndlessTasks() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(ProxyEvictor(context).run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
-        tasks.create_task(context.sealed.answer(MANIFESTS, manifests.answer))
+        tasks.create_task(context.sealed.answer(MANIFESTS_TOPIC, manifests.handle_request))
         tasks.create_task(context.sealed.answer(SERVICES, services.handle_request))
 
 
@@ -88,9 +88,9 @@ CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
     (TARGET, lambda context: ServiceController(context).run()),
     (TARGET, lambda context: DelegateEvents(context).run()),
     (TARGET, lambda context: KarpenterReader(context).run()),
-    (TARGET, lambda context: ResultReader(context).run()),
-    (TARGET, lambda context: PodStreams(context).run()),
-    (TARGET, lambda context: UsageReporter(context).run()),
+    (TARGET, lambda context: ResultResponder(context).run()),
+    (TARGET, lambda context: PodStreamServer(context).run()),
+    (TARGET, lambda context: UsageResponder(context).run()),
     (SOURCE, run_proxy_controllers),
     (SOURCE, run_virtual_node_controllers),
 )

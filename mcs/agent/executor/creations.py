@@ -21,7 +21,7 @@ from mcs.agent.executor.delays import PATIENCE_S
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.references import check_priority_class, check_references
 from mcs.agent.executor.tolerations import find_missing_tolerations
-from mcs.agent.peers.manifests import ManifestReader, delegate_of
+from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.decisions import rejections
 from mcs.decisions.delegate_reconciler import Creation
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
@@ -216,7 +216,7 @@ class DelegateCreator:
         """Return the delegate manifest, or the reason why it is not ready or is rejected."""
         text = self.manifests.get(placement)
         if text is None:
-            overdue = self.manifests.overdue(placement)
+            overdue = self.manifests.get_overdue_message(placement)
             reason = f"waiting for the pod manifest from cluster {placement.source}"
             return (
                 rejections.not_sent(placement, overdue)
@@ -224,7 +224,7 @@ class DelegateCreator:
                 else CreationBlocker(reason, None)
             )
         try:
-            manifest = delegate_of(placement, text, self._keys)
+            manifest = build_delegate(placement, text, self._keys)
             sent = decode_sent_pod(text)
         except BadManifest as error:
             return rejections.bad_manifest(placement, error)

@@ -12,7 +12,7 @@ from typing import Final, cast
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.agent.peers.manifests import ManifestReader, delegate_of
+from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.errors import BadManifest, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
@@ -73,7 +73,7 @@ class DelegateUpdater:
         return None
 
     async def _apply_manifest(self, pod: Pod, placement: Placement, text: str, digest: str) -> None:
-        desired, at = delegate_of(placement, text, self._keys), meta_time(self._clock.now())
+        desired, at = build_delegate(placement, text, self._keys), meta_time(self._clock.now())
         if placement.source == placement.target:
             # Agents of schema 2 created delegates in the source too. They renamed the label keys so
             # that Services select the pod only once, so those labels must be kept.

@@ -262,7 +262,7 @@ class FeedbackController:
             unready = lost(target)
         for step in reflect(view, self._keys):
             if isinstance(step, Collect) and view.latest is not None:
-                self._results.want(proxy, view.latest)
+                self._results.request_results(proxy, view.latest)
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             if isinstance(step, Show | Explain):
                 can_delay = isinstance(step, Show) and not step.urgent and patch is not None

@@ -131,7 +131,7 @@ class ProxyViews:
             evicted=uid in self._evicted,
             expected=self._expected[uid].text if uid in self._expected else "",
             lost=self._cluster_status.lost - {self._name},
-            results=self._results.results(proxy, latest),
+            results=self._results.get_state(proxy, latest),
             ignored=uid in self.ignored and latest is None and uid not in self._deferred,
         )
 

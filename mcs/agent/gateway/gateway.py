@@ -139,7 +139,7 @@ class ServiceGateway:
         self._slices = EndpointSliceWriter(context, self._queue.add)
         self._probes = WorkQueue(self._probe, context.clock, name="gateway ways", workers=WORKERS)
         informers = context.pods, context.namespaces, services, self._slices, self._clients
-        self._synced = [candidate.synced for candidate in informers]
+        self._synced = [informer.synced for informer in informers]
         if self._servers is not None:
             context.pods.add_event_handler(self._on_pod)
 

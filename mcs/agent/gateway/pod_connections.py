@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.agent.peers.pod_streams import PodQuestion, error_text
+from mcs.agent.peers.pod_streams import PodStreamRequest, read_error_text
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Pod
@@ -55,11 +55,11 @@ async def connect_to_pod(
         Unavailable: The target does not respond or denies access. The message includes the remedy.
     """
     meta = proxy.metadata
-    request = PodQuestion(meta.uid, port_request(meta.namespace, meta.name, port))
+    request = PodStreamRequest(meta.uid, port_request(meta.namespace, meta.name, port))
     exchange = await streams.open(target, msgspec.msgpack.encode(request))
     if exchange.response.upgraded:
         return PodConnection(exchange)
-    raise Unavailable(await error_text(exchange))
+    raise Unavailable(await read_error_text(exchange))
 
 
 class BandwidthLimiter:

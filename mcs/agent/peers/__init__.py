@@ -1,1 +1,1 @@
-"""What agents ask each other: one file for each topic, with both ends in it."""
+"""Requests between agents. Each module implements the client and the server of one topic."""

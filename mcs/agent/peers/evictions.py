@@ -1,9 +1,8 @@
-"""A target asks the source of a delegate whether it may be evicted.
+"""Forwarding of delegate evictions to the source, where the PodDisruptionBudgets are.
 
-Disruption budgets are in the source cluster and select proxies. So when a node of the target is
-drained, the source evicts the delegate's proxy first, as its budgets allow; the proxy is deleted,
-and its owner replaces it. If they do not, or the source does not answer, the eviction is refused
-with status 429, as by a budget in the target.
+The budgets select proxies. When a node of the target is drained, the source therefore evicts the
+delegate's proxy first, and the proxy's owner replaces it. If a budget forbids that or the source
+does not respond, the target denies the eviction with status 429, as a local budget would.
 """
 
 from __future__ import annotations
@@ -27,8 +26,9 @@ from mcs.runtime.control.responder import answer
 from mcs.runtime.log_fields import proxy_fields
 from mcs.runtime.pod_writes import key_of, post_to_pod
 
-EVICT: Final = "evict"
-TIMEOUT_S: Final = 8.0  # the API server waits ten seconds for the webhook
+EVICTION_TOPIC: Final = "evict"
+# This must be below the ten seconds for which the API server waits for the webhook.
+TIMEOUT_S: Final = 8.0
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
 _encode: Final = msgspec.json.Encoder().encode
@@ -37,7 +37,7 @@ _logger = logging.getLogger(__name__)
 
 
 class EvictionRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What a target asks a source: evict the proxy with this uid."""
+    """A target's request that the source evict the proxy with this uid."""
 
     uid: str
     namespace: str
@@ -46,7 +46,11 @@ class EvictionRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EvictionReviewer:
-    """Reviews evictions of pods in target ``name``. ``requests`` is None until NATS was found."""
+    """The admission handler for pod evictions in a target, which consults the pod's source.
+
+    Attributes:
+        requests: The connection to NATS, or None until it is established.
+    """
 
     def __init__(
         self, name: str, cluster: Cluster, keys: Keys, requests: Requests | None = None
@@ -57,20 +61,20 @@ class EvictionReviewer:
         self._keys = keys
 
     async def answer(self, body: bytes) -> tuple[int, bytes]:
-        """HTTP status and body of the response to an AdmissionReview."""
+        """Handle an AdmissionReview, and return the HTTP status and the response body."""
         try:
             review = eviction_review(body)
         except (msgspec.DecodeError, UnicodeError) as error:
-            return _BAD_REQUEST, _encode({"message": f"not a review of an eviction: {error}"})
+            return _BAD_REQUEST, _encode({"message": f"not an eviction AdmissionReview: {error}"})
         try:
-            refusal = await self._refusal(review)
+            refusal = await self._find_denial(review)
         except ClusterError as error:
-            _logger.warning("eviction of pod %s: %s", review.pod, error)
-            refusal = f"pod {review.pod} cannot be read: {error.message}"
+            _logger.warning("cannot review the eviction of pod %s: %s", review.pod, error)
+            refusal = f"cannot read pod {review.pod}: {error.message}"
         return _OK, review.answer(refusal)
 
-    async def _refusal(self, review: EvictionReview) -> str:
-        """Why the pod may not be evicted now; empty if it may."""
+    async def _find_denial(self, review: EvictionReview) -> str:
+        """Return why the eviction is denied, or "" if it is allowed."""
         try:
             pod = await self._cluster.get(PODS, review.pod.name, namespace=review.pod.namespace)
         except NotFound:
@@ -85,22 +89,22 @@ class EvictionReviewer:
             name=annotations.get(self._keys.proxy_name, ""),
             dry_run=review.dry_run,
         )
-        subject = subjects.control(owned.source, self._name, EVICT)
+        subject = subjects.control(owned.source, self._name, EVICTION_TOPIC)
         try:
             if self.requests is None:
-                raise Unavailable("NATS was not found yet")
-            answer = await self.requests.ask(subject, _encode(request), timeout_s=TIMEOUT_S)
-            return answer.decode(errors="replace")
+                raise Unavailable("not connected to NATS yet")
+            response = await self.requests.ask(subject, _encode(request), timeout_s=TIMEOUT_S)
+            return response.decode(errors="replace")
         except Unavailable:
             return (
-                f"pod {review.pod} runs for {request.namespace}/{request.name} of cluster "
-                f"{owned.source}, which does not answer, so its disruption budgets are unknown: "
-                f"try again when it does"
+                f"cannot check the disruption budgets of pod {review.pod}: it is the delegate of "
+                f"{request.namespace}/{request.name} in cluster {owned.source}, which does not "
+                "respond. Try again later"
             )
 
 
 class ProxyEvictor:
-    """Answers the eviction requests of all targets to this source."""
+    """The source's handler for eviction requests from targets."""
 
     def __init__(self, context: AgentContext) -> None:
         self._name = context.name
@@ -109,27 +113,30 @@ class ProxyEvictor:
         self._requests = context.requests
 
     async def run(self) -> None:
-        """Answer requests, until cancelled.
+        """Serve eviction requests until cancelled.
 
         Raises:
-            Unavailable: there is no connection.
+            Unavailable: There is no connection to NATS.
         """
         await self._pods.synced.wait()
-        await answer(self._requests, self._name, EVICT, self._reply)
+        await answer(self._requests, self._name, EVICTION_TOPIC, self._reply)
 
     async def _reply(self, target: str, data: bytes) -> bytes:
+        """Evict the requested proxy, and return the reason for a denial or an empty response."""
         request = msgspec.json.decode(data, type=EvictionRequest)
         proxy = self._pods.proxies.get(request.uid)
         if proxy is None or proxy.metadata.deletion_timestamp:
             return b""
         if proxy.spec.node_name != virtual_node(target):
-            return b""  # it runs nothing there that a budget could count
+            # The proxy is not bound to the requesting target, so no budget counts that delegate.
+            # This check also prevents a target from evicting the pods of other targets.
+            return b""
         return (await self._evict(proxy, dry_run=request.dry_run)).encode()
 
     async def _evict(self, proxy: Pod, *, dry_run: bool) -> str:
-        """Evict the proxy; returns why that is refused, or nothing."""
+        """Evict a proxy, and return why that was denied, or "" on success."""
         metadata = proxy.metadata
-        where = f"pod {key_of(proxy)} of cluster {self._name}"
+        subject = f"pod {key_of(proxy)} of cluster {self._name}"
         options: dict[str, object] = {"preconditions": {"uid": metadata.uid}}
         if dry_run:
             options["dryRun"] = ["All"]
@@ -143,12 +150,13 @@ class ProxyEvictor:
             await post_to_pod(self._cluster, proxy, "eviction", eviction)
         except NotFound:
             return ""
+        # The API server responds with status 429 if a budget forbids the eviction.
         except Busy as error:
-            return f"{where}: {error.message}"
+            return f"{subject}: {error.message}"
         except ClusterError as error:
-            _logger.warning("%s cannot be evicted: %s", where, error, extra=proxy_fields(proxy))
-            return f"{where} cannot be evicted: {error.message}"
+            _logger.warning("%s cannot be evicted: %s", subject, error, extra=proxy_fields(proxy))
+            return f"{subject} cannot be evicted: {error.message}"
         _logger.info(
-            "evicted %s, whose delegate is being evicted", where, extra=proxy_fields(proxy)
+            "evicted %s because its delegate is being evicted", subject, extra=proxy_fields(proxy)
         )
         return ""

@@ -1,8 +1,8 @@
-"""Targets get from sources the pods whose delegates they create or change.
+"""Transfer of pod manifests from a source to the targets that create or update delegates.
 
-Each source is asked by a worker of its own, for many pods at once: one that does not answer delays
-no other (I8). A target gets what the source's API server shows of a proxy now, and only while the
-log has the proxy placed there. No part of a manifest is in the log (I10).
+Each source has its own worker, which requests many pods at once. An unresponsive source therefore
+does not delay others (invariant I8). A target receives the current manifest of a proxy, and only
+while the log shows the proxy as placed there. No manifest content enters the log (invariant I10).
 """
 
 from __future__ import annotations
@@ -29,121 +29,141 @@ from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Placement, Stage
 from mcs.runtime.workqueue import WorkQueue
 
-MANIFESTS: Final = "manifests"
-BATCH: Final = 200  # pods in a question
-ANSWER_BYTES: Final = 4 * 1024 * 1024  # both sides have an answer in memory
-HELD_BYTES: Final = 32 * 1024 * 1024  # of one source's pods that are not created yet
-SOURCES: Final = 64  # that are asked at the same time
+MANIFESTS_TOPIC: Final = "manifests"
+# The maximum number of pods in one request.
+BATCH_SIZE: Final = 200
+# The soft size limit of one response, which both agents hold in memory.
+MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
+# Fetching from a source pauses while this many bytes of its manifests are waiting to be used.
+MAX_CACHED_BYTES: Final = 32 * 1024 * 1024
+# The number of sources that can be queried concurrently.
+WORKERS: Final = 64
 RETRY_S: Final = 1.0
-PATIENCE_S: Final = 30.0  # a delegate that cannot start stays as long (``Policy.stuck_after_s``)
+# A placement whose manifest has not arrived after this time is rejected. It matches the default
+# time for a delegate that cannot start (`Policy.stuck_after_s`).
+FETCH_TIMEOUT_S: Final = 30.0
 
-_texts: Final = msgspec.msgpack.Decoder(list[str])
+_texts_decoder: Final = msgspec.msgpack.Decoder(list[str])
 _logger = logging.getLogger(__name__)
 
 
 class _Manifest(NamedTuple):
-    """A pod as its source sent it, when the log had ``digest``."""
+    """A manifest from a source, with the digest that the log had when it was requested."""
 
     digest: str
     text: str
 
 
 class ManifestReader:
-    """The pods that sources sent. ``subscribe`` before ``run``."""
+    """The target's client and cache for pod manifests. Call `subscribe` before `run`."""
 
-    def __init__(self, asker: SealedRequests, clock: Clock) -> None:
-        self._asker = asker
+    def __init__(self, sealed: SealedRequests, clock: Clock) -> None:
+        self._sealed = sealed
         self._clock = clock
         self._notify: Callable[[str], None] = lambda _: None
-        self._wanted: defaultdict[str, dict[str, Placement]] = defaultdict(dict)  # by source
-        self._found: defaultdict[str, dict[str, _Manifest]] = defaultdict(dict)
-        self._since_s: dict[str, float] = {}  # when each placement's pod was first asked for
-        self._silent: dict[str, str] = {}  # why a source does not answer
-        self._queue = WorkQueue(self._ask, clock, name="manifests", workers=SOURCES)
+        # The placements that wait for a manifest, and the received manifests, by source.
+        self._wanted: defaultdict[str, dict[str, Placement]] = defaultdict(dict)
+        self._received: defaultdict[str, dict[str, _Manifest]] = defaultdict(dict)
+        # The monotonic time at which each placement's manifest was first requested.
+        self._since_s: dict[str, float] = {}
+        # The last error of each unresponsive source.
+        self._source_errors: dict[str, str] = {}
+        self._queue = WorkQueue(self._fetch_batch, clock, name="manifests", workers=WORKERS)
 
     def subscribe(self, notify: Callable[[str], None]) -> None:
-        """Call ``notify`` with each placement whose pod has come, or is overdue."""
+        """Register a callback for each placement whose manifest has arrived or is overdue."""
         self._notify = notify
 
     async def run(self) -> None:
-        """Ask, until cancelled."""
+        """Fetch requested manifests until cancelled."""
         await self._queue.run()
 
     def get(self, placement: Placement) -> str | None:
-        """The user's pod, as new as the log has it; None: its source is being asked."""
-        found = self._found[placement.source].get(placement.id)
-        if found is not None and found.digest == placement.digest:
-            return found.text
+        """Return the manifest for a placement's current digest, or request it and return None."""
+        manifest = self._received[placement.source].get(placement.id)
+        if manifest is not None and manifest.digest == placement.digest:
+            return manifest.text
         self._wanted[placement.source][placement.id] = placement
         self._since_s.setdefault(placement.id, self._clock.monotonic())
         self._queue.add(placement.source)
         return None
 
-    def overdue(self, placement: Placement) -> str:
-        """Why a placed pod is not created yet, if that takes too long."""
+    def get_overdue_message(self, placement: Placement) -> str:
+        """Return an error message if a placement's manifest is overdue, otherwise ""."""
         since_s = self._since_s.get(placement.id)
-        if since_s is None or self._clock.monotonic() < since_s + PATIENCE_S:
+        if since_s is None or self._clock.monotonic() < since_s + FETCH_TIMEOUT_S:
             return ""
-        why = self._silent.get(placement.source, "it has no such pod, or keeps changing it")
-        return f"cluster {placement.source} does not send the pod: {why}"
+        reason = self._source_errors.get(
+            placement.source, "the pod does not exist there or keeps changing"
+        )
+        return f"cannot fetch the pod manifest from cluster {placement.source}: {reason}"
 
     def forget(self, placement: Placement) -> None:
-        """Drop a pod that is no longer needed."""
+        """Drop the cached manifest and any pending request of a placement."""
         if self._since_s.pop(placement.id, None) is not None:
-            self._found[placement.source].pop(placement.id, None)
+            self._received[placement.source].pop(placement.id, None)
             self._wanted[placement.source].pop(placement.id, None)
 
-    async def _ask(self, source: str) -> float | None:
-        """Ask for some pods of a source; returns when to ask it again."""
-        wanted, found = self._wanted[source], self._found[source]
-        if sum(len(each.text) for each in found.values()) > HELD_BYTES:
+    async def _fetch_batch(self, source: str) -> float | None:
+        """Fetch one batch of manifests from a source, and return when to fetch the next."""
+        wanted, received = self._wanted[source], self._received[source]
+        if sum(len(item.text) for item in received.values()) > MAX_CACHED_BYTES:
             return RETRY_S
-        batch = {each.id: (each, each.digest) for each in islice(wanted.values(), BATCH)}
+        batch = {item.id: (item, item.digest) for item in islice(wanted.values(), BATCH_SIZE)}
         if not batch:
             return None
         try:
-            texts = await self._texts(source, [each.uid for each, _ in batch.values()])
+            texts = await self._fetch_texts(source, [item.uid for item, _ in batch.values()])
         except Unavailable:
-            now_s = self._clock.monotonic()  # an outage of the log is not the source's
+            # The log is unavailable. That is not the source's fault, so restart the timeouts.
+            now_s = self._clock.monotonic()
             self._since_s.update(dict.fromkeys(wanted, now_s))
             return RETRY_S
-        came = False
+        has_progress = False
         for (placement, digest), text in zip(batch.values(), texts, strict=True):
             if wanted.pop(placement.id, None) is None:
-                continue  # forgotten meanwhile
+                # The placement was dropped during the request.
+                continue
+            # A new delegate must match exactly the manifest that the scheduler placed. An existing
+            # delegate may be updated to a newer manifest than the log has.
             if text and (placement.stage is not Stage.DECIDED or manifest_digest(text) == digest):
-                found[placement.id] = _Manifest(digest, text)
-                came = True
+                received[placement.id] = _Manifest(digest, text)
+                has_progress = True
                 self._notify(placement.id)
             else:
-                wanted[placement.id] = placement  # behind the others
-                if self.overdue(placement):
+                # Reinserting moves the placement to the end, so that it cannot starve the others.
+                wanted[placement.id] = placement
+                if self.get_overdue_message(placement):
                     self._notify(placement.id)
         if not wanted:
             return None
-        return 0.0 if came else RETRY_S
+        return 0.0 if has_progress else RETRY_S
 
-    async def _texts(self, source: str, uids: list[str]) -> list[str]:
-        """The manifests of these proxies; empty for those that the source does not send now.
+    async def _fetch_texts(self, source: str, uids: list[str]) -> list[str]:
+        """Return the manifests of these proxies, with "" for each one that the source did not send.
 
         Raises:
-            Unavailable: the log cannot be reached.
+            Unavailable: The log is unreachable.
         """
         try:
-            texts = await ask_each(self._asker, source, MANIFESTS, uids, _texts)
+            texts = await ask_each(self._sealed, source, MANIFESTS_TOPIC, uids, _texts_decoder)
         except NoAnswer as failed:
             error = str(failed)
         else:
-            self._silent.pop(source, None)
+            self._source_errors.pop(source, None)
             return texts
-        if self._silent.get(source) != error:
-            _logger.warning("cluster %s does not send its pods: %s", source, error)
-        self._silent[source] = error
+        if self._source_errors.get(source) != error:
+            _logger.warning("cannot fetch pod manifests from cluster %s: %s", source, error)
+        self._source_errors[source] = error
         return [""] * len(uids)
 
 
-def delegate_of(placement: Placement, text: str, keys: Keys) -> Json:
-    """The manifest of a placement's delegate, from the user's pod. Raises BadManifest."""
+def build_delegate(placement: Placement, text: str, keys: Keys) -> Json:
+    """Build the manifest of a placement's delegate from the manifest of the user's pod.
+
+    Raises:
+        BadManifest: `text` is not a valid pod manifest.
+    """
     return delegate_manifest(
         text,
         keys=keys,
@@ -156,48 +176,55 @@ def delegate_of(placement: Placement, text: str, keys: Keys) -> Json:
     )
 
 
-READ_S: Final = 1.0  # for a source to read a decision that the target has read
+# How long a source waits to read a placement decision that the requesting target has already read.
+LEDGER_WAIT_S: Final = 1.0
 
 
-class ProxyManifests:
-    """Answers by the proxies of this cluster; ``ledger`` has their placements. Call ``on_event``
-    after each of its events: a target may have read a decision that this cluster has not.
+class ManifestResponder:
+    """The source's handler for manifest requests from targets.
+
+    A target may read a placement decision before the source does, so a request waits briefly for
+    `ledger` to catch up. Call `on_event` after each event that the ledger folds.
     """
 
     def __init__(self, context: AgentContext, ledger: Ledger) -> None:
-        assert context.observer.proxies is not None, "proxies belong to the role source"
+        assert context.observer.proxies is not None, "only a source has proxies"
         self._pods = context.pods
         self._keys = context.keys
         self._publish = context.observer.proxies.publish_now
         self._ledger = ledger
-        self._read = asyncio.Event()
+        self._ledger_changed = asyncio.Event()
 
     def on_event(self, *_: object) -> None:
-        """The ledger has changed."""
-        self._read.set()
+        """Wake the requests that are waiting for the ledger to change."""
+        self._ledger_changed.set()
 
-    async def answer(self, asker: str, question: bytes) -> bytes:
-        """Answer uids by manifests; those that ``asker`` does not get, or not yet, are empty."""
-        uids = msgspec.msgpack.decode(question, type=list[str])[:BATCH]
+    async def handle_request(self, requester: str, payload: bytes) -> bytes:
+        """Return the encoded manifests for a list of proxy uids.
+
+        An entry is "" if the pod is not placed in the requesting cluster, or if the response is
+        full.
+        """
+        uids = msgspec.msgpack.decode(payload, type=list[str])[:BATCH_SIZE]
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(READ_S):
-                while not any(self._placed(asker, uid) for uid in uids):
-                    self._read.clear()
-                    await self._read.wait()
-        found: list[str] = []
+            async with asyncio.timeout(LEDGER_WAIT_S):
+                while not any(self._get_placement(requester, uid) for uid in uids):
+                    self._ledger_changed.clear()
+                    await self._ledger_changed.wait()
+        texts: list[str] = []
         size = 0
         for uid in uids:
-            found.append(self._manifest(asker, uid) if size < ANSWER_BYTES else "")
-            size += len(found[-1])
-        return msgspec.msgpack.encode(found)
+            texts.append(self._get_manifest(requester, uid) if size < MAX_RESPONSE_BYTES else "")
+            size += len(texts[-1])
+        return msgspec.msgpack.encode(texts)
 
-    def _placed(self, asker: str, uid: str) -> Placement | None:
-        """The proxy's placement, if it is placed in ``asker``."""
+    def _get_placement(self, requester: str, uid: str) -> Placement | None:
+        """Return the live placement of a proxy if it is in the requesting cluster."""
         live = self._ledger.live(uid)
-        return live if live is not None and live.target == asker else None
+        return live if live is not None and live.target == requester else None
 
-    def _manifest(self, asker: str, uid: str) -> str:
-        proxy, live = self._pods.proxies.get(uid), self._placed(asker, uid)
+    def _get_manifest(self, requester: str, uid: str) -> str:
+        proxy, live = self._pods.proxies.get(uid), self._get_placement(requester, uid)
         if proxy is None or live is None:
             return ""
         try:
@@ -205,6 +232,8 @@ class ProxyManifests:
         except BadManifest:
             self._publish(uid)
             return ""
+        # The pod changed after it was placed. The target waits until the log has the new digest, so
+        # publish it without throttling.
         if live.stage is Stage.DECIDED and user.digest != live.digest:
             self._publish(uid)
         return user.text

@@ -1,8 +1,9 @@
-"""Serves logs, exec, attach and port-forward of delegates to the clusters that they come from.
+"""The target's side of `kubectl logs`, `exec`, `attach` and `port-forward` for delegates.
 
-A cluster reaches only its own delegates. The API server decides what else is allowed: the agent may
-read logs where it may create delegates, and connect to pods only in namespaces where it is bound to
-``EXEC_ROLE``. Each connection leaves an event in the log; of those to ports, one a minute does.
+A source can reach only its own delegates, and the target's RBAC rules decide the rest. The agent
+may read logs wherever it may create delegates. It may connect to pods only in namespaces where it
+is bound to `EXEC_ROLE`. Every exec and attach is recorded in the event log. Port forwarding is
+recorded at most once a minute for each pod.
 """
 
 from __future__ import annotations
@@ -24,49 +25,53 @@ from mcs.names import EXEC_ROLE
 from mcs.ports import Exchange, HttpRequest, HttpResponse
 from mcs.runtime.pod_writes import key_of
 
-TEXT: Final = (("content-type", "text/plain; charset=utf-8"),)
-RECORDED_S: Final = 60.0  # a page opens a dozen connections to its port
+TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
+# Port forwarding is recorded once in this interval, because one web page opens many connections.
+RECORD_INTERVAL_S: Final = 60.0
 _ERROR_BYTES: Final = 64 * 1024
 _REMEDY: Final = (
     ". The cluster where the pod runs allows this with: kubectl create rolebinding {role} "
     "--namespace {namespace} --clusterrole {role} --serviceaccount {agent}"
 )
 
-_AGENT: Final = re.compile(r'User "system:serviceaccount:([a-z0-9.-]+:[a-z0-9.-]+)"')
+_SERVICE_ACCOUNT_PATTERN: Final = re.compile(
+    r'User "system:serviceaccount:([a-z0-9.-]+:[a-z0-9.-]+)"'
+)
 
 _logger = logging.getLogger(__name__)
 
 
-class PodQuestion(msgspec.Struct, frozen=True, array_like=True):
-    """A request for the newest delegate of the proxy with this uid."""
+class PodStreamRequest(msgspec.Struct, frozen=True, array_like=True):
+    """A request to stream from the newest delegate of the proxy whose uid is `proxy`."""
 
     proxy: str
     request: PodRequest
 
 
-class TextAnswer:
-    """An ``Exchange`` that was answered with a text, as kubelets answer errors. API servers show a
-    text to people only if it comes with status 400 or 500.
+class TextResponse:
+    """An `Exchange` with a fixed plain-text response, the form in which kubelets report errors.
+
+    An API server shows the text to the user only if the status is 400 or 500.
     """
 
     def __init__(self, status: int, text: str) -> None:
-        self.response = HttpResponse(status, TEXT)
+        self.response = HttpResponse(status, TEXT_HEADERS)
         self._rest = text.encode()
 
     async def read(self) -> bytes:
-        """See ``mcs.ports.Connection.read``."""
-        found, self._rest = self._rest, b""
-        return found
+        """Return the whole text on the first call, and an empty result afterwards."""
+        data, self._rest = self._rest, b""
+        return data
 
     async def write(self, data: bytes) -> None:
-        """See ``mcs.ports.Connection.write``."""
+        """Discard the data, because the response is fixed."""
 
     async def close(self) -> None:
-        """See ``mcs.ports.Connection.close``."""
+        """Do nothing, because there is no connection to close."""
 
 
-class PodStreams:
-    """Answers requests about the delegates in this cluster."""
+class PodStreamServer:
+    """The target's handler that connects streams from sources to their delegates."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -76,24 +81,26 @@ class PodStreams:
         self._streams = context.streams
         self._clock = context.clock
         self._minute = 0.0
-        self._recorded = set[str]()  # placements with a connection to a port in this minute
+        # The placements whose port forwarding was already recorded in the current minute.
+        self._recorded = set[str]()
 
     async def run(self) -> None:
-        """Serve, until cancelled."""
-        await self._pods.synced.wait()  # else each pod would seem not to exist
+        """Serve stream requests until cancelled."""
+        # Before the first list is complete, every pod would appear not to exist.
+        await self._pods.synced.wait()
         await self._streams.serve(self.open)
 
-    async def open(self, source: str, question: bytes) -> Exchange:
-        """The answer to a ``PodQuestion`` of cluster ``source``."""
-        asked = msgspec.msgpack.decode(question, type=PodQuestion)
-        request = asked.request
-        pod = self._delegate(source, asked.proxy)
+    async def open(self, source: str, payload: bytes) -> Exchange:
+        """Forward an encoded `PodStreamRequest` to the API server, and return the exchange."""
+        decoded = msgspec.msgpack.decode(payload, type=PodStreamRequest)
+        request = decoded.request
+        pod = self._find_delegate(source, decoded.proxy)
         if pod is None:
-            return TextAnswer(400, f'pod "{request.pod}" does not exist in its target yet')
+            return TextResponse(400, f'pod "{request.pod}" does not exist in its target yet')
         meta = pod.metadata
         try:
             target = request.target(meta.namespace, meta.name)
-            # The source's headers may not carry anything but the negotiation of an upgrade.
+            # Only the headers that negotiate a protocol upgrade are taken from the source.
             exchange = await self._cluster.exchange(
                 HttpRequest(request.method, target, passed(request.headers))
             )
@@ -101,44 +108,51 @@ class PodStreams:
                 if request.subresource is not Subresource.LOG:
                     self._record(source, pod, request)
                 return exchange
-            text = (await error_text(exchange)).replace(f'"{meta.name}"', f'"{request.pod}"')
+            # The user knows the pod by the name of its proxy, not of its delegate.
+            text = (await read_error_text(exchange)).replace(f'"{meta.name}"', f'"{request.pod}"')
             if exchange.response.status == 403:
-                named = _AGENT.search(text)
-                agent = named[1] if named else "mcs-system:mcs-agent"
+                match = _SERVICE_ACCOUNT_PATTERN.search(text)
+                agent = match[1] if match else "mcs-system:mcs-agent"
                 text += _REMEDY.format(namespace=meta.namespace, role=EXEC_ROLE, agent=agent)
-            return TextAnswer(500 if exchange.response.status >= 500 else 400, text)
+            return TextResponse(500 if exchange.response.status >= 500 else 400, text)
         except (ClusterError, Unavailable) as error:
-            return TextAnswer(500, f"the API server of the pod's cluster does not answer: {error}")
+            return TextResponse(500, f"cannot reach the API server of the pod's target: {error}")
 
-    def _delegate(self, source: str, proxy: str) -> Pod | None:
-        """The newest delegate of a proxy, if it comes from ``source``."""
-        found = [pod for id, pod in self._pods.delegates.items() if id.rpartition(".")[0] == proxy]
-        mine = [pod for pod in found if (of := owner(pod, self._keys)) and of.source == source]
-        return max(mine, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
+    def _find_delegate(self, source: str, proxy: str) -> Pod | None:
+        """Return the newest delegate of a proxy, provided that it belongs to `source`."""
+        delegates = [
+            pod for id, pod in self._pods.delegates.items() if id.rpartition(".")[0] == proxy
+        ]
+        permitted = [
+            pod for pod in delegates if (owned := owner(pod, self._keys)) and owned.source == source
+        ]
+        return max(permitted, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
 
     def _record(self, source: str, pod: Pod, request: PodRequest) -> None:
-        of = owner(pod, self._keys)
-        assert of is not None, "it was found by its owner"
+        owned = owner(pod, self._keys)
+        assert owned is not None, "`_find_delegate` returns only pods with an owner"
         if request.subresource is Subresource.PORT_FORWARD:
-            minute = self._clock.monotonic() // RECORDED_S
+            minute = self._clock.monotonic() // RECORD_INTERVAL_S
             if minute != self._minute:
                 self._minute, self._recorded = minute, set()
-            if of.placement in self._recorded:
+            if owned.placement in self._recorded:
                 return
-            self._recorded.add(of.placement)
-        event = DelegateConnected(placement=of.placement, subresource=request.subresource)
+            self._recorded.add(owned.placement)
+        event = DelegateConnected(placement=owned.placement, subresource=request.subresource)
         self._publisher.offer(delegate_channel(source), event)
-        _logger.info("%s opens %s of %s", source, request.subresource, key_of(pod))
+        _logger.info(
+            "cluster %s opened a %s stream to pod %s", source, request.subresource, key_of(pod)
+        )
 
 
 class _Status(msgspec.Struct):
-    """``v1.Status``."""
+    """The `message` field of a Kubernetes `v1.Status` response."""
 
     message: str
 
 
-async def error_text(exchange: Exchange) -> str:
-    """The text of an error, as API servers and agents answer it; closes the exchange."""
+async def read_error_text(exchange: Exchange) -> str:
+    """Read the error message from an API server's or agent's response, and close the exchange."""
     body = b""
     try:
         while len(body) < _ERROR_BYTES and (data := await exchange.read()):

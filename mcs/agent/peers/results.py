@@ -1,8 +1,8 @@
-"""Sources get from targets what ended delegates wrote about themselves, before their proxies end
-(see ``mcs.kubernetes.objects.results``).
+"""Transfer of the result objects that a finished delegate wrote to the source of its proxy.
 
-No member keeps a copy: a result exists in the target as long as its pod, so it can be asked for
-again after the restart of any agent. Its content may be confidential, and is never in the log.
+The results arrive before the proxy finishes (see `mcs.kubernetes.objects.results`). No agent stores
+them. They exist in the target for as long as the delegate does, so they can be requested again
+after any restart. Their content may be confidential and never enters the log.
 """
 
 from __future__ import annotations
@@ -36,13 +36,18 @@ from mcs.runtime.log_fields import proxy_fields
 from mcs.runtime.pod_writes import key_of
 from mcs.runtime.workqueue import WorkQueue
 
-RESULTS: Final = "results"
-BATCH: Final = 16  # placements in a question: the object of each may have 1.5 MB
+RESULTS_TOPIC: Final = "results"
+# The maximum number of placements in one request. Each result can be as large as 1.5 MB.
+BATCH_SIZE: Final = 16
 
 
-class Found(msgspec.Struct, frozen=True, array_like=True):
-    """What one delegate wrote: objects by plural. ``error``: why they could not be read; ``gone``:
-    the delegate does not exist.
+class DelegateResults(msgspec.Struct, frozen=True, array_like=True):
+    """A target's response with the results of one delegate.
+
+    Attributes:
+        objects: The result objects, by the plural name of their kind.
+        error: Why the results could not be read.
+        gone: Whether the delegate does not exist.
     """
 
     objects: dict[str, Result] = {}
@@ -50,11 +55,11 @@ class Found(msgspec.Struct, frozen=True, array_like=True):
     gone: bool = False
 
 
-_found: Final = msgspec.msgpack.Decoder(list[Found])
+_results_decoder: Final = msgspec.msgpack.Decoder(list[DelegateResults])
 
 
-class ResultReader:
-    """Answers other clusters' questions for the results of their delegates in this one."""
+class ResultResponder:
+    """The target's handler for requests from sources for the results of their delegates."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -63,42 +68,49 @@ class ResultReader:
         self._keys = context.keys
 
     async def run(self) -> None:
-        """Answer, until cancelled."""
+        """Serve result requests until cancelled."""
         await self._pods.synced.wait()
-        await self._sealed.answer(RESULTS, self._answer)
+        await self._sealed.answer(RESULTS_TOPIC, self._handle_request)
 
-    async def _answer(self, source: str, question: bytes) -> bytes:
-        placements = msgspec.msgpack.decode(question, type=list[str])[:BATCH]
-        found = await asyncio.gather(*(self._read(source, each) for each in placements))
-        return msgspec.msgpack.encode(found)
+    async def _handle_request(self, source: str, payload: bytes) -> bytes:
+        placements = msgspec.msgpack.decode(payload, type=list[str])[:BATCH_SIZE]
+        responses = await asyncio.gather(
+            *(self._read(source, placement) for placement in placements)
+        )
+        return msgspec.msgpack.encode(responses)
 
-    async def _read(self, source: str, placement: str) -> Found:
+    async def _read(self, source: str, placement: str) -> DelegateResults:
         pod = self._pods.delegates.get(placement)
         owned = owner(pod, self._keys) if pod is not None else None
         if pod is None or owned is None or owned.source != source:
-            return Found(gone=True)
+            return DelegateResults(gone=True)
         name, namespace = pod.metadata.name, pod.metadata.namespace
         try:
             if name_at_home(pod):
-                found = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
-                return Found(objects={TASK_RESULTS.plural: result(found)})
+                manifest = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
+                return DelegateResults(objects={TASK_RESULTS.plural: result(manifest)})
         except NotFound:
-            pass  # it wrote none
+            # The delegate did not write a result.
+            pass
         except ClusterError as error:
-            return Found(error=str(error))
-        return Found()
+            return DelegateResults(error=str(error))
+        return DelegateResults()
 
 
 RETRY_S: Final = 1.0
-LATE_S: Final = 10.0  # an agent that restarts answers sooner: no reason to warn
-LOST_S: Final = 300.0  # Kubernetes evicts the pods of a lost node after as long
-TARGETS: Final = 32  # that are asked at the same time
+# Missing results cause a warning only after this time, which is enough for an agent to restart.
+OVERDUE_WARNING_S: Final = 10.0
+# Results in a lost cluster are abandoned after this time. Kubernetes waits equally long before it
+# evicts the pods of a lost node.
+LOST_TARGET_TIMEOUT_S: Final = 300.0
+# The number of targets that can be queried concurrently.
+WORKERS: Final = 32
 
 _logger = logging.getLogger(__name__)
 
 
-class _Wanted(msgspec.Struct, frozen=True):
-    """A proxy that waits for the results of its placement, since a monotonic time."""
+class _PendingFetch(msgspec.Struct, frozen=True):
+    """A proxy that has been waiting for its results since the monotonic time `since_s`."""
 
     proxy: Pod
     target: str
@@ -107,10 +119,11 @@ class _Wanted(msgspec.Struct, frozen=True):
 
 
 class ResultCollector:
-    """Fetches results for the proxies of this source.
+    """The source's client that fetches the results of finished delegates and stores them.
 
-    ``changed(uid)`` is called when a proxy's ``results`` change, ``late(proxy, message)`` when they
-    do not arrive.
+    `changed(uid)` is called when a proxy's results have arrived or are lost. `late(proxy, message)`
+    is
+    called while they are overdue.
     """
 
     def __init__(
@@ -127,93 +140,108 @@ class ResultCollector:
         self._clock = context.clock
         self._changed = changed
         self._late = late
-        self._known: dict[str, tuple[str, Results]] = {}  # by uid: placement, state
-        self._wanted: dict[str, dict[str, _Wanted]] = {}  # by target and placement
-        self._queue = WorkQueue(self._ask, context.clock, name="results", workers=TARGETS)
+        # The placement id and the outcome of each finished fetch, by proxy uid.
+        self._outcomes: dict[str, tuple[str, Results]] = {}
+        # The pending fetches, by target and placement id.
+        self._wanted: dict[str, dict[str, _PendingFetch]] = {}
+        self._queue = WorkQueue(self._fetch_batch, context.clock, name="results", workers=WORKERS)
 
     async def run(self) -> None:
-        """Fetch what ``want`` names, until cancelled."""
+        """Fetch the requested results until cancelled."""
         await self._queue.run()
 
-    def results(self, proxy: Pod, latest: Placement | None) -> Results:
-        """The state of a proxy's results. In its own cluster they are where they belong."""
+    def get_state(self, proxy: Pod, latest: Placement | None) -> Results:
+        """Return whether a proxy's results are pending, complete or lost.
+
+        The results of a local pod are already in the right cluster, so they count as complete.
+        """
         if latest is None or latest.target == self._name or not name_at_home(proxy):
             return Results()
-        placement, state = self._known.get(proxy.metadata.uid, ("", Results()))
+        placement, state = self._outcomes.get(proxy.metadata.uid, ("", Results()))
         return state if placement == latest.id else Results(due=True)
 
-    def want(self, proxy: Pod, latest: Placement) -> None:
-        """Fetch the results of an ended delegate."""
-        wanted = _Wanted(proxy, latest.target, latest.id, self._clock.monotonic())
+    def request_results(self, proxy: Pod, latest: Placement) -> None:
+        """Queue a request for the results of a finished delegate."""
+        wanted = _PendingFetch(proxy, latest.target, latest.id, self._clock.monotonic())
         self._wanted.setdefault(latest.target, {}).setdefault(latest.id, wanted)
         self._queue.add(latest.target)
 
     def forget(self, uid: str) -> None:
-        """Drop the entries of a deleted proxy."""
-        self._known.pop(uid, None)
+        """Drop the state and the pending requests of a deleted proxy."""
+        self._outcomes.pop(uid, None)
         for wanted in self._wanted.values():
-            for each in [each for each in wanted.values() if each.proxy.metadata.uid == uid]:
-                del wanted[each.placement]
+            for item in [item for item in wanted.values() if item.proxy.metadata.uid == uid]:
+                del wanted[item.placement]
 
-    async def _ask(self, target: str) -> float | None:
-        """Fetch some results from a target; returns when to ask it again."""
-        batch = list(islice(self._wanted[target].values(), BATCH))
+    async def _fetch_batch(self, target: str) -> float | None:
+        """Fetch one batch of results from a target, and return when to fetch the next."""
+        batch = list(islice(self._wanted[target].values(), BATCH_SIZE))
         if not batch:
             return None
         try:
-            placements = [each.placement for each in batch]
-            found = await ask_each(self._sealed, target, RESULTS, placements, _found)
+            placements = [item.placement for item in batch]
+            responses = await ask_each(
+                self._sealed, target, RESULTS_TOPIC, placements, _results_decoder
+            )
         except Unavailable as error:
-            found = [Found(error=str(error))] * len(batch)
-        done = await asyncio.gather(*map(self._bring, batch, found))
+            responses = [DelegateResults(error=str(error))] * len(batch)
+        done = await asyncio.gather(*map(self._store_results, batch, responses))
         if not self._wanted[target]:
             return None
         return 0.0 if any(done) else RETRY_S
 
-    async def _bring(self, wanted: _Wanted, found: Found) -> bool:
-        """Write one delegate's results beside its proxy; False: ask again."""
-        proxy, error = wanted.proxy, found.error
-        lost = "the pod was deleted before they were read" if found.gone else ""
+    async def _store_results(self, wanted: _PendingFetch, response: DelegateResults) -> bool:
+        """Store one delegate's results in the source. Return False to request a retry."""
+        proxy, error = wanted.proxy, response.error
+        lost = "the pod was deleted before they were read" if response.gone else ""
         try:
-            if name_at_home(proxy) and TASK_RESULTS.plural in found.objects:
-                await self._write(found.objects[TASK_RESULTS.plural], proxy)
+            if name_at_home(proxy) and TASK_RESULTS.plural in response.objects:
+                await self._write(response.objects[TASK_RESULTS.plural], proxy)
         except Invalid as refused:
             lost = str(refused)
         except ClusterError as failed:
             error = str(failed)
         waited_s = self._clock.monotonic() - wanted.since_s
-        if error and wanted.target in self._cluster_status.lost and waited_s > LOST_S:
+        if (
+            error
+            and wanted.target in self._cluster_status.lost
+            and waited_s > LOST_TARGET_TIMEOUT_S
+        ):
             lost = "the cluster is lost"
         waiting = self._wanted[wanted.target]
         if waiting.pop(wanted.placement, None) is None:
-            return True  # the proxy was deleted meanwhile
+            # The proxy was deleted during the request.
+            return True
         if error and not lost:
-            waiting[wanted.placement] = wanted  # behind the others
-            if waited_s > LATE_S:
-                self._late(proxy, f"ended in cluster {wanted.target}; awaits its results: {error}")
+            # Reinserting moves the request to the end, so that it cannot starve the others.
+            waiting[wanted.placement] = wanted
+            if waited_s > OVERDUE_WARNING_S:
+                self._late(proxy, f"cannot fetch the results from cluster {wanted.target}: {error}")
             return False
-        self._known[proxy.metadata.uid] = wanted.placement, Results(lost=lost)
+        self._outcomes[proxy.metadata.uid] = wanted.placement, Results(lost=lost)
         self._changed(proxy.metadata.uid)
         return True
 
-    async def _write(self, found: Result, proxy: Pod) -> None:
+    async def _write(self, task_result: Result, proxy: Pod) -> None:
         namespace = proxy.metadata.namespace
-        manifest = at_home(found, proxy)
+        manifest = at_home(task_result, proxy)
         try:
             await self._cluster.create(TASK_RESULTS, manifest, namespace=namespace)
-        except AlreadyExists:  # this agent was restarted, or the pod's first containers ran here
+        except AlreadyExists:
+            # Either a previous agent wrote the object, or the pod's first containers ran locally.
             name = name_at_home(proxy)
-            # An empty patch reads it: agents have no other right to do so here.
-            present = (
+            # The agent has no permission to get the object, but an empty patch returns it.
+            existing = (
                 await self._cluster.patch(TASK_RESULTS, name, {}, namespace=namespace)
             ).metadata
-            if not is_same(present, manifest):
+            if not is_same(existing, manifest):
                 raise Invalid(
                     f"{TASK_RESULTS.name} {name} belongs to another pod: correct the annotation "
                     f"{NAMED_BY}"
                 ) from None
-            cast(Json, manifest["metadata"])["resourceVersion"] = present.resource_version
+            cast(Json, manifest["metadata"])["resourceVersion"] = existing.resource_version
             await self._cluster.patch(TASK_RESULTS, name, manifest, namespace=namespace)
-        except NotFound as error:  # no such kind here, so no controller reads it
+        # The CRD is not installed in the source, so no controller needs the result.
+        except NotFound as error:
             fields = proxy_fields(proxy)
-            _logger.info("results of pod %s: %s", key_of(proxy), error, extra=fields)
+            _logger.info("discarding the results of pod %s: %s", key_of(proxy), error, extra=fields)

@@ -1,6 +1,6 @@
-"""Reports what delegates use to the clusters that they come from, for autoscalers there.
+"""Transfer of the delegates' resource usage to their sources, for pod autoscalers there.
 
-The numbers come from the Metrics API of this cluster (metrics-server), if it has one.
+The values come from the target's Metrics API (metrics-server), if it has one.
 """
 
 from __future__ import annotations
@@ -18,20 +18,24 @@ from mcs.errors import BadQuantity, NotFound
 from mcs.kubernetes.nodes.resource_metrics import POD_METRICS, Meters, PodMetrics, Usage
 from mcs.names import split_placement
 
-USAGE: Final = "usage"
+USAGE_TOPIC: Final = "usage"
 
 _logger = logging.getLogger(__name__)
 
 
-async def usage(sealed: SealedRequests, target: str) -> dict[str, tuple[Usage, ...]]:
-    """What this cluster's pods use in a target, by uid. Raises Unavailable."""
+async def fetch_usage(sealed: SealedRequests, target: str) -> dict[str, tuple[Usage, ...]]:
+    """Fetch the resource usage of this cluster's delegates in a target, by proxy uid.
+
+    Raises:
+        Unavailable: The target does not respond.
+    """
     return msgspec.msgpack.decode(
-        await sealed.ask(target, USAGE, b""), type=dict[str, tuple[Usage, ...]]
+        await sealed.ask(target, USAGE_TOPIC, b""), type=dict[str, tuple[Usage, ...]]
     )
 
 
-class UsageReporter:
-    """Answers other clusters' questions for the usage of their delegates in this one."""
+class UsageResponder:
+    """The target's handler for requests from sources for the resource usage of their delegates."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -40,35 +44,38 @@ class UsageReporter:
         self._meters = Meters()
 
     async def run(self) -> None:
-        """Answer, until cancelled."""
+        """Serve usage requests until cancelled."""
         await self._pods.synced.wait()
-        await self._sealed.answer(USAGE, self._answer)
+        await self._sealed.answer(USAGE_TOPIC, self._handle_request)
 
-    async def _answer(self, source: str, _question: bytes) -> bytes:
-        """The usage of each delegate of ``source``, by the uid of its proxy."""
+    async def _handle_request(self, source: str, _payload: bytes) -> bytes:
+        """Return the encoded usage of each delegate of `source`, by the uid of its proxy."""
         delegates = {
             (event.pod.metadata.namespace, event.pod.metadata.name): event.owner
             for event in self._pods.delegates_of(source)
         }
         namespaces = sorted({namespace for namespace, _ in delegates})
-        lists = await asyncio.gather(*(self._metrics(namespace) for namespace in namespaces))
-        found: dict[str, tuple[Usage, ...]] = {}
-        for metrics in (each for listed in lists for each in listed):
+        lists = await asyncio.gather(*(self._list_metrics(namespace) for namespace in namespaces))
+        usage_by_uid: dict[str, tuple[Usage, ...]] = {}
+        for metrics in (item for listed in lists for item in listed):
             owner = delegates.get((metrics.metadata.namespace, metrics.metadata.name))
             if owner is None:
                 continue
             try:
                 at_s = dt.datetime.fromisoformat(metrics.timestamp).timestamp()
                 used = self._meters.add(owner.placement, metrics, at_s)
-                found[split_placement(owner.placement)[0]] = used
+                usage_by_uid[split_placement(owner.placement)[0]] = used
             except (BadQuantity, ValueError) as error:
-                _logger.warning("metrics of pod %s: %s", metrics.metadata.name, error)
+                _logger.warning(
+                    "ignoring invalid metrics of pod %s: %s", metrics.metadata.name, error
+                )
         self._meters.keep(self._pods.delegates)
-        return msgspec.msgpack.encode(found)
+        return msgspec.msgpack.encode(usage_by_uid)
 
-    async def _metrics(self, namespace: str) -> list[PodMetrics]:
+    async def _list_metrics(self, namespace: str) -> list[PodMetrics]:
         try:
             return (await self._cluster.list(POD_METRICS, namespace=namespace)).items
-        except NotFound as error:  # the cluster has no Metrics API
-            _logger.debug("no metrics of namespace %s: %s", namespace, error)
+        # The cluster has no Metrics API.
+        except NotFound as error:
+            _logger.debug("no pod metrics are available in namespace %s: %s", namespace, error)
             return []

@@ -11,8 +11,8 @@ from typing import Any, Final
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
-from mcs.agent.peers.usage import usage
+from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
+from mcs.agent.peers.usage import fetch_usage
 from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorization
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import Pod
@@ -48,26 +48,26 @@ class KubeletApi:
     ) -> Exchange:
         """Answer a request to virtual node ``node``; ``certificate`` is the client's."""
         if refusal := await self._authorization.refusal(node, request, certificate):
-            return TextAnswer(*refusal)
+            return TextResponse(*refusal)
         if request.target == "/healthz":
-            return TextAnswer(200, "ok")
+            return TextResponse(200, "ok")
         if request.target in _NO_MACHINE:
-            return TextAnswer(200, "")
+            return TextResponse(200, "")
         target = node.removeprefix(VIRTUAL_NODE_PREFIX)
         if request.target == "/metrics/resource":
             return await self._usage(node, target)
         asked = kubelet_api.parse(request.method, request.target, request.headers)
         if asked is None:
-            return TextAnswer(404, "404 page not found")
+            return TextResponse(404, "404 page not found")
         pod = self._pod(node, asked)
         if pod is None:
-            return TextAnswer(400, f'pod "{asked.pod}" has no containers: nothing runs on {node}')
+            return TextResponse(400, f'pod "{asked.pod}" has no containers: nothing runs on {node}')
         return await self._ask(target, pod, asked)
 
     async def _usage(self, node: str, target: str) -> Exchange:
         """What the pods of a virtual node use."""
         try:
-            found = await usage(self._sealed, target)
+            found = await fetch_usage(self._sealed, target)
         except Unavailable as error:
             return self._failed(target, error)
         proxies = ((uid, self._pods.proxies.get(uid)) for uid in found)
@@ -76,7 +76,7 @@ class KubeletApi:
             for uid, pod in proxies
             if pod is not None and pod.spec.node_name == node
         }
-        return TextAnswer(200, exposition(used))
+        return TextResponse(200, exposition(used))
 
     def _pod(self, node: str, asked: PodRequest) -> Pod | None:
         wanted = asked.namespace, asked.pod, node
@@ -86,7 +86,7 @@ class KubeletApi:
         return None
 
     async def _ask(self, target: str, pod: Pod, asked: PodRequest) -> Exchange:
-        question = msgspec.msgpack.encode(PodQuestion(pod.metadata.uid, asked))
+        question = msgspec.msgpack.encode(PodStreamRequest(pod.metadata.uid, asked))
         try:
             return await self._streams.open(target, question)
         except Unavailable as error:
@@ -104,4 +104,4 @@ class KubeletApi:
                 )
             case _:
                 text = f"the agent of this cluster does not reach NATS: {error}"
-        return TextAnswer(500, text)
+        return TextResponse(500, text)

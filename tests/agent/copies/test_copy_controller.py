@@ -9,7 +9,7 @@ import pytest
 from mcs.agent.copies import copy_controller
 from mcs.agent.copies.messages import TOPIC
 from mcs.agent.copies.originals import ObjectResponder
-from mcs.agent.peers.manifests import MANIFESTS, ProxyManifests
+from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import Busy, Forbidden, NotFound
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
@@ -58,13 +58,13 @@ class Source(Member):
         self.sealed = sealed(log, name)
         self.ledger = PlacementLedger.of_source(self.connection, name)
         self.originals = ObjectResponder(self.context(), self.ledger.ledger)
-        self.manifests = ProxyManifests(self.context(), self.ledger.ledger)
+        self.manifests = ManifestResponder(self.context(), self.ledger.ledger)
         self.questions = 0
 
     async def run(self):
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.sealed.answer(TOPIC, self._answer))
-            tasks.create_task(self.sealed.answer(MANIFESTS, self.manifests.answer))
+            tasks.create_task(self.sealed.answer(MANIFESTS_TOPIC, self.manifests.handle_request))
 
     async def _answer(self, asker, question):
         self.questions += 1

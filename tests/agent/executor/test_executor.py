@@ -8,7 +8,7 @@ import pytest
 
 from mcs.agent.executor import creations
 from mcs.agent.executor.executor import WAITING_FOR_API_SERVER, Executor
-from mcs.agent.peers.manifests import MANIFESTS
+from mcs.agent.peers.manifests import MANIFESTS_TOPIC
 from mcs.errors import Busy, ClusterError, Forbidden, NoAnswer, Unreachable
 from mcs.events.decisions import ClusterRemoved
 from mcs.events.observations import (
@@ -485,7 +485,7 @@ class Reticent(Home):
     """Sends its pods, and nothing that they name."""
 
     async def ask(self, cluster, topic, question):
-        if topic != MANIFESTS:
+        if topic != MANIFESTS_TOPIC:
             raise NoAnswer("no answer")
         return await super().ask(cluster, topic, question)
 

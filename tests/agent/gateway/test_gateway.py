@@ -8,7 +8,7 @@ import pytest
 
 from mcs.agent.feedback import feedback
 from mcs.agent.gateway import gateway
-from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
+from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
 from mcs.kubernetes.objects.gateway_slices import SLICES, slice_manifest, slice_spec
@@ -81,14 +81,14 @@ class Target:
 
     async def open(self, cluster, question):
         await self.answers.wait()
-        asked = msgspec.msgpack.decode(question, type=PodQuestion).request
+        asked = msgspec.msgpack.decode(question, type=PodStreamRequest).request
         self.asked.append((cluster, asked.pod, dict(asked.query)["ports"]))
         if self.error:
             raise self.error
         if asked.pod == self.broken:
-            return TextAnswer(500, "dial tcp 10.0.0.3:10250: i/o timeout")
+            return TextResponse(500, "dial tcp 10.0.0.3:10250: i/o timeout")
         if self.refusal:
-            return TextAnswer(400, self.refusal.format(pod=asked.pod))
+            return TextResponse(400, self.refusal.format(pod=asked.pod))
         self.opened.append(Container(int(dict(asked.query)["ports"])))
         return self.opened[-1]
 

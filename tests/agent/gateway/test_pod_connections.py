@@ -9,7 +9,7 @@ from aiohttp import web
 
 from mcs.adapters.http.exchange import HttpConnection
 from mcs.agent.gateway.pod_connections import BURST_S, BandwidthLimiter, connect_to_pod
-from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
+from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Metadata, Pod
 from mcs.kubernetes.nodes.kubelet_api import passed
@@ -58,7 +58,7 @@ class Kubelet:
 
     async def open(self, _cluster, question):
         """Send the request as the other cluster's agent does."""
-        asked = msgspec.msgpack.decode(question, type=PodQuestion).request
+        asked = msgspec.msgpack.decode(question, type=PodStreamRequest).request
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
         connection = HttpConnection(reader, writer, h11.CLIENT)
         headers = (("host", "kubelet"), *passed(asked.headers))
@@ -89,7 +89,7 @@ async def test_a_port_on_which_nothing_listens_is_an_error():
 
 
 async def test_a_target_that_refuses_without_end_is_not_read_to_it():
-    class Talker(TextAnswer):
+    class Talker(TextResponse):
         async def read(self):
             return b"no" * 10_000
 

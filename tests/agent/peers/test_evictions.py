@@ -92,7 +92,7 @@ async def test_a_source_that_does_not_answer_keeps_its_pods():
         allowed, status = await federation.evict(name)
 
     assert not allowed
-    assert "default/a of cluster c1, which does not answer" in status["message"]
+    assert "default/a in cluster c1, which does not respond" in status["message"]
 
 
 async def test_other_pods_are_evicted_without_asking():
@@ -123,4 +123,4 @@ async def test_a_request_that_is_no_review_is_refused():
     status, answer = await reviewer.answer(b"{}")
 
     assert status == 400
-    assert b"not a review of an eviction" in answer
+    assert b"not an eviction AdmissionReview" in answer

@@ -5,7 +5,7 @@ import asyncio
 import msgspec
 
 from mcs.agent.peers import manifests
-from mcs.agent.peers.manifests import PATIENCE_S, ManifestReader
+from mcs.agent.peers.manifests import FETCH_TIMEOUT_S, ManifestReader
 from mcs.errors import NoAnswer, Unavailable
 from mcs.kubernetes.pods.delegate import manifest_digest
 from mcs.projections.placement import Placement
@@ -56,13 +56,15 @@ async def test_a_silent_source_delays_only_its_own_pods_i8():
     silent, other = sources.placement(0), sources.placement(1, source="c2")
     async with running(sources.reader):
         assert sources.reader.get(silent) is sources.reader.get(other) is None
-        await sources.clock.advance(PATIENCE_S - 1)
+        await sources.clock.advance(FETCH_TIMEOUT_S - 1)
         assert sources.notified == [other.id]
-        assert sources.reader.overdue(silent) == ""
+        assert sources.reader.get_overdue_message(silent) == ""
 
         await sources.clock.advance(2)
         assert silent.id in sources.notified
-        assert sources.reader.overdue(silent) == ("cluster c1 does not send the pod: no responders")
+        assert sources.reader.get_overdue_message(silent) == (
+            "cannot fetch the pod manifest from cluster c1: no responders"
+        )
 
 
 async def test_an_outage_of_the_log_is_not_the_sources():
@@ -71,8 +73,8 @@ async def test_an_outage_of_the_log_is_not_the_sources():
     placement = sources.placement()
     async with running(sources.reader):
         sources.reader.get(placement)
-        await sources.clock.advance(3 * PATIENCE_S)
-        assert sources.reader.overdue(placement) == ""
+        await sources.clock.advance(3 * FETCH_TIMEOUT_S)
+        assert sources.reader.get_overdue_message(placement) == ""
 
         sources.errors.clear()
         await sources.clock.advance(2)
@@ -95,8 +97,8 @@ async def test_a_pod_with_another_digest_than_the_logs_is_not_created():
 
 
 async def test_large_pods_that_wait_for_their_creation_are_limited(monkeypatch):
-    monkeypatch.setattr(manifests, "HELD_BYTES", 10)
-    monkeypatch.setattr(manifests, "BATCH", 2)
+    monkeypatch.setattr(manifests, "MAX_CACHED_BYTES", 10)
+    monkeypatch.setattr(manifests, "BATCH_SIZE", 2)
     sources = Sources(4)
     placements = [sources.placement(number) for number in range(4)]
     async with running(sources.reader):

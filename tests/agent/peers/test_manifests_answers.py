@@ -4,7 +4,7 @@ import asyncio
 
 import msgspec
 
-from mcs.agent.peers.manifests import ProxyManifests
+from mcs.agent.peers.manifests import ManifestResponder
 from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.pods.user_pod import user_pod
@@ -18,7 +18,7 @@ class Source(Member):
         super().__init__(Log(), "c1")
         self.ledger, self.republished = Ledger(), []
         context = self.context(publish_now=self.republished.append)
-        self.manifests = ProxyManifests(context, self.ledger)
+        self.manifests = ManifestResponder(context, self.ledger)
 
     async def place(self, name="a", read=True, **metadata):
         """Create an elected pod that is placed in ``c2``; returns its uid. ``read``: this cluster
@@ -38,7 +38,7 @@ class Source(Member):
 
     async def ask(self, *uids, asker="c2"):
         """The pods that a cluster gets; None for those that it does not get."""
-        answer = await self.manifests.answer(asker, msgspec.msgpack.encode(uids))
+        answer = await self.manifests.handle_request(asker, msgspec.msgpack.encode(uids))
         texts = msgspec.msgpack.decode(answer)
         return [msgspec.json.decode(text) if text else None for text in texts]
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from mcs.agent.peers.pod_streams import PodQuestion, PodStreams, TextAnswer
+from mcs.agent.peers.pod_streams import PodStreamRequest, PodStreamServer, TextResponse
 from mcs.errors import Unreachable
 from mcs.events.observations import DelegateConnected
 from mcs.kubernetes.kinds import Metadata, Pod
@@ -52,16 +52,16 @@ class Target:
 
     async def ask(self, source, proxy, subresource=Subresource.EXEC):
         request = PodRequest(subresource, "ns", "web", "main", (), "POST", (("cookie", "x"),))
-        question = msgspec.msgpack.encode(PodQuestion(proxy, request))
+        question = msgspec.msgpack.encode(PodStreamRequest(proxy, request))
         if self.streams is None:
             shared = dict.fromkeys(("cluster", "pods", "publisher", "clock"), self)
-            self.streams = PodStreams(SimpleNamespace(keys=KEYS, streams=None, **shared))
+            self.streams = PodStreamServer(SimpleNamespace(keys=KEYS, streams=None, **shared))
         exchange = await self.streams.open(source, question)
-        text = (await exchange.read()).decode() if isinstance(exchange, TextAnswer) else ""
+        text = (await exchange.read()).decode() if isinstance(exchange, TextResponse) else ""
         return exchange.response.status, text
 
 
-class Upgraded(TextAnswer):
+class Upgraded(TextResponse):
     def __init__(self):
         super().__init__(101, "")
         self.response = HttpResponse(101)
@@ -78,7 +78,7 @@ async def test_the_newest_delegate_answers_and_the_log_knows():
 
 
 async def test_logs_leave_no_event():
-    target = Target(TextAnswer(200, "line"))
+    target = Target(TextResponse(200, "line"))
 
     assert await target.ask("c1", "u1", Subresource.LOG) == (200, "line")
     assert target.published == []
@@ -108,7 +108,7 @@ async def test_no_cluster_reaches_the_pods_of_another(source, proxy):
 async def test_a_refusal_names_the_users_pod_and_the_remedy():
     user = 'User \\"system:serviceaccount:other:agent\\" cannot create resource \\"pods/exec\\"'
     status = f'{{"kind":"Status","message":"pods \\"c1-web-2\\" is forbidden: {user}","code":403}}'
-    target = Target(TextAnswer(403, status))
+    target = Target(TextResponse(403, status))
 
     code, text = await target.ask("c1", "u1")
 
@@ -124,5 +124,5 @@ async def test_a_dead_api_server_is_an_answer():
 
     assert await target.ask("c1", "u1") == (
         500,
-        "the API server of the pod's cluster does not answer: connection refused",
+        "cannot reach the API server of the pod's target: connection refused",
     )

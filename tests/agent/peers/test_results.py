@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from mcs.agent.peers import results
-from mcs.agent.peers.results import BATCH, Found, ResultCollector, ResultReader
+from mcs.agent.peers.results import BATCH_SIZE, DelegateResults, ResultCollector, ResultResponder
 from mcs.decisions.proxy_reconciler import Results
 from mcs.errors import Forbidden, Invalid
 from mcs.events.decisions import ClusterLost
@@ -23,8 +23,8 @@ ANNOTATIONS = {NAMED_BY: "w-1"}
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
     monkeypatch.setattr(results, "RETRY_S", 0.01)
-    monkeypatch.setattr(results, "LATE_S", 0.0)
-    monkeypatch.setattr(results, "LOST_S", 0.0)
+    monkeypatch.setattr(results, "OVERDUE_WARNING_S", 0.0)
+    monkeypatch.setattr(results, "LOST_TARGET_TIMEOUT_S", 0.0)
 
 
 class Federation:
@@ -42,7 +42,7 @@ class Federation:
             changed=self.changed.append,
             late=lambda proxy, message: self.late.update({proxy.metadata.name: message}),
         )
-        self.reader = ResultReader(self.target.context())
+        self.reader = ResultResponder(self.target.context())
 
     @contextlib.asynccontextmanager
     async def running(self, *services):
@@ -73,15 +73,15 @@ class Federation:
 
     async def settle(self, proxy, latest):
         """The state of a proxy's results once it is known."""
-        self.collector.want(proxy, latest)
-        await eventually(lambda: not self.collector.results(proxy, latest).due)
-        return self.collector.results(proxy, latest)
+        self.collector.request_results(proxy, latest)
+        await eventually(lambda: not self.collector.get_state(proxy, latest).due)
+        return self.collector.get_state(proxy, latest)
 
 
 async def test_a_result_stands_beside_the_proxy_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
-        assert federation.collector.results(proxy, latest) == Results(due=True)
+        assert federation.collector.get_state(proxy, latest) == Results(due=True)
 
         assert await federation.settle(proxy, latest) == Results()
 
@@ -109,17 +109,19 @@ async def test_pods_without_results_and_those_in_their_own_cluster_are_not_waite
     elsewhere = Placement(id="u.1", uid="u", attempt=1, target="c2")
     here = Placement(id="u.1", uid="u", attempt=1, target="c1")
 
-    assert federation.collector.results(plain, elsewhere) == Results()
-    assert federation.collector.results(step, here) == Results()
-    assert federation.collector.results(step, None) == Results()
-    assert federation.collector.results(step, elsewhere) == Results(due=True)
+    assert federation.collector.get_state(plain, elsewhere) == Results()
+    assert federation.collector.get_state(step, here) == Results()
+    assert federation.collector.get_state(step, None) == Results()
+    assert federation.collector.get_state(step, elsewhere) == Results(due=True)
 
 
 async def test_many_results_arrive():
     async with Federation().running() as federation:
-        steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH + 1)]
+        steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH_SIZE + 1)]
         await asyncio.gather(*(federation.settle(*step) for step in steps))
-        assert federation.written() == {f"w-s{n}": {"result": str(n)} for n in range(2 * BATCH + 1)}
+        assert federation.written() == {
+            f"w-s{n}": {"result": str(n)} for n in range(2 * BATCH_SIZE + 1)
+        }
 
 
 async def test_a_restarted_source_writes_the_result_again():
@@ -152,10 +154,10 @@ async def test_results_wait_for_a_target_that_is_away_and_the_user_sees_why():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
-        federation.collector.want(proxy, latest)
+        federation.collector.request_results(proxy, latest)
         await eventually(lambda: federation.late)
-        assert "ended in cluster c2; awaits its results" in federation.late["a"]
-        assert federation.collector.results(proxy, latest).due
+        assert "cannot fetch the results from cluster c2" in federation.late["a"]
+        assert federation.collector.get_state(proxy, latest).due
 
         async with running(federation.reader):
             await eventually(federation.written)
@@ -187,7 +189,9 @@ async def test_another_clusters_delegates_are_not_handed_out():
         _, latest = await federation.step(result="hunter2")
         question = msgspec.msgpack.encode([latest.id])
         answer = await thief.sealed.ask("c2", "results", question)
-        assert msgspec.msgpack.decode(answer, type=list[Found]) == [Found(gone=True)]
+        assert msgspec.msgpack.decode(answer, type=list[DelegateResults]) == [
+            DelegateResults(gone=True)
+        ]
 
 
 async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
@@ -202,7 +206,7 @@ async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
                 raise Forbidden("cannot create resource", code=403)
 
         federation.source.cluster.validators.append(validate)
-        federation.collector.want(*forbidden)
+        federation.collector.request_results(*forbidden)
 
         assert "must be of type string" in (await federation.settle(*bad)).lost
         assert await federation.settle(*good) == Results()
@@ -213,7 +217,7 @@ async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
-        federation.collector.want(proxy, latest)
+        federation.collector.request_results(proxy, latest)
         await eventually(lambda: federation.late)
         federation.collector.forget(proxy.metadata.uid)
         async with running(federation.reader):

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from mcs.agent.peers.usage import UsageReporter
+from mcs.agent.peers.usage import UsageResponder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import Metadata, Pod
 
@@ -26,17 +26,17 @@ class Cluster:
 
 
 def _reporter(cluster):
-    return UsageReporter(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
+    return UsageResponder(SimpleNamespace(cluster=cluster, pods=cluster, sealed=None))
 
 
 async def test_a_cluster_without_the_metrics_api_has_no_usage():
     cluster = Cluster(NotFound("the server could not find the requested resource"))
 
-    assert msgspec.msgpack.decode(await _reporter(cluster)._answer("c1", b"")) == {}
+    assert msgspec.msgpack.decode(await _reporter(cluster)._handle_request("c1", b"")) == {}
 
 
 async def test_a_metrics_api_that_does_not_answer_is_an_error():
     cluster = Cluster(Unreachable("the server is currently unable to handle the request"))
 
     with pytest.raises(Unreachable):
-        await _reporter(cluster)._answer("c1", b"")
+        await _reporter(cluster)._handle_request("c1", b"")
