@@ -23,7 +23,7 @@ from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
 from mcs.agent.copies.own_objects import TargetObjects
-from mcs.agent.sealed.requests import ask_each
+from mcs.agent.sealed.requests import request_batch
 from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateRejected
@@ -231,7 +231,7 @@ class CopyController:
         ]
         responses: list[ObjectResponse] = []
         if requests:
-            responses = await ask_each(
+            responses = await request_batch(
                 self._sealed, source, messages.TOPIC, requests, messages.response_decoder
             )
         from_source = iter(responses)

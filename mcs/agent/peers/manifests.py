@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.agent.sealed.requests import SealedRequests, ask_each
+from mcs.agent.sealed.requests import SealedRequests, request_batch
 from mcs.errors import BadManifest, NoAnswer, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.pods.delegate import delegate_manifest, manifest_digest
@@ -146,7 +146,7 @@ class ManifestReader:
             Unavailable: The log is unreachable.
         """
         try:
-            texts = await ask_each(self._sealed, source, MANIFESTS_TOPIC, uids, _texts_decoder)
+            texts = await request_batch(self._sealed, source, MANIFESTS_TOPIC, uids, _texts_decoder)
         except NoAnswer as failed:
             error = str(failed)
         else:

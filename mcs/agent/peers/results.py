@@ -16,7 +16,7 @@ from typing import Final, cast
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.agent.sealed.requests import ask_each
+from mcs.agent.sealed.requests import request_batch
 from mcs.decisions.proxy_reconciler import Results
 from mcs.errors import AlreadyExists, ClusterError, Invalid, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json
@@ -180,7 +180,7 @@ class ResultCollector:
             return None
         try:
             placements = [item.placement for item in batch]
-            responses = await ask_each(
+            responses = await request_batch(
                 self._sealed, target, RESULTS_TOPIC, placements, _results_decoder
             )
         except Unavailable as error:

@@ -1,9 +1,11 @@
-"""Questions between agents whose answers are confidential, and may be larger than a NATS message.
+"""Encrypted requests between agents, with responses that can exceed the size of a NATS message.
 
-Question and answer are sealed to the public keys with which the two clusters joined, as the log
-shows them: no other member reads either. The question has a random text that the answer must be
-bound to, so no other member can answer. The answer is sent in parts, each by a request of its own.
-An answerer keeps one answer for each asker and topic, until the next question.
+Request and response are encrypted ("sealed") with the public key from the recipient's join event,
+so no other cluster can read them. The request contains a nonce to which the response must be
+bound, so no other cluster can forge or replay a response.
+
+The requester fetches a response in parts, each with a separate NATS request. The responder keeps
+one response for each requester and topic, until the last part is fetched or a new request arrives.
 """
 
 from __future__ import annotations
@@ -24,13 +26,19 @@ from mcs.runtime.control.responder import Reply, answer
 
 T = TypeVar("T")
 
-PART_BYTES: Final = 512 * 1024  # NATS accepts messages of 1 MiB
-MAX_PARTS: Final = 64  # the asker has them all in memory
-TIMEOUT_S: Final = 10.0  # the answerer may have to read many objects first
+# The size of one part of a response. NATS accepts messages of up to 1 MiB.
+PART_BYTES: Final = 512 * 1024
+# This limits the size of a response, because the requester holds all parts in memory.
+MAX_PARTS: Final = 64
+# The timeout for each part. The responder may have to read many objects before the first one.
+TIMEOUT_S: Final = 10.0
 
 
 class _Request(msgspec.Struct, frozen=True, array_like=True):
-    """Asks for one part of the answer. ``id`` identifies the question, which comes with part 0."""
+    """A request for one part of a response. Only the request for part 0 carries the payload.
+
+    Agents of different versions exchange this message, so its fields must not change.
+    """
 
     id: str
     part: Count
@@ -38,14 +46,14 @@ class _Request(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Part(msgspec.Struct, frozen=True, array_like=True):
-    """One part of the sealed answer, which has ``parts`` of them."""
+    """One part of an encrypted response, with the total number of `parts`."""
 
     parts: Count
     data: bytes
 
 
 class SealedRequests:
-    """Asks other clusters in the name of cluster ``name``, and answers them."""
+    """The client and server for encrypted requests of the cluster `name`."""
 
     def __init__(
         self,
@@ -61,104 +69,122 @@ class SealedRequests:
         self._requests = requests
         self._sealing = sealing
         self._draw_id = draw_id
-        self._asking: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._answers: dict[str, tuple[str, bytes]] = {}  # by subject: id of the question, answer
-        self._replies: dict[str, Reply] = {}  # by topic
+        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        # The request id and the encrypted response that is being fetched, by subject.
+        self._responses: dict[str, tuple[str, bytes]] = {}
+        # The request handler for each topic.
+        self._handlers: dict[str, Reply] = {}
 
-    async def ask(self, cluster: str, topic: str, question: bytes) -> bytes:
-        """The answer of ``cluster``; questions to the same cluster and topic wait for each other.
-        One to this cluster itself does not leave the process.
+    async def ask(self, cluster: str, topic: str, payload: bytes) -> bytes:
+        """Send a request to the agent of `cluster`, and return its decrypted response.
+
+        Requests to the same cluster and topic run one at a time, because the responder keeps only
+        one
+        response. A request to this cluster itself is handled within the process.
 
         Raises:
-            NoAnswer: it does not answer, refuses, or sealed the answer to another agent.
-            Unavailable: the log cannot be reached.
+            NoAnswer: The agent does not respond, refuses, or encrypted its response for another
+                agent.
+            Unavailable: The log, which holds the public keys, is unreachable.
         """
         if cluster == self._name:
-            if topic not in self._replies:
-                raise NoAnswer("this agent does not answer yet")
-            return await self._replies[topic](cluster, question)
+            if topic not in self._handlers:
+                raise NoAnswer("this agent is not serving requests yet")
+            return await self._handlers[topic](cluster, payload)
         subject = subjects.control(cluster, self._name, topic)
-        async with self._asking[subject]:
-            id, proof = self._draw_id(), self._draw_id()
-            sealed = await self._seal(cluster, msgspec.msgpack.encode((proof, question)), subject)
-            first = await self._ask_part(subject, _Request(id, 0, sealed))
+        async with self._locks[subject]:
+            id, nonce = self._draw_id(), self._draw_id()
+            sealed = await self._seal(cluster, msgspec.msgpack.encode((nonce, payload)), subject)
+            first = await self._fetch_part(subject, _Request(id, 0, sealed))
             if first.parts > MAX_PARTS:
-                raise NoAnswer(f"the answer of {cluster} is too large")
+                raise NoAnswer(f"the response from cluster {cluster} is too large")
             others = [
-                await self._ask_part(subject, _Request(id, number, b""))
+                await self._fetch_part(subject, _Request(id, number, b""))
                 for number in range(1, first.parts)
             ]
-        answer = b"".join(part.data for part in (first, *others))
+        response = b"".join(part.data for part in (first, *others))
         try:
-            return self._sealing.open(answer, proof.encode())
+            return self._sealing.open(response, nonce.encode())
         except BadSeal as error:
-            raise NoAnswer(f"{cluster} answered to another agent of {self._name}") from error
+            raise NoAnswer(
+                f"cluster {cluster} encrypted its response for another agent of {self._name}"
+            ) from error
 
     async def answer(self, topic: str, reply: Reply) -> None:
-        """Answer questions about ``topic``, until cancelled.
+        """Serve requests for `topic` with the handler `reply` until cancelled.
 
         Raises:
-            Unavailable: there is no connection.
+            Unavailable: There is no connection to NATS.
         """
 
-        async def answer_part(asker: str, data: bytes) -> bytes:
-            subject = subjects.control(self._name, asker, topic)
+        async def serve_part(requester: str, data: bytes) -> bytes:
+            subject = subjects.control(self._name, requester, topic)
             request = msgspec.msgpack.decode(data, type=_Request)
             if request.part == 0:
-                question = self._sealing.open(request.question, subject.encode())
-                self._answers[subject] = request.id, await self._reply(asker, question, reply)
-            id, sealed = self._answers.get(subject, ("", b""))
+                payload = self._sealing.open(request.question, subject.encode())
+                self._responses[subject] = request.id, await self._reply(requester, payload, reply)
+            id, sealed = self._responses.get(subject, ("", b""))
             if id != request.id:
-                raise Unavailable("a newer question came, or this agent is a new one")
-            at = request.part * PART_BYTES
+                raise Unavailable(
+                    "the response is gone: a newer request arrived or the agent restarted"
+                )
+            offset = request.part * PART_BYTES
+            # Round up. An empty response still has one part.
             parts = max(1, -(-len(sealed) // PART_BYTES))
             if request.part == parts - 1:
-                del self._answers[subject]
-            return msgspec.msgpack.encode(_Part(parts, sealed[at : at + PART_BYTES]))
+                del self._responses[subject]
+            return msgspec.msgpack.encode(_Part(parts, sealed[offset : offset + PART_BYTES]))
 
-        self._replies[topic] = reply
-        await answer(self._requests, self._name, topic, answer_part)
+        self._handlers[topic] = reply
+        await answer(self._requests, self._name, topic, serve_part)
 
-    async def _ask_part(self, subject: str, request: _Request) -> _Part:
+    async def _fetch_part(self, subject: str, request: _Request) -> _Part:
         data = msgspec.msgpack.encode(request)
         try:
-            answer = await self._requests.ask(subject, data, timeout_s=TIMEOUT_S)
-            return msgspec.msgpack.decode(answer, type=_Part)
+            response = await self._requests.ask(subject, data, timeout_s=TIMEOUT_S)
+            return msgspec.msgpack.decode(response, type=_Part)
         except Unavailable as error:
             raise NoAnswer(str(error)) from error
         except msgspec.DecodeError as error:
-            raise NoAnswer(f"{subject}: unreadable answer") from error
+            raise NoAnswer(f"the response on {subject} is malformed") from error
 
-    async def _reply(self, asker: str, data: bytes, reply: Reply) -> bytes:
-        """The sealed answer to a question."""
-        proof, question = msgspec.msgpack.decode(data, type=tuple[str, bytes])
-        return await self._seal(asker, await reply(asker, question), proof)
+    async def _reply(self, requester: str, data: bytes, reply: Reply) -> bytes:
+        """Handle a decrypted request, and return the encrypted response bound to its nonce."""
+        nonce, payload = msgspec.msgpack.decode(data, type=tuple[str, bytes])
+        return await self._seal(requester, await reply(requester, payload), nonce)
 
     async def _seal(self, cluster: str, data: bytes, context: str) -> bytes:
-        """``data`` for the present agent of a cluster, as the log shows it. Raises Unavailable."""
+        """Encrypt `data` for the current agent of a cluster, with the key from its join event.
+
+        Raises:
+            NoAnswer: The log has no usable key for the cluster.
+            Unavailable: The log is unreachable.
+        """
         key = await sealing_key(self._log, cluster)
         try:
             return self._sealing.seal(data, key, context.encode())
         except BadSeal as error:
-            raise NoAnswer(f"{cluster} has not joined with a key") from error
+            raise NoAnswer(f"cluster {cluster} has not published an encryption key") from error
 
 
-async def ask_each(
+async def request_batch(
     sealed: SealedRequests,
     cluster: str,
     topic: str,
-    questions: Sequence[Any],
-    answers: msgspec.msgpack.Decoder[list[T]],
+    items: Sequence[Any],
+    decoder: msgspec.msgpack.Decoder[list[T]],
 ) -> list[T]:
-    """The answers of ``cluster`` to a list of questions, one to each.
+    """Send a batch of items in one request, and return one decoded result for each item.
 
-    Raises: as ``SealedRequests.ask``.
+    Raises:
+        NoAnswer: The agent does not respond, or its response is malformed or incomplete.
+        Unavailable: The log is unreachable.
     """
-    answer = await sealed.ask(cluster, topic, msgspec.msgpack.encode(questions))
+    response = await sealed.ask(cluster, topic, msgspec.msgpack.encode(items))
     try:
-        found = answers.decode(answer)
+        results = decoder.decode(response)
     except msgspec.DecodeError as error:
-        raise NoAnswer("its answer is unreadable") from error
-    if len(found) != len(questions):
-        raise NoAnswer("its answer is incomplete")
-    return found
+        raise NoAnswer("the response is malformed") from error
+    if len(results) != len(items):
+        raise NoAnswer("the response does not have one result for each item")
+    return results

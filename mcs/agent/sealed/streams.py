@@ -1,13 +1,15 @@
-"""Long answers between agents, and connections in both directions, over requests.
+"""Encrypted byte streams between agents, built on NATS request-reply.
 
-The asker takes each part of a stream by a request of its own, so it decides how fast the stream
-flows: a slow reader delays no other, and a fast one has several requests on their way. A request
-without news is answered after some seconds. All parts are sealed to the two agents (see
-``mcs.ports.Sealing``), and nothing is stored.
+The client fetches each part of a stream with a separate request, which provides flow control. A
+slow reader delays no other stream, and a fast reader keeps several requests in flight. If no data
+arrives, a read gets an empty response after a few seconds. All parts are encrypted for the two
+agents (see `mcs.ports.Sealing`), and nothing is stored.
 
-Requests are numbered, and what one asks for is done once. So the asker repeats a request that gets
-no answer: a stream outlives a short silence of the network, and then goes on where it was. What
-ends it otherwise is an error, never its end.
+Requests are numbered, and the server executes each number only once. The client can therefore
+retry a request that got no response, so a stream survives a short network partition. A stream that
+breaks raises an error and never looks like a normal end of data.
+
+Agents of different versions exchange these messages, so their fields and values must not change.
 """
 
 from __future__ import annotations
@@ -29,16 +31,25 @@ from mcs.log.joins import sealing_key
 from mcs.ports import Clock, EventLog, Exchange, HttpResponse, Requests, Sealing
 
 TOPIC: Final = "streams"
-IDLE_S: Final = 10.0  # then a request without news is answered
-ANSWER_S: Final = 4.0  # for everything else; kubectl's users should not wait longer than 5 s
-RETRY_S: Final = 0.5  # before a request is repeated
-LOST_S: Final = 60.0  # without an answer, or a request; a cluster is lost after 40 s by default
-MAX_AHEAD: Final = 4  # requests on their way while data flows
-MAX_STREAMS: Final = 512  # of one asker; each is a connection to the API server
-PART_BYTES: Final = 512 * 1024  # NATS accepts messages of 1 MiB
+# A read gets an empty response if no data has arrived for this long.
+IDLE_S: Final = 10.0
+# The timeout for a response, to which reads add `IDLE_S`. It gives kubectl users an error within
+# five seconds.
+RESPONSE_TIMEOUT_S: Final = 4.0
+# The delay before a request is retried.
+RETRY_S: Final = 0.5
+# Either side abandons a stream after this time without contact. It exceeds the 40 seconds after
+# which a cluster is declared lost by default.
+ABANDON_AFTER_S: Final = 60.0
+# The maximum number of read requests in flight while data is flowing.
+MAX_PIPELINED_READS: Final = 4
+# The limit for each requesting cluster. Every stream holds a connection to the API server.
+MAX_STREAMS: Final = 512
+# The maximum size of one write. NATS accepts messages of up to 1 MiB.
+PART_BYTES: Final = 512 * 1024
 
-Open = Callable[[str, bytes], Awaitable[Exchange]]
-"""Opens what a cluster asks for. It decides what that cluster may have."""
+StreamHandler = Callable[[str, bytes], Awaitable[Exchange]]
+"""A handler that authorizes and opens a stream, given the requesting cluster and its request."""
 
 _logger = logging.getLogger(__name__)
 
@@ -51,7 +62,7 @@ class _Verb(IntEnum):
 
 
 class _Call(msgspec.Struct, frozen=True, array_like=True):
-    """One request about stream ``id``; ``number`` counts those of each verb."""
+    """One request on the stream `id`. Each verb has its own sequence of `number` values."""
 
     id: str
     verb: _Verb
@@ -60,8 +71,9 @@ class _Call(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Part(msgspec.Struct, frozen=True, array_like=True):
-    """What a read gives: first the head of the response, then parts of its body; nothing if there
-    is no news.
+    """The response to a read: first the HTTP response head, then chunks of the body.
+
+    All fields are empty if no data arrived in time.
     """
 
     head: HttpResponse | None = None
@@ -70,15 +82,20 @@ class _Part(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Opened(msgspec.Struct, frozen=True, array_like=True):
-    """The answer to ``OPEN``. That of older agents is empty: they do a repeated request again."""
+    """The response to `OPEN`.
+
+    Older agents send an empty response instead. They do not deduplicate requests, so a request to
+    them
+    must never be retried.
+    """
 
     refusal: str = ""
 
 
 class SealedStreams:
-    """Opens streams in other clusters in the name of cluster ``name``, and serves those of others.
+    """The client and server for encrypted streams of the cluster `name`.
 
-    ``requests`` should be a connection of its own: what flows here must not delay the log.
+    `requests` should be a dedicated NATS connection, so that large transfers do not delay the log.
     """
 
     def __init__(
@@ -97,100 +114,116 @@ class SealedStreams:
         self._sealing = sealing
         self._clock = clock
         self._draw_id = draw_id
-        self._open: Open | None = None
-        self._served: dict[tuple[str, str], _Served] = {}  # by asker and id
+        self._open: StreamHandler | None = None
+        # The streams that this agent serves, by requesting cluster and stream id.
+        self._served: dict[tuple[str, str], _ServerStream] = {}
 
-    async def open(self, cluster: str, question: bytes) -> Exchange:
-        """What ``cluster`` answers. One to this cluster itself does not leave the process.
+    async def open(self, cluster: str, payload: bytes) -> Exchange:
+        """Open a stream to the agent of `cluster`, and wait for the head of its response.
+
+        A stream to this cluster itself is handled within the process.
 
         Raises:
-            Refused: it has a reason not to.
-            NoAnswer: it does not answer in time.
-            Unavailable: the log cannot be reached.
+            Refused: The agent refuses the stream, for example because it serves too many.
+            NoAnswer: The agent does not respond in time.
+            Unavailable: The log, which holds the public keys, is unreachable.
         """
         if cluster == self._name:
             if self._open is None:
-                raise NoAnswer("this agent does not answer yet")
-            return await self._open(cluster, question)
-        until_s = self._clock.monotonic() + ANSWER_S
+                raise NoAnswer("this agent is not serving streams yet")
+            return await self._open(cluster, payload)
+        until_s = self._clock.monotonic() + RESPONSE_TIMEOUT_S
         while True:
             key = await sealing_key(self._log, cluster)
-            stream = _Asked(self._draw_id(), cluster, self, key)
+            stream = _ClientStream(self._draw_id(), cluster, self, key)
             try:
-                await stream.begin(question)
+                await stream.begin(payload)
             except NoAnswer as error:
-                restarts = isinstance(error.__cause__, NoResponders)
-                if not restarts or self._clock.monotonic() >= until_s:
+                # Without a subscriber, the agent is probably restarting. Its successor has a new
+                # key, so the next attempt reads the key again.
+                is_restarting = isinstance(error.__cause__, NoResponders)
+                if not is_restarting or self._clock.monotonic() >= until_s:
                     raise
                 await self._clock.sleep(RETRY_S)
             else:
                 return stream
 
-    async def serve(self, open: Open) -> None:
-        """Open what other clusters ask for, until cancelled. Raises Unavailable."""
+    async def serve(self, open: StreamHandler) -> None:
+        """Serve streams for other clusters with the handler `open` until cancelled.
+
+        Raises:
+            Unavailable: There is no connection to NATS.
+        """
         self._open = open
-        stop = await self._requests.answer(subjects.control(self._name, "*", TOPIC), self._answer)
+        stop = await self._requests.answer(
+            subjects.control(self._name, "*", TOPIC), self._handle_request
+        )
         try:
             await asyncio.get_running_loop().create_future()
         finally:
             self._open = None
             await asyncio.gather(*(served.end() for served in list(self._served.values())))
-            await stop()  # last: askers that wait for news hear of the end
+            # Unsubscribe last, so that clients with a pending read still receive an error.
+            await stop()
 
     async def call(
-        self, cluster: str, key: str, call: _Call, data: bytes, *, patience_s: float
+        self, cluster: str, key: str, call: _Call, data: bytes, *, retry_for_s: float
     ) -> bytes:
-        """The opened answer to a request about a stream, which is repeated for ``patience_s``.
-        Raises NoAnswer.
+        """Send one request on a stream, and return the decrypted response.
+
+        A request that gets no response is retried for up to `patience_s` seconds.
+
+        Raises:
+            NoAnswer: The request failed, or no valid response arrived in time.
         """
         subject = subjects.control(cluster, self._name, TOPIC)
-        wait_s = ANSWER_S + (IDLE_S if call.verb is _Verb.READ else 0.0)
-        until_s = self._clock.monotonic() + patience_s
+        wait_s = RESPONSE_TIMEOUT_S + (IDLE_S if call.verb is _Verb.READ else 0.0)
+        until_s = self._clock.monotonic() + retry_for_s
         try:
-            sealed = self._sealing.seal(data, key, _context(subject, call, "ask"))
+            sealed = self._sealing.seal(data, key, _build_context(subject, call, "ask"))
             packed = msgspec.msgpack.encode(msgspec.structs.replace(call, sealed=sealed))
             while True:
                 try:
-                    answer = await self._requests.ask(subject, packed, timeout_s=wait_s)
-                    return self._sealing.open(answer, _context(subject, call, "answer"))
+                    response = await self._requests.ask(subject, packed, timeout_s=wait_s)
+                    return self._sealing.open(response, _build_context(subject, call, "answer"))
                 except Unavailable as error:
                     if isinstance(error, Refused) or self._clock.monotonic() >= until_s:
                         raise
                 await self._clock.sleep(RETRY_S)
         except (Unavailable, BadSeal) as error:
-            raise NoAnswer(f"cluster {cluster} does not answer: {error}") from error
+            raise NoAnswer(f"cluster {cluster} does not respond: {error}") from error
 
-    async def _answer(self, subject: str, packed: bytes) -> bytes:
-        """Answer one request; errors reach the asker as ``Unavailable``."""
-        asker = subjects.asker(subject)
+    async def _handle_request(self, subject: str, packed: bytes) -> bytes:
+        """Handle one request on a stream. The client sees any exception as `Unavailable`."""
+        requester = subjects.asker(subject)
         call = msgspec.msgpack.decode(packed, type=_Call)
-        data = self._sealing.open(call.sealed, _context(subject, call, "ask"))
+        data = self._sealing.open(call.sealed, _build_context(subject, call, "ask"))
         if call.verb is _Verb.OPEN:
-            key = await sealing_key(self._log, asker)
-            answer = msgspec.msgpack.encode(_Opened(self._begin(asker, key, call.id, data)))
-        elif (served := self._served.get((asker, call.id))) is None:
-            raise Unavailable("there is no such stream")
+            key = await sealing_key(self._log, requester)
+            response = msgspec.msgpack.encode(_Opened(self._begin(requester, key, call.id, data)))
+        elif (served := self._served.get((requester, call.id))) is None:
+            raise Unavailable(f"stream {call.id} does not exist")
         else:
-            key, answer = served.key, await served.do(call, data)
-        return self._sealing.seal(answer, key, _context(subject, call, "answer"))
+            key, response = served.key, await served.execute(call, data)
+        return self._sealing.seal(response, key, _build_context(subject, call, "answer"))
 
-    def _begin(self, asker: str, key: str, id: str, question: bytes) -> str:
-        """Open a stream; returns why not."""
+    def _begin(self, requester: str, key: str, id: str, payload: bytes) -> str:
+        """Start serving a stream and return "", or return why it is refused."""
         if self._open is None:
-            raise Unavailable("this agent stops")
-        if Counter(each for each, _ in self._served)[asker] >= MAX_STREAMS:
+            raise Unavailable("this agent is shutting down")
+        if Counter(cluster for cluster, _ in self._served)[requester] >= MAX_STREAMS:
             return (
                 f"cluster {self._name}, where the pod runs, already serves {MAX_STREAMS} logs and "
-                f"other connections to cluster {asker}: end some of them"
+                f"other connections to cluster {requester}: close some of them"
             )
-        served = _Served(key, self._open(asker, question), self._clock)
-        self._served[asker, id] = served
-        served.on_end(lambda: self._served.pop((asker, id), None))
+        served = _ServerStream(key, self._open(requester, payload), self._clock)
+        self._served[requester, id] = served
+        served.on_end(lambda: self._served.pop((requester, id), None))
         return ""
 
 
-class _Served:
-    """A stream that another cluster reads. It ends when no request comes any more."""
+class _ServerStream:
+    """The server side of a stream. It closes itself if the client stops sending requests."""
 
     def __init__(self, key: str, opening: Awaitable[Exchange], clock: Clock) -> None:
         self.key = key
@@ -198,52 +231,59 @@ class _Served:
         self._used_s = clock.monotonic()
         self._reading = asyncio.Lock()
         self._has_head = self._ended = False
-        self._begun: Counter[_Verb] = Counter()
-        self._answers: dict[tuple[_Verb, int], asyncio.Task[bytes]] = {}
+        self._last_started: Counter[_Verb] = Counter()
+        self._responses: dict[tuple[_Verb, int], asyncio.Task[bytes]] = {}
         self._exchange = asyncio.ensure_future(opening)
         self._watching = asyncio.create_task(self._watch())
 
     def on_end(self, callback: Callable[[], object]) -> None:
+        """Register a callback to run after the stream has been closed."""
         self._watching.add_done_callback(lambda _: callback())
 
     async def end(self) -> None:
-        """Close the connection; requests that wait for news fail."""
+        """Close the connection, which makes all pending reads fail."""
         self._watching.cancel()
         await asyncio.wait({self._watching})
 
-    async def do(self, call: _Call, data: bytes) -> bytes:
-        """Read, write or close; a repeated request gets the answer of the first."""
+    async def execute(self, call: _Call, data: bytes) -> bytes:
+        """Execute a read, write or close. A retried request gets the response of the original."""
         self._used_s = self._clock.monotonic()
         verb, number = call.verb, call.number
         if verb is _Verb.CLOSE:
             await self.end()
             return b""
-        if number > self._begun[verb] + MAX_AHEAD:
-            raise Unavailable("requests are missing")
-        while self._begun[verb] < number:  # more than once: this one overtook others
-            self._begun[verb] += 1
-            each = asyncio.create_task(self._read() if verb is _Verb.READ else self._write(data))
-            each.add_done_callback(lambda task: task.cancelled() or task.exception())
-            self._answers[verb, self._begun[verb]] = each
-            self._answers.pop((verb, self._begun[verb] - MAX_AHEAD), None)  # it has arrived
-        if (answer := self._answers.get((verb, number))) is None:
-            raise Unavailable("that part was taken")
-        await asyncio.wait({answer})  # it goes on if this request is cancelled
-        if answer.cancelled():
+        if number > self._last_started[verb] + MAX_PIPELINED_READS:
+            raise Unavailable(f"stream request {number} is out of sequence")
+        # Pipelined reads can arrive out of order. Start the skipped ones too, so that the data is
+        # assigned to the request numbers in order. Writes are sent one at a time.
+        while self._last_started[verb] < number:
+            self._last_started[verb] += 1
+            task = asyncio.create_task(self._read() if verb is _Verb.READ else self._write(data))
+            # Retrieve the exception, so that asyncio does not log it if no request waits for it.
+            task.add_done_callback(lambda task: task.cancelled() or task.exception())
+            self._responses[verb, self._last_started[verb]] = task
+            # The client has at most `MAX_AHEAD` requests in flight, so it has this response.
+            self._responses.pop((verb, self._last_started[verb] - MAX_PIPELINED_READS), None)
+        if (response := self._responses.get((verb, number))) is None:
+            raise Unavailable(f"the response to stream request {number} was already discarded")
+        # Unlike a plain `await`, this lets the task continue if the request is cancelled.
+        await asyncio.wait({response})
+        if response.cancelled():
             raise Unavailable("the stream was closed")
-        return answer.result()
+        return response.result()
 
     async def _write(self, data: bytes) -> bytes:
-        if not self._ended:  # else it was sent before the asker knew of the end
+        # Ignore data that the client sent before it learned that the stream had ended.
+        if not self._ended:
             await (await asyncio.shield(self._exchange)).write(data)
         return b""
 
     async def _read(self) -> bytes:
-        return msgspec.msgpack.encode(await self._next())
+        return msgspec.msgpack.encode(await self._read_next_part())
 
-    async def _next(self) -> _Part:
+    async def _read_next_part(self) -> _Part:
         try:
-            # The lock is fair: the parts are in the order of the requests.
+            # An asyncio lock is FIFO, so the parts are read in the order of the request numbers.
             async with asyncio.timeout(IDLE_S), self._reading:
                 if self._ended:
                     return _Part(ended=True)
@@ -258,21 +298,21 @@ class _Served:
         return _Part(data=data, ended=self._ended)
 
     async def _watch(self) -> None:
-        """Close the connection when the stream ends, or after a while without requests."""
+        """Close the connection when the stream is ended or the client stops sending requests."""
         try:
-            while (left_s := self._used_s + LOST_S - self._clock.monotonic()) > 0:
+            while (left_s := self._used_s + ABANDON_AFTER_S - self._clock.monotonic()) > 0:
                 await self._clock.sleep(left_s)
         finally:
-            for each in self._answers.values():
-                each.cancel()
+            for task in self._responses.values():
+                task.cancel()
             if not self._exchange.done():
                 self._exchange.cancel()
             elif not self._exchange.cancelled() and self._exchange.exception() is None:
                 await self._exchange.result().close()
 
 
-class _Asked:
-    """A stream that another cluster serves; an ``Exchange``."""
+class _ClientStream:
+    """The client side of a stream, which implements `Exchange`."""
 
     response: HttpResponse
 
@@ -281,53 +321,58 @@ class _Asked:
         self._cluster = cluster
         self._streams = streams
         self._key = key
-        self._patience_s = 0.0
+        self._retry_for_s = 0.0
         self._counts: Counter[_Verb] = Counter()
         self._ahead = 1
         self._reads: deque[asyncio.Task[bytes]] = deque()
         self._ended = False
 
-    async def begin(self, question: bytes) -> None:
-        """Open the stream, and wait for the head of its response."""
-        if opened := await self._call(_Verb.OPEN, question):
+    async def begin(self, payload: bytes) -> None:
+        """Open the stream, and wait for the head of the HTTP response."""
+        if opened := await self._call(_Verb.OPEN, payload):
             if refusal := msgspec.msgpack.decode(opened, type=_Opened).refusal:
                 raise Refused(refusal)
-            self._patience_s = LOST_S
-        part = await self._part()
+            # A non-empty response shows that the server deduplicates, so retries are safe.
+            self._retry_for_s = ABANDON_AFTER_S
+        part = await self._read_part()
         while part.head is None:
-            part = await self._part()
+            part = await self._read_part()
         self.response = part.head
 
     async def read(self) -> bytes:
-        """See ``mcs.ports.Connection.read``."""
+        """Return the next chunk of data, or an empty result when the stream has ended."""
         while not self._ended:
-            part = await self._part()
+            part = await self._read_part()
             self._ended = part.ended
             if part.data:
-                self._ahead = min(self._ahead + 1, MAX_AHEAD)
+                # Pipeline more reads while data flows, and only one while the stream is idle.
+                self._ahead = min(self._ahead + 1, MAX_PIPELINED_READS)
                 return part.data
             self._ahead = 1
         return b""
 
     async def write(self, data: bytes) -> None:
-        """See ``mcs.ports.Connection.write``."""
-        for at in range(0, len(data), PART_BYTES):
-            await self._call(_Verb.WRITE, data[at : at + PART_BYTES])
+        """Send data, in chunks that fit into a NATS message."""
+        for offset in range(0, len(data), PART_BYTES):
+            await self._call(_Verb.WRITE, data[offset : offset + PART_BYTES])
 
     async def close(self) -> None:
-        """See ``mcs.ports.Connection.close``."""
+        """Cancel the pending reads, and request that the server close the stream."""
         for task in self._reads:
             task.cancel()
         await asyncio.gather(*self._reads, return_exceptions=True)
         self._ended = True
-        self._patience_s = 0.0  # without requests it ends, too
+        # Do not retry. The server also closes the stream when it gets no more requests.
+        self._retry_for_s = 0.0
         with contextlib.suppress(NoAnswer):
             await self._call(_Verb.CLOSE)
 
-    async def _part(self) -> _Part:
+    async def _read_part(self) -> _Part:
         while len(self._reads) < self._ahead:
             self._reads.append(asyncio.create_task(self._call(_Verb.READ)))
-        data = await asyncio.shield(self._reads[0])  # a cancelled read leaves it for the next one
+        # If the caller is cancelled, the request stays queued for the next read and no data is
+        # lost.
+        data = await asyncio.shield(self._reads[0])
         self._reads.popleft()
         return msgspec.msgpack.decode(data, type=_Part)
 
@@ -335,10 +380,14 @@ class _Asked:
         self._counts[verb] += 1
         call = _Call(self._id, verb, self._counts[verb])
         return await self._streams.call(
-            self._cluster, self._key, call, data, patience_s=self._patience_s
+            self._cluster, self._key, call, data, retry_for_s=self._retry_for_s
         )
 
 
-def _context(subject: str, call: _Call, side: str) -> bytes:
-    """Binds a sealed part to its stream, direction and place."""
+def _build_context(subject: str, call: _Call, side: str) -> bytes:
+    """Return the encryption context that ties a message to its stream, position and direction.
+
+    Both agents must compute the same bytes, so the `side` values "ask" and "answer" must not
+    change.
+    """
     return f"{subject} {call.id} {call.verb} {call.number} {side}".encode()

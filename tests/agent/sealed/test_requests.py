@@ -162,7 +162,7 @@ async def test_an_agent_without_an_answer_or_with_an_unreadable_one_is_unavailab
         return b"\xc1"
 
     await members.broker.connect().answer("mcs.ctl.c1.>", garbage)
-    with pytest.raises(Unavailable, match="unreadable"):
+    with pytest.raises(Unavailable, match="malformed"):
         await asker.ask("c1", "copies", b"?")
 
 

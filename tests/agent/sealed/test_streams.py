@@ -11,7 +11,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.sealing import HpkeSealing
 from mcs.agent.sealed import streams as sealed_streams
-from mcs.agent.sealed.streams import IDLE_S, LOST_S, MAX_STREAMS, PART_BYTES, SealedStreams
+from mcs.agent.sealed.streams import ABANDON_AFTER_S, IDLE_S, MAX_STREAMS, PART_BYTES, SealedStreams
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
@@ -198,7 +198,7 @@ async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
         assert await stream.read() == b"half of it"
         pair.network.silent = True
 
-        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+        with pytest.raises(NoAnswer, match="cluster c2 does not respond"):
             await stream.read()
 
 
@@ -206,7 +206,7 @@ async def test_a_silent_cluster_is_reported_within_five_seconds():
     async with Pair(b"never sent") as pair:
         pair.network.silent = True
 
-        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+        with pytest.raises(NoAnswer, match="cluster c2 does not respond"):
             await asyncio.wait_for(pair.open(), 5)
 
 
@@ -234,7 +234,7 @@ async def test_a_read_that_is_cancelled_loses_nothing():
 async def test_a_stream_without_requests_is_closed():
     async with Pair(b"more") as pair:
         await pair.open()
-        await asyncio.sleep(2 * LOST_S)
+        await asyncio.sleep(2 * ABANDON_AFTER_S)
 
         assert pair.pipe.closed
 
@@ -258,7 +258,7 @@ async def test_a_stream_opens_while_its_agent_restarts():
 
 async def test_an_agent_that_stays_away_is_an_error_within_seconds():
     async with asyncio.timeout(5):
-        with pytest.raises(NoAnswer, match=r"c2 does not answer: .* no responders"):
+        with pytest.raises(NoAnswer, match=r"c2 does not respond: .* no responders"):
             await Pair().open()
 
 
@@ -268,7 +268,7 @@ async def test_an_agent_that_ends_breaks_its_streams():
         pair.serving.cancel()
         await asyncio.sleep(1)
 
-        with pytest.raises(NoAnswer, match="cluster c2 does not answer"):
+        with pytest.raises(NoAnswer, match="cluster c2 does not respond"):
             await stream.read()
 
 
