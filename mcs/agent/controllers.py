@@ -21,7 +21,7 @@ from mcs.agent.peers.manifests import MANIFESTS_TOPIC, ManifestResponder
 from mcs.agent.peers.pod_streams import PodStreamServer
 from mcs.agent.peers.results import ResultResponder
 from mcs.agent.peers.usage import UsageResponder
-from mcs.agent.reporters.delegate_events import DelegateEvents
+from mcs.agent.reporters.delegate_events import DelegateEventReporter
 from mcs.agent.reporters.karpenter import KarpenterReader
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
@@ -86,7 +86,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
 CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (
     (TARGET, lambda context: Executor(context).run()),
     (TARGET, lambda context: ServiceController(context).run()),
-    (TARGET, lambda context: DelegateEvents(context).run()),
+    (TARGET, lambda context: DelegateEventReporter(context).run()),
     (TARGET, lambda context: KarpenterReader(context).run()),
     (TARGET, lambda context: ResultResponder(context).run()),
     (TARGET, lambda context: PodStreamServer(context).run()),

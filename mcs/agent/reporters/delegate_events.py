@@ -1,8 +1,8 @@
-"""Publishes the Kubernetes Events about this cluster's delegates, so that their sources show them.
+"""Publication of the Kubernetes Events about delegates, so that sources can show them on proxies.
 
-Only new Events are watched, and nothing of other pods is kept: large clusters have a hundred
-thousand. Warnings are published at once, normal Events together, every few seconds. An Event that
-is repeated is published only when its number has doubled.
+Only new Events are watched, and Events about other pods are discarded, because a large cluster can
+have a hundred thousand. Warnings are published immediately, and normal Events in batches every few
+seconds. A repeated Event is published only when its count has doubled.
 """
 
 from __future__ import annotations
@@ -22,16 +22,18 @@ from mcs.names import split_placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
 
-BATCH_S: Final = 5.0  # how long normal Events are collected: mostly all of a start
-MAX_WAITING: Final = 10_000  # then the oldest are dropped
-MAX_TEXTS: Final = 8  # of each reason; later ones count as repetitions
-MAX_REASONS: Final = 32  # for each placement
+# How long normal Events are batched. One batch usually covers the whole start of a pod.
+BATCH_S: Final = 5.0
+# The maximum number of buffered Events. Beyond it, the oldest are dropped.
+MAX_BUFFERED_EVENTS: Final = 10_000
+# The number of distinct messages to publish for one reason. Further ones count as repetitions.
+MAX_MESSAGES_PER_REASON: Final = 8
+# The number of distinct reasons to publish for one placement.
+MAX_REASONS: Final = 32
 
 
-class _Repeated:
-    """A component's Events about one delegate with one reason: their number, and their different
-    messages.
-    """
+class _RepetitionCounter:
+    """The count and the distinct messages of a delegate's Events with one component and reason."""
 
     __slots__ = ("count", "texts")
 
@@ -40,28 +42,31 @@ class _Repeated:
         self.texts: set[str] = set()
 
     def add(self, text: str) -> bool:
-        """Count an Event; returns whether to publish it."""
+        """Count an Event, and return whether it should be published."""
         self.count += 1
-        if text not in self.texts and len(self.texts) < MAX_TEXTS:
+        if text not in self.texts and len(self.texts) < MAX_MESSAGES_PER_REASON:
             self.texts.add(text)
             return True
+        # Publish a repetition only when the count reaches a power of two.
         return self.count.bit_count() == 1
 
 
-class DelegateEvents:
-    """Watches Events; ``run`` until cancelled. The observer gets what keeps a delegate from
-    starting.
+class DelegateEventReporter:
+    """A controller that watches Kubernetes Events and publishes those about delegates.
+
+    It also notifies the observer of Events that show why a delegate cannot start.
     """
 
     def __init__(self, context: AgentContext) -> None:
-        assert context.observer.delegates is not None, "delegates belong to the role target"
+        assert context.observer.delegates is not None, "only a target has delegates"
         self._clock = context.clock
         self._pods = context.pods
         self._publisher = context.publisher
         self._delegates = context.observer.delegates
-        self._waiting: deque[tuple[CoreEvent, Owner | None]] = deque(maxlen=MAX_WAITING)
+        self._waiting: deque[tuple[CoreEvent, Owner | None]] = deque(maxlen=MAX_BUFFERED_EVENTS)
         self._wake = asyncio.Event()
-        self._repeated: dict[str, dict[tuple[str, str], _Repeated]] = {}  # by placement
+        # The repetition counters by placement, and then by component and reason.
+        self._repeated: dict[str, dict[tuple[str, str], _RepetitionCounter]] = {}
         self._reflector = Reflector(
             context.cluster,
             EVENTS,
@@ -73,7 +78,7 @@ class DelegateEvents:
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Watch and publish."""
+        """Watch Events and publish them in batches until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reflector.run())
             while True:
@@ -85,56 +90,62 @@ class DelegateEvents:
                 self._publish(waiting)
 
     def replace(self, events: Sequence[CoreEvent]) -> None:
-        """See ``Store.replace``: only new Events are watched."""
+        """Ignore a list of existing Events, because only new Events are published."""
 
     def delete(self, event: CoreEvent) -> None:
-        """See ``Store.delete``: Events expire."""
+        """Ignore the deletion of an Event, which only means that it has expired."""
 
     def update(self, event: CoreEvent) -> None:
-        """See ``Store.update``."""
+        """Buffer a new or updated Event, or publish it immediately if it warns about a delegate."""
         uid = event.involved_object.uid
-        owner = self._pods.owner_of(uid)  # None: of another pod, or of a delegate not seen yet
+        # The owner is None for other pods, but also for a delegate that the pod informer has not
+        # seen yet. The Event is therefore buffered, and the owner is looked up again later.
+        owner = self._pods.owner_of(uid)
         self._waiting.append((event, owner))
         if event.type == "Warning" and owner is not None:
-            mine = [each for each in self._waiting if each[0].involved_object.uid == uid]
-            for each in mine:
-                self._waiting.remove(each)
-            self._publish(mine)
+            # Publish the pod's earlier Events along with the warning, to keep their order.
+            pod_events = [entry for entry in self._waiting if entry[0].involved_object.uid == uid]
+            for entry in pod_events:
+                self._waiting.remove(entry)
+            self._publish(pod_events)
         self._wake.set()
 
     def _publish(self, events: Iterable[tuple[CoreEvent, Owner | None]]) -> None:
-        """Publish those about delegates, in one observation for each."""
-        found: dict[Owner, list[KubernetesEvent]] = {}
+        """Publish the Events that concern delegates, as one observation for each delegate."""
+        by_owner: dict[Owner, list[KubernetesEvent]] = {}
         placements: set[str] = set()
-        for event, known in events:
-            owner = known or self._pods.owner_of(event.involved_object.uid)
+        for event, known_owner in events:
+            owner = known_owner or self._pods.owner_of(event.involved_object.uid)
             if owner is not None:
                 placements.add(owner.placement)
-                one = reported(event)
-                if not self._is_news(owner.placement, one):
+                converted = reported(event)
+                if not self._should_publish(owner.placement, converted):
                     continue
+                # A local pod already shows its own Events, so they need not be published.
                 if event.involved_object.uid != split_placement(owner.placement)[0]:
-                    found.setdefault(owner, []).append(one)  # else it is about the user's own pod
-                refused = is_refusal(one)
+                    by_owner.setdefault(owner, []).append(converted)
+                refused = is_refusal(converted)
                 if refused is not None:
-                    self._delegates.set_refused(owner, one.message if refused else "")
-                problem = start_problem(one)
-                if problem or not one.warning:  # other warnings say nothing about its start
+                    self._delegates.set_refused(owner, converted.message if refused else "")
+                problem = start_problem(converted)
+                # A normal Event clears the problem. An unrelated warning leaves it unchanged.
+                if problem or not converted.warning:
                     self._delegates.set_problem(owner, problem)
         # Events are published in batches, so a delegate may be gone before its last Events.
         for placement in placements:
             if placement not in self._pods.delegates:
                 self._repeated.pop(placement, None)
-        for owner, news in found.items():
-            observed = DelegateReported(placement=owner.placement, events=tuple(news))
+        for owner, new_events in by_owner.items():
+            observed = DelegateReported(placement=owner.placement, events=tuple(new_events))
             self._publisher.offer(delegate_channel(owner.source), observed)
 
-    def _is_news(self, placement: str, event: KubernetesEvent) -> bool:
+    def _should_publish(self, placement: str, event: KubernetesEvent) -> bool:
         reasons = self._repeated.setdefault(placement, {})
-        reason = event.component, event.reason  # kube-scheduler and Karpenter share one
+        # The component is part of the key, because kube-scheduler and Karpenter share a reason.
+        reason = event.component, event.reason
         if reason not in reasons and len(reasons) >= MAX_REASONS:
             return False
-        return reasons.setdefault(reason, _Repeated()).add(event.message)
+        return reasons.setdefault(reason, _RepetitionCounter()).add(event.message)
 
     def _on_pod(self, event: PodEvent) -> None:
         if event.owner is not None and event.after is None:

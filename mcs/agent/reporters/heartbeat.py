@@ -1,4 +1,4 @@
-"""Publishes the heartbeat of a cluster, with the capacity that its virtual nodes show elsewhere."""
+"""The heartbeat of a cluster, which shows that its agent is alive and reports its capacity."""
 
 from __future__ import annotations
 
@@ -9,18 +9,25 @@ from mcs.agent.context import AgentContext
 from mcs.events import subjects
 from mcs.events.observations import ClusterHeartbeat
 
-FIRST_WAIT_BEATS: Final = 2  # a cluster not looked at yet would be shown as an empty one
+# How many heartbeat intervals the first heartbeat may wait for the initial resync. Before that
+# resync, the cluster would be reported as empty.
+MAX_INITIAL_WAIT_HEARTBEATS: Final = 2
 
 
 async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
-    """Publish a heartbeat every ``heartbeat_s`` seconds, until cancelled. The first one waits
-    until the whole cluster was observed, but not for long; each other one until the one before is
-    stored. ``kubernetes``: the API server's version.
+    """Publish a heartbeat every `heartbeat_s` seconds until cancelled.
+
+    The first heartbeat waits a limited time for the initial resync. Each later one waits until its
+    predecessor is stored, so that heartbeats do not pile up during an outage of the log.
+
+    Args:
+        context: The context of the agent.
+        kubernetes: The version of the API server.
     """
     clock, every_s = context.clock, context.settings.heartbeat_s
     waits = [
         asyncio.create_task(context.observer.complete.wait()),
-        asyncio.create_task(clock.sleep(FIRST_WAIT_BEATS * every_s)),
+        asyncio.create_task(clock.sleep(MAX_INITIAL_WAIT_HEARTBEATS * every_s)),
     ]
     try:
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
@@ -28,13 +35,13 @@ async def publish_heartbeats(context: AgentContext, *, kubernetes: str) -> None:
         for wait in waits:
             wait.cancel()
     while True:
-        await context.publisher.publish(subjects.CLUSTER, _heartbeat(context, kubernetes))
+        await context.publisher.publish(subjects.CLUSTER, _build_heartbeat(context, kubernetes))
         await clock.sleep(every_s)
 
 
-def _heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat:
+def _build_heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat:
     summary, placements = context.observer.summarize_capacity(), context.placements
-    read = [context.cluster_status.last, *([placements.last] if placements else [])]
+    positions = [context.cluster_status.last, *([placements.last] if placements else [])]
     return ClusterHeartbeat(
         allocatable=summary.totals,
         growth=context.observer.capacity.get_scale_up_capacity(),
@@ -43,5 +50,6 @@ def _heartbeat(context: AgentContext, kubernetes: str) -> ClusterHeartbeat:
         nodes=summary.nodes,
         pods=summary.pods,
         resyncs=dict(context.observer.resyncs),
-        decision=max(read, key=lambda last: last.sequence),  # the last one that this agent has read
+        # This is the newest decision that the agent has read.
+        decision=max(positions, key=lambda last: last.sequence),
     )

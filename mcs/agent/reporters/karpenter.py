@@ -1,4 +1,4 @@
-"""Reads what Karpenter can still add to this cluster, where it runs."""
+"""Discovery of Karpenter's NodePools, which show how far this cluster can scale up."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ from mcs.agent.context import AgentContext
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, karpenter_pool
 
-EVERY_S: Final = 10.0
-ABSENT_S: Final = 60.0  # until the next look whether there is a Karpenter
+POLL_S: Final = 10.0
+# The polling interval while Karpenter is not installed or its NodePools cannot be listed.
+ABSENT_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
 
 class KarpenterReader:
-    """Gives the observer a cluster's NodePools: a few objects, read every few seconds."""
+    """A poller that passes this cluster's Karpenter NodePools to the observer."""
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -24,20 +25,23 @@ class KarpenterReader:
         self._capacity = context.observer.capacity
 
     async def run(self) -> None:
-        """Read them until cancelled."""
+        """Poll the NodePools until cancelled."""
         while True:
             await self._clock.sleep(await self._read())
 
     async def _read(self) -> float:
-        """Read them once; returns the seconds until the next time."""
+        """List the NodePools once, and return the seconds until the next poll."""
         try:
             listed = await self._cluster.list(KARPENTER_POOLS)
-        except (NotFound, Forbidden):  # no such kind, or an administrator withheld the right
+        # The CRD is not installed, or an administrator has not granted the permission.
+        except (NotFound, Forbidden):
             self._capacity.set_autoscaling_pools(())
             return ABSENT_S
         except ClusterError as error:
-            _logger.warning("Karpenter's NodePools: %s; retrying in %.0f s", error, EVERY_S)
-            return EVERY_S
-        found = (karpenter_pool(item) for item in listed.items)
-        self._capacity.set_autoscaling_pools([pool for pool in found if pool is not None])
-        return EVERY_S
+            _logger.warning(
+                "cannot list Karpenter's NodePools: %s; retrying in %.0f s", error, POLL_S
+            )
+            return POLL_S
+        pools = (karpenter_pool(item) for item in listed.items)
+        self._capacity.set_autoscaling_pools([pool for pool in pools if pool is not None])
+        return POLL_S

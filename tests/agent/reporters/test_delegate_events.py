@@ -2,7 +2,12 @@
 
 import contextlib
 
-from mcs.agent.reporters.delegate_events import BATCH_S, MAX_REASONS, MAX_TEXTS, DelegateEvents
+from mcs.agent.reporters.delegate_events import (
+    BATCH_S,
+    MAX_MESSAGES_PER_REASON,
+    MAX_REASONS,
+    DelegateEventReporter,
+)
 from mcs.events.observations import DelegateObserved, DelegateReported
 from mcs.kubernetes.kinds import EVENTS
 from tests.agent.observer.test_observer import TO_C1, Target
@@ -16,7 +21,7 @@ class Reported(Target):
 
     def __init__(self):
         super().__init__()
-        self.events = DelegateEvents(self)
+        self.events = DelegateEventReporter(self)
 
     @contextlib.asynccontextmanager
     async def watching(self):
@@ -100,7 +105,7 @@ async def test_many_different_messages_count_as_repetitions():
             await target.event(pod, "Unhealthy", type="Warning", message=str(number))
         await target.settled()
 
-    assert len(target.reasons()) == MAX_TEXTS + 2  # and the 16th and 32nd
+    assert len(target.reasons()) == MAX_MESSAGES_PER_REASON + 2  # and the 16th and 32nd
 
 
 async def test_the_last_events_of_a_delegate_that_is_gone_are_published():
@@ -147,7 +152,7 @@ async def test_a_refusal_is_read_though_kube_scheduler_said_much_with_the_same_r
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1")
         await target.unschedulable("d")
-        for nodes in range(MAX_TEXTS + 1):
+        for nodes in range(MAX_MESSAGES_PER_REASON + 1):
             told = f"0/{nodes} nodes are available"
             await target.event(pod, "FailedScheduling", type="Warning", message=told)
         await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")

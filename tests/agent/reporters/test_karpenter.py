@@ -1,6 +1,6 @@
 """What a cluster can grow by is published; what grew, after the pods that it grew for."""
 
-from mcs.agent.reporters.karpenter import ABSENT_S, EVERY_S, KarpenterReader
+from mcs.agent.reporters.karpenter import ABSENT_S, POLL_S, KarpenterReader
 from mcs.errors import NotFound, Unreachable
 from mcs.events.observations import (
     DelegateObserved,
@@ -94,11 +94,11 @@ async def test_karpenters_pools_are_read_again_and_again():
     karpenter = Karpenter(target)
     async with target.running(), running(karpenter.reader):
         await karpenter.pool(cpu="16")
-        await target.clock.advance(EVERY_S)
+        await target.clock.advance(POLL_S)
         await target.settled()
         assert [each.allocatable["cpu"] for each in pools(target)] == [16_000]
         await target.cluster.delete(KARPENTER_POOLS, "burst")
-        await target.clock.advance(EVERY_S)
+        await target.clock.advance(POLL_S)
         await target.settled()
 
     assert pools(target)[-1] == NodePoolGone(name="burst")
@@ -117,7 +117,7 @@ async def test_without_karpenter_its_objects_are_sought_seldom():
 
     target.cluster.before = fail
     async with target.running(), running(karpenter.reader):
-        await target.clock.advance(ABSENT_S + EVERY_S)
+        await target.clock.advance(ABSENT_S + POLL_S)
         await turns()
 
     assert [later - asked[0] for later in asked] == [0, ABSENT_S]
