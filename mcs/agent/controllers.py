@@ -23,12 +23,12 @@ from mcs.agent.peers.results import ResultResponder
 from mcs.agent.peers.usage import UsageResponder
 from mcs.agent.reporters.delegate_events import DelegateEventReporter
 from mcs.agent.reporters.karpenter import KarpenterReader
-from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
+from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
-from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorization
+from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
-from mcs.agent.virtual_nodes.queue_quotas import QueueQuotas
+from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.agent.webhook.identity import whoami
 from mcs.runtime.endless_tasks import EndlessTasks
@@ -72,15 +72,15 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
     targets, endpoint_of = TargetHeartbeats(context.log), None
     async with EndlessTasks() as tasks:
         if context.servers is not None:
-            authorization = KubeletAuthorization(context.cluster, context.clock)
-            api = KubeletApi(context, authorization, targets.last_seen)
+            authorization = KubeletAuthorizer(context.cluster, context.clock)
+            api = KubeletApi(context, authorization, targets.format_last_seen)
             kubelets = KubeletServers(context.cluster, context.servers, api)
             tasks.create_task(kubelets.run())
-            endpoint_of = kubelets.endpoint
+            endpoint_of = kubelets.ensure_endpoint
         node_controller = VirtualNodeController(context, targets, endpoint_of=endpoint_of)
         tasks.create_task(node_controller.run())
-        tasks.create_task(QueueQuotas(context, targets).run())
-        tasks.create_task(ClusterProfiles(context, targets).run())
+        tasks.create_task(QueueQuotaController(context, targets).run())
+        tasks.create_task(ClusterProfileController(context, targets).run())
 
 
 CONTROLLERS: Final[tuple[tuple[str, Controller], ...]] = (

@@ -74,7 +74,7 @@ class CopyWriter:
         return written.metadata
 
     async def delete(self, key: CopyKey, uid: str = "") -> None:
-        """Delete the copy, unless the target has taken it over or it has another ``uid``.
+        """Delete the copy, unless the target has taken it over or it has another `uid`.
 
         Raises:
             ClusterError: The request failed, or the copy has just changed. Try again.

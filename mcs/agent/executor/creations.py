@@ -115,7 +115,7 @@ class CreateTracker:
         A refused request counts as never sent, unless an earlier request is unanswered or has
         succeeded.
         """
-        if self.state(placement) is Creation.OPEN and placement not in self._unanswered:
+        if self.get_state(placement) is Creation.OPEN and placement not in self._unanswered:
             self._states.pop(placement, None)
 
     def forget(self, placement: str) -> None:

@@ -1,1 +1,1 @@
-"""Virtual nodes: one Node in a source cluster for each target, as virtual-kubelet's."""
+"""Virtual nodes, which represent each target as a Node in the source, as virtual-kubelet does."""

@@ -1,4 +1,4 @@
-"""Shows the federation's targets as ClusterProfiles, for other tools."""
+"""ClusterProfile objects that list the federation's targets for other multi-cluster tools."""
 
 from __future__ import annotations
 
@@ -19,13 +19,18 @@ from mcs.kubernetes.objects.cluster_profiles import (
 )
 from mcs.runtime.timestamps import meta_time
 
-EVERY_S: Final = 60.0  # what is free changes all the time
+# The update interval. Free capacity changes constantly, so writing each change would cost too much.
+UPDATE_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
 
-class ClusterProfiles:
-    """Writes them once a minute. The caller runs ``targets``."""
+class ClusterProfileController:
+    """A controller that writes a ClusterProfile for each target once a minute.
+
+    It is active only if the agent's namespace has the cluster set label. The caller must run
+    `targets`.
+    """
 
     def __init__(self, context: AgentContext, targets: TargetHeartbeats) -> None:
         self._cluster = context.cluster
@@ -34,11 +39,12 @@ class ClusterProfiles:
         self._namespace = context.settings.lease.namespace
         self._namespaces = context.namespaces
         self._targets = targets
-        self._since: dict[tuple[str, bool], str] = {}  # by name, and whether it is lost
+        # The transition time of each health condition, by cluster name and whether it is lost.
+        self._since: dict[tuple[str, bool], str] = {}
         self._written: dict[str, Json] = {}
 
     async def run(self) -> None:
-        """Keep them up to date, until cancelled."""
+        """Keep the ClusterProfiles up to date until cancelled."""
         await self._targets.caught_up.wait()
         await self._cluster_status.caught_up.wait()
         await self._namespaces.synced.wait()
@@ -48,24 +54,24 @@ class ClusterProfiles:
                 try:
                     await self._update()
                 except (Forbidden, NotFound) as error:
-                    _logger.debug("no ClusterProfiles: %s", error)
+                    _logger.debug("ClusterProfiles are not installed or not permitted: %s", error)
                 except ClusterError as error:
-                    _logger.warning("ClusterProfiles are not updated: %s", error)
-            await self._clock.sleep(EVERY_S)
+                    _logger.warning("cannot update ClusterProfiles: %s", error)
+            await self._clock.sleep(UPDATE_INTERVAL_S)
 
     async def _update(self) -> None:
         namespace = self._namespace
         listed = await self._cluster.list(PROFILES, labels=f"{MANAGER}={MCS}", namespace=namespace)
-        shown = {item.metadata.name for item in listed.items}
-        beats = self._targets.present(self._cluster_status.removed)
-        for name in sorted(shown - beats.keys()):
+        existing = {item.metadata.name for item in listed.items}
+        heartbeats = self._targets.get_current_targets(self._cluster_status.removed)
+        for name in sorted(existing - heartbeats.keys()):
             await self._cluster.delete(PROFILES, name, namespace=namespace)
-        for name, beat in beats.items():
+        for name, heartbeat in heartbeats.items():
             lost = name in self._cluster_status.lost
             self._since.pop((name, not lost), None)
             since = self._since.setdefault((name, lost), meta_time(self._clock.now()))
-            status = profile_status(name, beat, lost=lost, since=since)
-            if name not in shown:
+            status = profile_status(name, heartbeat, lost=lost, since=since)
+            if name not in existing:
                 try:
                     await self._cluster.create(PROFILES, profile(name), namespace=namespace)
                 except AlreadyExists:

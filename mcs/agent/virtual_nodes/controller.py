@@ -1,13 +1,13 @@
-"""Keeps one virtual Node in the source cluster for each target.
+"""The controller that maintains one virtual node in the source for each target.
 
-A target's node is created with its first heartbeat. It is deleted some seconds after an operator
-removed the target, once no proxy is bound to it; nothing else deletes it. If a proxy is bound to it
-after that, the node is created again until the proxy is gone: the pod garbage collector deletes the
-pods of a missing node after 40 s (kube-controller-manager, pkg/controller/podgc).
+A node is created at the target's first heartbeat. It is deleted only after an operator has removed
+the target and no proxy is bound to it. If a proxy is bound to it later still, the node is recreated
+until that proxy is gone. Otherwise the pod garbage collector would delete the proxy after 40
+seconds (kube-controller-manager, pkg/controller/podgc).
 
-A node is NotReady only while its target is lost according to the log, and never if the target is
-this cluster itself. An agent that cannot reach NATS keeps the last known state, so an outage of
-NATS evicts no pod.
+A node is NotReady only while the log shows its target as lost or removed. The node for this cluster
+itself is never marked as lost. An agent that cannot reach NATS keeps the last known state, so an
+outage of NATS evicts no pod.
 """
 
 from __future__ import annotations
@@ -31,20 +31,25 @@ from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.timestamps import meta_time, timestamp
 from mcs.runtime.workqueue import WorkQueue
 
-RENEW_S: Final = 10.0  # as kubelets do; a lease lasts 40 s
+# The renewal interval of a node's Lease, as in the kubelet. The Lease lasts 40 seconds.
+RENEW_S: Final = 10.0
 WORKERS: Final = 4
-RETRY_S: Final = 1.0  # before retrying a node that changed meanwhile
-STAY_S: Final = 3.0  # before a removed target's node is deleted: a binding may be in flight
+# The retry delay after a conflicting change to a node.
+RETRY_S: Final = 1.0
+# The delay before the node of a removed target is deleted, because a binding may be in flight.
+STAY_S: Final = 3.0
 
 _logger = logging.getLogger(__name__)
 
 
 class VirtualNodeController:
-    """Reconciles the virtual nodes of this source. The agent runs ``cluster_status``,
-    ``nodes`` and ``pods``; create the controller before they run, so that it misses no event.
+    """The controller that creates, updates and deletes the virtual nodes of a source.
 
-    ``ready`` is set once the controller may write. ``endpoint_of`` gives a virtual node's address,
-    if it has one.
+    Create it before the agent starts the log readers and informers, so that it misses no event.
+    `endpoint_of` returns the address of a node's kubelet API, if the agent serves that API.
+
+    Attributes:
+        ready: Set once the controller has read the log and listed nodes and pods, and may write.
     """
 
     def __init__(
@@ -67,19 +72,23 @@ class VirtualNodeController:
         self._endpoint_of = endpoint_of
         self._queue = WorkQueue(self._reconcile, clock, name="virtual nodes", workers=WORKERS)
         self._kubelet = VirtualKubelet(context)
-        self._removed_s: dict[str, float] = {}  # since when each target is removed (monotonic)
-        self._declared = set[str]()  # nodes (uids) that this process has given their features
-        self._version = ""  # of this cluster's API server, once it is known
+        # The monotonic time at which this process first handled each target's removal.
+        self._removed_s: dict[str, float] = {}
+        # The uids of the nodes whose features this process has declared. Some API servers drop that
+        # field, so it is written only once.
+        self._declared = set[str]()
+        # The version of this cluster's API server, cached after the first request.
+        self._version = ""
         self._targets.subscribe(self._queue.add)
         context.cluster_status.subscribe(self._queue.add)
         context.nodes.add_event_handler(self._on_node)
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Read the log, then reconcile, until cancelled.
+        """Catch up with the log, then reconcile virtual nodes until cancelled.
 
-        Raises (in an exception group):
-            LogLost: the log is not the one that was known.
+        Raises:
+            LogLost: The log was replaced or has lost messages. It is wrapped in an exception group.
         """
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._targets.run())
@@ -92,7 +101,7 @@ class VirtualNodeController:
                 await synced.wait()
             for cluster in self._cluster_status.known.values():
                 self._targets.restate(cluster)
-            for target in self._targets.names():
+            for target in self._targets.list_names():
                 self._queue.add(target)
             self.ready.set()
             tasks.create_task(self._queue.run())
@@ -123,15 +132,17 @@ class VirtualNodeController:
             if target in self._cluster_status.removed:
                 return await self._remove(target, node)
         except (Conflict, NotFound) as error:
-            _logger.info("virtual node of %s changed meanwhile, retrying: %s", target, error)
+            _logger.info(
+                "conflict while updating the virtual node of %s, retrying: %s", target, error
+            )
             return RETRY_S
         return None
 
     def _is_target(self, target: str) -> bool:
-        """Whether there should be a node: the target sent a heartbeat since it was removed."""
+        """Return whether the cluster has sent a heartbeat as a target since its last removal."""
         removal = self._cluster_status.removed.get(target)
         since = removal.based_on if removal else 0
-        return self._targets.heartbeat(target, since=since) is not None
+        return self._targets.get_heartbeat(target, since=since) is not None
 
     async def _update(self, target: str, node: Node | None) -> float | None:
         """Create or patch a target's node."""
@@ -141,19 +152,21 @@ class VirtualNodeController:
             node = await self._create(target)
             if node is None:
                 return RENEW_S
-        elif patch := virtual_nodes.node_patch(node, target, self._keys, self._labels_of(target)):
+        elif patch := virtual_nodes.node_patch(
+            node, target, self._keys, self._get_cluster_labels(target)
+        ):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
             _logger.debug("patched node %s", node.metadata.name)
         await self._update_status(node, lost=lost)
         return None
 
-    def _labels_of(self, target: str) -> dict[str, str]:
-        """Return the cluster labels that a target's node records, which only our own node does."""
+    def _get_cluster_labels(self, target: str) -> dict[str, str]:
+        """Return the cluster labels to record on a node. Only this cluster's own node has them."""
         return self._cluster_labels if target == self._name else {}
 
     async def _create(self, target: str) -> Node | None:
-        """Create the node and its lease; None if a real node has its name."""
-        manifest = virtual_nodes.node_manifest(target, self._keys, self._labels_of(target))
+        """Create a target's node and its Lease. Return None if a real node has that name."""
+        manifest = virtual_nodes.node_manifest(target, self._keys, self._get_cluster_labels(target))
         try:
             node = await self._cluster.create(NODES, manifest)
             _logger.debug("created node %s for target %s", node.metadata.name, target)
@@ -170,7 +183,7 @@ class VirtualNodeController:
         return node
 
     async def _update_status(self, node: Node, *, lost: bool) -> None:
-        """Patch the status if it differs."""
+        """Patch the status of a virtual node if it differs from the desired status."""
         at, name = meta_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
         endpoint = await self._endpoint_of(name) if self._endpoint_of is not None else None
@@ -190,7 +203,7 @@ class VirtualNodeController:
             _logger.debug("patched the status of node %s (target lost: %s)", name, lost)
 
     async def _remove(self, target: str, node: Node | None) -> float | None:
-        """Delete a removed target's node once no proxy is bound to it; before, it is NotReady."""
+        """Delete a removed target's node, or mark it NotReady while proxies are bound to it."""
         bound = any(p.spec.node_name == virtual_node(target) for p in self._pods.proxies.values())
         if node is None and bound:
             node = await self._create(target)
@@ -210,7 +223,7 @@ class VirtualNodeController:
         return None
 
     async def _renew_leases(self) -> None:
-        """Renew the leases of all virtual nodes, until cancelled. No ClusterError stops it."""
+        """Renew the Leases of all virtual nodes until cancelled. Failures are only logged."""
         while True:
             nodes = list(self._nodes.virtual.values())
             await asyncio.gather(*(self._try_to_renew_lease(node) for node in nodes))
@@ -221,8 +234,8 @@ class VirtualNodeController:
             async with asyncio.timeout(RENEW_S):
                 await self._renew_lease(node)
         except (ClusterError, TimeoutError) as error:
-            reason = str(error) or "no answer"
-            _logger.warning("lease of node %s is not renewed: %s", node.metadata.name, reason)
+            reason = str(error) or "timed out"
+            _logger.warning("cannot renew the Lease of node %s: %s", node.metadata.name, reason)
 
     async def _renew_lease(self, node: Node) -> None:
         name, at = node.metadata.name, timestamp(self._clock.now())

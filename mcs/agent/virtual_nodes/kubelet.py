@@ -1,7 +1,7 @@
-"""Acts as the kubelet of virtual nodes for pods of others (``mcs.kubernetes.pods.foreign_pods``).
+"""A minimal kubelet for other pods on virtual nodes, such as those of DaemonSets.
 
-Each pod costs a binding, a status and a deletion. Once it is shown as running, it costs nothing
-until it changes.
+See `mcs.kubernetes.pods.foreign_pods` for the rules. Each pod takes one binding, one status update
+and one deletion. A pod that is shown as running causes no requests until it changes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ _logger = logging.getLogger(__name__)
 
 
 class VirtualKubelet:
-    """Create it before the informers run, so that it misses no event."""
+    """A controller that acts as the kubelet for pods on virtual nodes that are not proxies.
+
+    Create it before the informers start, so that it misses no event.
+    """
 
     def __init__(self, context: AgentContext) -> None:
         self._cluster = context.cluster
@@ -41,7 +44,7 @@ class VirtualKubelet:
         context.pods.add_event_handler(self._on_pod)
 
     async def run(self) -> None:
-        """Reconcile pods, until cancelled."""
+        """Reconcile the foreign pods on virtual nodes until cancelled."""
         await self._queue.run()
 
     def _on_node(self, before: Node | None, after: Node | None) -> None:
@@ -59,17 +62,19 @@ class VirtualKubelet:
         if pod is None or node_of(pod) not in self._nodes.virtual:
             return None
         try:
-            if not pod.spec.containers:  # the informer had kept only what it uses
+            # The informer stripped this pod before it knew that the node is virtual.
+            if not pod.spec.containers:
                 pod = await self._cluster.get(
                     PODS, pod.metadata.name, namespace=pod.metadata.namespace
                 )
             if step := foreign_pods.next_step(pod):
-                await self._act(step, pod)
+                await self._perform_step(step, pod)
         except (NotFound, Conflict):
-            return None  # it is gone or bound: an event follows
+            # The pod is gone or already bound. A watch event will follow.
+            return None
         return None
 
-    async def _act(self, step: Step, pod: Pod) -> None:
+    async def _perform_step(self, step: Step, pod: Pod) -> None:
         meta, node = pod.metadata, node_of(pod)
         match step:
             case Step.BIND:

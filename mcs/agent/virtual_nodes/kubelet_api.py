@@ -1,6 +1,6 @@
-"""Answers what API servers ask the kubelets of virtual nodes: logs, exec, attach, port-forward.
+"""The kubelet API of virtual nodes: logs, exec, attach, port-forward and metrics.
 
-The pod runs in another cluster, whose agent opens the same request at its own API server.
+A request about a pod is forwarded to the agent of its target, which sends it to its own API server.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.agent.peers.usage import fetch_usage
-from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorization
+from mcs.agent.virtual_nodes.kubelet_authorization import KubeletAuthorizer
 from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes import kubelet_api
@@ -22,19 +22,20 @@ from mcs.kubernetes.nodes.resource_metrics import exposition
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.ports import Exchange, HttpRequest
 
-_NO_MACHINE: Final = {"/metrics", "/metrics/cadvisor", "/metrics/probes"}
-"""Metrics of a kubelet and its machine. Prometheus raises an alert if it does not get them."""
+_EMPTY_METRICS_PATHS: Final = {"/metrics", "/metrics/cadvisor", "/metrics/probes"}
+"""Metrics paths that get an empty response, because Prometheus alerts if a scrape fails."""
 
 
 class KubeletApi:
-    """The API of all virtual nodes in this cluster. ``last_seen`` says when a target's last
-    heartbeat came, for people.
+    """The request handler for the kubelet API of all virtual nodes in this cluster.
+
+    `last_seen` returns the time of a target's last heartbeat, for use in error messages.
     """
 
     def __init__(
         self,
         context: AgentContext,
-        authorization: KubeletAuthorization,
+        authorization: KubeletAuthorizer,
         last_seen: Callable[[str], str],
     ) -> None:
         self._authorization = authorization
@@ -43,65 +44,67 @@ class KubeletApi:
         self._streams = context.streams
         self._last_seen = last_seen
 
-    async def answer(
+    async def handle_request(
         self, node: str, request: HttpRequest, certificate: Mapping[str, Any] | None
     ) -> Exchange:
-        """Answer a request to virtual node ``node``; ``certificate`` is the client's."""
-        if refusal := await self._authorization.refusal(node, request, certificate):
+        """Authorize and handle a request to a virtual node, given the client's certificate."""
+        if refusal := await self._authorization.find_denial(node, request, certificate):
             return TextResponse(*refusal)
         if request.target == "/healthz":
             return TextResponse(200, "ok")
-        if request.target in _NO_MACHINE:
+        if request.target in _EMPTY_METRICS_PATHS:
             return TextResponse(200, "")
         target = node.removeprefix(VIRTUAL_NODE_PREFIX)
         if request.target == "/metrics/resource":
-            return await self._usage(node, target)
-        asked = kubelet_api.parse(request.method, request.target, request.headers)
-        if asked is None:
+            return await self._serve_usage(node, target)
+        pod_request = kubelet_api.parse(request.method, request.target, request.headers)
+        if pod_request is None:
             return TextResponse(404, "404 page not found")
-        pod = self._pod(node, asked)
+        pod = self._find_proxy(node, pod_request)
         if pod is None:
-            return TextResponse(400, f'pod "{asked.pod}" has no containers: nothing runs on {node}')
-        return await self._ask(target, pod, asked)
+            return TextResponse(
+                400, f'pod "{pod_request.pod}" has no containers on virtual node {node}'
+            )
+        return await self._open_stream(target, pod, pod_request)
 
-    async def _usage(self, node: str, target: str) -> Exchange:
-        """What the pods of a virtual node use."""
+    async def _serve_usage(self, node: str, target: str) -> Exchange:
+        """Return the resource metrics of the pods on a virtual node, in Prometheus format."""
         try:
-            found = await fetch_usage(self._sealed, target)
+            usage = await fetch_usage(self._sealed, target)
         except Unavailable as error:
-            return self._failed(target, error)
-        proxies = ((uid, self._pods.proxies.get(uid)) for uid in found)
+            return self._build_error(target, error)
+        proxies = ((uid, self._pods.proxies.get(uid)) for uid in usage)
         used = {
-            (pod.metadata.namespace, pod.metadata.name): found[uid]
+            (pod.metadata.namespace, pod.metadata.name): usage[uid]
             for uid, pod in proxies
             if pod is not None and pod.spec.node_name == node
         }
         return TextResponse(200, exposition(used))
 
-    def _pod(self, node: str, asked: PodRequest) -> Pod | None:
-        wanted = asked.namespace, asked.pod, node
+    def _find_proxy(self, node: str, pod_request: PodRequest) -> Pod | None:
+        wanted = pod_request.namespace, pod_request.pod, node
         for pod in self._pods.proxies.values():
             if (pod.metadata.namespace, pod.metadata.name, pod.spec.node_name) == wanted:
                 return pod
         return None
 
-    async def _ask(self, target: str, pod: Pod, asked: PodRequest) -> Exchange:
-        question = msgspec.msgpack.encode(PodStreamRequest(pod.metadata.uid, asked))
+    async def _open_stream(self, target: str, pod: Pod, pod_request: PodRequest) -> Exchange:
+        payload = msgspec.msgpack.encode(PodStreamRequest(pod.metadata.uid, pod_request))
         try:
-            return await self._streams.open(target, question)
+            return await self._streams.open(target, payload)
         except Unavailable as error:
-            return self._failed(target, error)
+            return self._build_error(target, error)
 
-    def _failed(self, target: str, error: Unavailable) -> Exchange:
-        """The answer while a target cannot be asked, or refuses."""
+    def _build_error(self, target: str, error: Unavailable) -> Exchange:
+        """Return the error response for a target that is unreachable or refuses the request."""
         match error:
             case Refused():
                 text = str(error)
             case NoAnswer():
                 text = (
-                    f"cluster {target}, where the pod runs, does not answer; its last heartbeat "
-                    f"came at {self._last_seen(target) or 'an unknown time'}"
+                    f"cluster {target}, where the pod runs, does not respond. Its last heartbeat "
+                    f"was at {self._last_seen(target) or 'an unknown time'}"
                 )
             case _:
-                text = f"the agent of this cluster does not reach NATS: {error}"
+                text = f"the agent of this cluster cannot reach NATS: {error}"
         return TextResponse(500, text)

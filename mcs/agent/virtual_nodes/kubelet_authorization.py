@@ -1,7 +1,7 @@
-"""Who may use a virtual node's port: those who may use a kubelet's.
+"""Authentication and authorization for the kubelet API of virtual nodes, as a kubelet does it.
 
-API servers come with a client certificate, others with a bearer token. The cluster's API server
-says who a token belongs to, and what a user may do.
+API servers authenticate with a client certificate, and other clients with a bearer token. The
+agent validates a token with a TokenReview, and checks access with a SubjectAccessReview.
 """
 
 from __future__ import annotations
@@ -16,8 +16,9 @@ from mcs.kubernetes.kinds import Camel, Kind, Object, UserInfo
 from mcs.kubernetes.nodes.kubelet_api import node_subresource
 from mcs.ports import Clock, Cluster, HttpRequest
 
-REMEMBERED_S: Final = 30.0  # kubelets keep refusals for so long; and at most so many answers
-REMEMBERED: Final = 1024
+# How long the result of a review is cached. Kubelets cache denials for the same time.
+CACHE_TTL_S: Final = 30.0
+MAX_CACHE_ENTRIES: Final = 1024
 _VERBS: Final = {"GET": "get", "POST": "create", "PUT": "update", "DELETE": "delete"}
 
 
@@ -27,7 +28,7 @@ class _TokenStatus(Camel, frozen=True, kw_only=True):
 
 
 class TokenReview(Object, frozen=True, kw_only=True):
-    """``authentication.k8s.io/v1``."""
+    """A TokenReview (`authentication.k8s.io/v1`), which maps a bearer token to a user."""
 
     status: _TokenStatus = _TokenStatus()
 
@@ -37,7 +38,7 @@ class _AccessStatus(Camel, frozen=True, kw_only=True):
 
 
 class SubjectAccessReview(Object, frozen=True, kw_only=True):
-    """``authorization.k8s.io/v1``."""
+    """A SubjectAccessReview (`authorization.k8s.io/v1`), which checks a user's permission."""
 
     status: _AccessStatus = _AccessStatus()
 
@@ -58,51 +59,59 @@ ACCESS_REVIEWS: Final = Kind(
 )
 
 
-class KubeletAuthorization:
-    """Judges requests by the reviews of this cluster's API server."""
+class KubeletAuthorizer:
+    """An authorizer for kubelet API requests that delegates to this cluster's API server."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster
         self._clock = clock
-        self._known: dict[tuple[str, ...], tuple[float, Any]] = {}  # until when, and the answer
+        # The expiry time and the result of each review.
+        self._cache: dict[tuple[str, ...], tuple[float, Any]] = {}
 
-    async def refusal(
+    async def find_denial(
         self, node: str, request: HttpRequest, certificate: Mapping[str, Any] | None
     ) -> tuple[int, str] | None:
-        """The status and text with which to refuse a request to virtual node ``node``; None if it
-        is allowed. ``certificate``: the client's, verified, as Python's ``ssl`` describes it.
+        """Return the HTTP status and text that deny a request, or None if it is allowed.
+
+        Args:
+            node: The name of the virtual node.
+            request: The request to its kubelet API.
+            certificate: The verified client certificate in the format of Python's `ssl` module, if
+                any.
         """
         try:
-            user = _subject(certificate) or await self._bearer(request.header("authorization"))
+            user = _parse_certificate_user(certificate) or await self._authenticate_token(
+                request.header("authorization")
+            )
             if user is None:
                 return 401, "Unauthorized"
             verb = _VERBS.get(request.method, request.method.lower())
             subresource = node_subresource(urlsplit(request.target).path)
-            if await self._allows(user, verb, node, subresource):
+            if await self._is_allowed(user, verb, node, subresource):
                 return None
         except (ClusterError, LeadershipLost) as error:
-            return 500, f"the API server does not say whether this is allowed: {error}"
+            return 500, f"cannot authorize the request with the API server: {error}"
         return 403, (
             f"Forbidden (user={user.username}, verb={verb}, resource=nodes, "
             f"subresource(s)=[{subresource}])"
         )
 
-    async def _bearer(self, header: str) -> UserInfo | None:
+    async def _authenticate_token(self, header: str) -> UserInfo | None:
         scheme, _, token = header.partition(" ")
         if scheme.lower() != "bearer" or not token:
             return None
         key = ("token", hashlib.sha256(token.encode()).hexdigest())
-        if (known := self._recall(key)) is None:
+        if (status := self._get_cached(key)) is None:
             review = await self._cluster.create(
                 TOKEN_REVIEWS,
                 {"apiVersion": TOKEN_REVIEWS.api, "kind": "TokenReview", "spec": {"token": token}},
             )
-            known = self._remember(key, review.status)
-        return known.user if known.authenticated else None
+            status = self._store(key, review.status)
+        return status.user if status.authenticated else None
 
-    async def _allows(self, user: UserInfo, verb: str, node: str, subresource: str) -> bool:
+    async def _is_allowed(self, user: UserInfo, verb: str, node: str, subresource: str) -> bool:
         key = ("access", user.username, *user.groups, verb, node, subresource)
-        if (known := self._recall(key)) is None:
+        if (status := self._get_cached(key)) is None:
             review = await self._cluster.create(
                 ACCESS_REVIEWS,
                 {
@@ -121,22 +130,22 @@ class KubeletAuthorization:
                     },
                 },
             )
-            known = self._remember(key, review.status)
-        return bool(known.allowed)
+            status = self._store(key, review.status)
+        return bool(status.allowed)
 
-    def _recall(self, key: tuple[str, ...]) -> Any:
-        until_s, answer = self._known.get(key, (0.0, None))
-        return answer if self._clock.monotonic() < until_s else None
+    def _get_cached(self, key: tuple[str, ...]) -> Any:
+        until_s, result = self._cache.get(key, (0.0, None))
+        return result if self._clock.monotonic() < until_s else None
 
-    def _remember(self, key: tuple[str, ...], answer: Any) -> Any:
-        if len(self._known) >= REMEMBERED:
-            self._known.clear()
-        self._known[key] = self._clock.monotonic() + REMEMBERED_S, answer
-        return answer
+    def _store(self, key: tuple[str, ...], result: Any) -> Any:
+        if len(self._cache) >= MAX_CACHE_ENTRIES:
+            self._cache.clear()
+        self._cache[key] = self._clock.monotonic() + CACHE_TTL_S, result
+        return result
 
 
-def _subject(certificate: Mapping[str, Any] | None) -> UserInfo | None:
-    """The user that a client certificate names: common name and organisations."""
+def _parse_certificate_user(certificate: Mapping[str, Any] | None) -> UserInfo | None:
+    """Return the user of a client certificate, with its organizations as the groups."""
     parts = [part for group in (certificate or {}).get("subject", ()) for part in group]
     names = [value for key, value in parts if key == "commonName"]
     if not names:

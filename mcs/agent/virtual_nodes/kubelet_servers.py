@@ -1,4 +1,4 @@
-"""Serves the kubelet's API for each virtual node while this agent leads."""
+"""The HTTPS servers for the kubelet API of the virtual nodes, which run while this agent leads."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _logger = logging.getLogger(__name__)
 
 
 class KubeletServers:
-    """One server for each virtual node, started when its address is first asked for."""
+    """One kubelet API server for each virtual node, started when its address is first needed."""
 
     def __init__(self, cluster: Cluster, servers: NodeServers, api: KubeletApi) -> None:
         self._cluster = cluster
@@ -26,31 +26,40 @@ class KubeletServers:
         self._ports: dict[str, int] = {}
         self._starting = asyncio.Lock()
 
-    async def endpoint(self, node: str) -> Endpoint:
-        """Where API servers reach this virtual node. Raises ClusterError, BadSettings."""
+    async def ensure_endpoint(self, node: str) -> Endpoint:
+        """Return the address of a virtual node's kubelet API, starting its server if necessary.
+
+        Raises:
+            ClusterError: The cluster's client CA cannot be read.
+            BadSettings: The server cannot be started.
+        """
         async with self._starting:
             if node not in self._ports:
-                serving = self._servers.serve(node, self._api.answer, await self._client_ca())
+                serving = self._servers.serve(
+                    node, self._api.handle_request, await self._read_client_ca()
+                )
                 self._ports[node] = await self._stack.enter_async_context(serving)
         return Endpoint(self._servers.address, self._ports[node])
 
     async def run(self) -> None:
-        """Serve, until cancelled."""
+        """Keep the servers running until cancelled, then stop them."""
         try:
             await asyncio.get_running_loop().create_future()
         finally:
             await self._stack.aclose()
 
-    async def _client_ca(self) -> str:
+    async def _read_client_ca(self) -> str:
         try:
-            found = await self._cluster.read(CONFIG_MAPS, AUTHENTICATION, namespace="kube-system")
-        except NotFound:
-            found = {}
-        data = found.get("data")
-        authority = data.get("client-ca-file", "") if isinstance(data, dict) else ""
-        if not authority:
-            _logger.warning(
-                "this cluster does not publish the authority of its clients' certificates: "
-                "kubectl logs and exec work only where API servers come with a token"
+            config_map = await self._cluster.read(
+                CONFIG_MAPS, AUTHENTICATION, namespace="kube-system"
             )
-        return str(authority)
+        except NotFound:
+            config_map = {}
+        data = config_map.get("data")
+        client_ca = data.get("client-ca-file", "") if isinstance(data, dict) else ""
+        if not client_ca:
+            _logger.warning(
+                "this cluster does not publish its client CA: kubectl logs and exec work for "
+                "remote pods only if API servers authenticate to kubelets with a token"
+            )
+        return str(client_ca)

@@ -1,7 +1,7 @@
-"""Keeps the quotas of this cluster's ClusterQueues in step with the federation (Kueue).
+"""Adjustment of the quotas of Kueue's ClusterQueues to the capacity of the federation.
 
-Only queues with the annotation ``quota`` are changed. An agent may do so where ``mcs manifests
-kueue`` was applied; elsewhere it only asks now and then whether it may.
+Only queues with the `quota` annotation are changed. The agent needs the permissions from
+`mcs manifests kueue`. Without them, it only checks occasionally whether they have been granted.
 """
 
 from __future__ import annotations
@@ -25,16 +25,20 @@ from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, quota_patch
 from mcs.ports import Patch
 from mcs.quantities import Resources, add
 
-EVERY_S: Final = 10.0
-ABSENT_S: Final = 60.0  # where Kueue is not installed, or the agent may not change queues
-_REFUSED: Final = (BadQuantity, BadSettings, Conflict, Forbidden, Invalid, NotFound)
-"""What concerns one queue: Kueue refuses less than the queue lends, for one."""
+UPDATE_INTERVAL_S: Final = 10.0
+# The polling interval while Kueue is not installed or the agent has no permission for its queues.
+POLL_WHEN_ABSENT_S: Final = 60.0
+_QUEUE_ERRORS: Final = (BadQuantity, BadSettings, Conflict, Forbidden, Invalid, NotFound)
+"""Errors that affect only one queue, such as a quota below the queue's lending limit."""
 
 _logger = logging.getLogger(__name__)
 
 
-class QueueQuotas:
-    """Looks at the ClusterQueues every ten seconds. Whoever made ``targets`` runs it."""
+class QueueQuotaController:
+    """A controller that sets each annotated ClusterQueue to its share of the targets' capacity.
+
+    The caller must run `targets`.
+    """
 
     def __init__(self, context: AgentContext, targets: TargetHeartbeats) -> None:
         self._cluster = context.cluster
@@ -42,54 +46,59 @@ class QueueQuotas:
         self._clock = context.clock
         self._keys = context.keys
         self._targets = targets
-        self._said = set[str]()
+        self._warned = set[str]()
 
     async def run(self) -> None:
-        """Keep them in step, until cancelled."""
+        """Update the quotas periodically until cancelled."""
         await self._targets.caught_up.wait()
         await self._cluster_status.caught_up.wait()
         while True:
-            pause_s = EVERY_S
+            pause_s = UPDATE_INTERVAL_S
             try:
                 await self._update()
             except (Forbidden, NotFound):
-                pause_s = ABSENT_S
+                pause_s = POLL_WHEN_ABSENT_S
             except ClusterError as error:
-                _logger.warning("quotas of ClusterQueues are not updated: %s", error)
+                _logger.warning("cannot update the quotas of ClusterQueues: %s", error)
             await self._clock.sleep(pause_s)
 
     async def _update(self) -> None:
-        capacity = self._capacity()
+        capacity = self._sum_capacity()
         listed = await self._cluster.list(CLUSTER_QUEUES)
         for item in listed.items if capacity else ():
             if self._keys.quota in (item.metadata.annotations or {}):
                 try:
-                    await self._follow(item.metadata.name, capacity)
-                except _REFUSED as error:
-                    self._warn(f"ClusterQueue {item.metadata.name}: {error}")
+                    await self._update_queue(item.metadata.name, capacity)
+                except _QUEUE_ERRORS as error:
+                    self._warn_once(f"cannot update ClusterQueue {item.metadata.name}: {error}")
 
-    async def _follow(self, name: str, capacity: Resources) -> None:
+    async def _update_queue(self, name: str, capacity: Resources) -> None:
         queue = await self._cluster.read(CLUSTER_QUEUES, name)
         patch = quota_patch(queue, capacity, self._keys)
         if patch is not None:
             await self._cluster.patch(CLUSTER_QUEUES, name, patch, type=Patch.APPLY)
-            _logger.info("ClusterQueue %s: the quota follows the federation", name)
+            _logger.info("adjusted the quota of ClusterQueue %s to the federation", name)
 
-    def _capacity(self) -> Resources:
-        """What the nodes of all targets that are not lost have, and may still get; nothing while an
-        agent that has just begun does not know its own.
+    def _sum_capacity(self) -> Resources:
+        """Return the current plus scale-up capacity of all targets that are not lost.
+
+        The result is empty while a newly started agent has not listed its nodes yet, so that quotas
+        do not
+        shrink temporarily.
         """
         total: Resources = {}
-        for name, beat in self._targets.present(self._cluster_status.removed).items():
+        for name, heartbeat in self._targets.get_current_targets(
+            self._cluster_status.removed
+        ).items():
             if name in self._cluster_status.lost:
                 continue
-            if not beat.allocatable and subjects.CAPACITY not in beat.resyncs:
+            if not heartbeat.allocatable and subjects.CAPACITY not in heartbeat.resyncs:
                 return {}
-            total = add(total, add(beat.allocatable, beat.growth))
+            total = add(total, add(heartbeat.allocatable, heartbeat.growth))
         return total
 
-    def _warn(self, message: str) -> None:
-        """Say it once."""
-        if message not in self._said:
-            self._said.add(message)
+    def _warn_once(self, message: str) -> None:
+        """Log a warning unless the same message was logged before."""
+        if message not in self._warned:
+            self._warned.add(message)
             _logger.warning("%s", message)

@@ -1,8 +1,8 @@
-"""The latest heartbeat of each target, folded from ``mcs.obs.*.cluster``.
+"""The latest heartbeat of each target, folded from the subjects `mcs.obs.*.cluster`.
 
-A cluster whose agent left remains a target: its virtual node stays, so that upgrading an agent
-evicts no pod. A name belongs to the cluster (by uid) that joined under it first, until that one is
-removed; a join by another cluster is probably a wrong kubeconfig.
+A cluster remains a target after its agent has stopped. Its virtual node stays, so upgrading an
+agent evicts no pod. A name belongs to the first cluster (by uid) that joined under it, until that
+cluster is removed. A join by another cluster is probably caused by a wrong kubeconfig.
 """
 
 from __future__ import annotations
@@ -23,15 +23,18 @@ from mcs.ports import EventLog, Stored, Stream
 from mcs.runtime.timestamps import timestamp
 from mcs.settings import TARGET
 
-MAX_EPOCHS: Final = 32  # for each cluster name; a faulty agent can invent uids and epoch numbers
+# The number of epochs to keep for one cluster name. A faulty agent can invent uids and epochs.
+MAX_EPOCHS: Final = 32
 
 Listener = Callable[[str], None]
-"""Called with the name of a cluster that joined or sent a heartbeat. It must not block."""
+"""A callback that gets the name of a cluster that joined or sent a heartbeat. It must not block."""
 
 
 class AgentEpoch(msgspec.Struct):
-    """One epoch of a cluster's agent. If its join is no longer in the log, the uid is unknown and
-    the cluster counts as a target.
+    """One epoch of a cluster's agent, with its last heartbeat.
+
+    If the join was trimmed from the log, the uid is unknown and the cluster is assumed to be a
+    target.
     """
 
     number: int
@@ -41,7 +44,7 @@ class AgentEpoch(msgspec.Struct):
 
 
 class TargetHeartbeats:
-    """The epochs of each cluster's agent, kept up to date by ``run``."""
+    """A log reader that tracks which clusters are targets, and their latest heartbeats."""
 
     def __init__(self, log: EventLog) -> None:
         self._epochs: dict[str, list[AgentEpoch]] = {}
@@ -55,54 +58,61 @@ class TargetHeartbeats:
 
     @property
     def caught_up(self) -> asyncio.Event:
-        """Set once everything that the log held at the start was folded."""
+        """An event that is set once the messages that existed at the start have been read."""
         return self._consumer.caught_up
 
     def subscribe(self, listener: Listener) -> None:
-        """Call ``listener`` for every later join and heartbeat."""
+        """Register a listener for all later joins and heartbeats."""
         self._listeners.append(listener)
 
     async def run(self) -> None:
-        """Read and fold, until cancelled. Raises LogLost, as ``StreamConsumer.run``."""
+        """Read joins and heartbeats from the log until cancelled.
+
+        Raises:
+            LogLost: The log was replaced or has lost messages.
+        """
         await self._consumer.run(self._fold)
 
     def restate(self, cluster: KnownCluster) -> None:
-        """Add what was known of a cluster before the log begins. Call it after ``caught_up``."""
+        """Add a cluster that a compaction carried over. Call this only after `caught_up` is set."""
         epochs = self._epochs.setdefault(cluster.name, [])
-        number = max(cluster.epoch, 1)  # 0: it was removed
-        known = next((epoch for epoch in epochs if epoch.number == number), None)
-        if known is None:
-            known = AgentEpoch(number=number)
-            epochs.insert(0, known)
-        known.uid = cluster.uid
-        known.is_target = TARGET in cluster.roles
-        known.heartbeat = known.heartbeat or ClusterHeartbeat(kubernetes=cluster.kubernetes)
+        # A removed cluster has epoch 0.
+        number = max(cluster.epoch, 1)
+        restated = next((epoch for epoch in epochs if epoch.number == number), None)
+        if restated is None:
+            restated = AgentEpoch(number=number)
+            epochs.insert(0, restated)
+        restated.uid = cluster.uid
+        restated.is_target = TARGET in cluster.roles
+        restated.heartbeat = restated.heartbeat or ClusterHeartbeat(kubernetes=cluster.kubernetes)
 
-    def names(self) -> list[str]:
-        """All clusters in the log."""
+    def list_names(self) -> list[str]:
+        """Return the sorted names of all clusters that appear in the log."""
         return sorted(self._epochs)
 
-    def heartbeat(self, name: str, *, since: int = 0) -> ClusterHeartbeat | None:
-        """The last heartbeat of a target; None if the cluster is no target, or if it sent none in
-        an epoch that began after sequence ``since``.
+    def get_heartbeat(self, name: str, *, since: int = 0) -> ClusterHeartbeat | None:
+        """Return a target's last heartbeat from an epoch that began after sequence `since`.
+
+        The result is None if there is no such heartbeat or the cluster is not a target.
         """
         epochs = [epoch for epoch in self._epochs.get(name, ()) if epoch.number > since]
+        # The first cluster that joined owns the name, so the epochs of other clusters are ignored.
         uid = next((epoch.uid for epoch in epochs if epoch.uid), "")
         own = [epoch for epoch in epochs if epoch.uid in {"", uid}]
         if not own or not own[-1].is_target:
             return None
         return next((epoch.heartbeat for epoch in reversed(own) if epoch.heartbeat), None)
 
-    def present(self, removed: Mapping[str, Removal]) -> dict[str, ClusterHeartbeat]:
-        """The last heartbeat of each target that was not removed since."""
-        beats = {
-            name: self.heartbeat(name, since=removed[name].based_on if name in removed else 0)
-            for name in self.names()
+    def get_current_targets(self, removed: Mapping[str, Removal]) -> dict[str, ClusterHeartbeat]:
+        """Return the last heartbeat of each target that has not been removed since."""
+        heartbeats = {
+            name: self.get_heartbeat(name, since=removed[name].based_on if name in removed else 0)
+            for name in self.list_names()
         }
-        return {name: beat for name, beat in beats.items() if beat is not None}
+        return {name: heartbeat for name, heartbeat in heartbeats.items() if heartbeat is not None}
 
-    def last_seen(self, name: str) -> str:
-        """When the last message of a cluster's agent came (RFC 3339); empty if none did."""
+    def format_last_seen(self, name: str) -> str:
+        """Return the RFC 3339 time of the last message from a cluster's agent, or "" if none."""
         seen_ns = self._seen_ns.get(name)
         return timestamp(seen_ns / 1e9) if seen_ns else ""
 
@@ -113,7 +123,7 @@ class TargetHeartbeats:
                 case ClusterJoined():
                     self._join(frame.cluster, stored.sequence, event)
                 case ClusterHeartbeat():
-                    self._epoch(frame.cluster, frame.epoch).heartbeat = event
+                    self._get_epoch(frame.cluster, frame.epoch).heartbeat = event
                 case _:
                     continue
             for listener in self._listeners:
@@ -121,14 +131,14 @@ class TargetHeartbeats:
 
     def _join(self, name: str, sequence: int, join: ClusterJoined) -> None:
         epochs = self._epochs.setdefault(name, [])
-        # Of each cluster, its first and its two newest epochs are enough.
+        # For each uid, keep the first epoch, which decides who owns the name, and the two newest.
         older = [epoch for epoch in epochs if epoch.uid == join.uid]
         for epoch in older[1:-1]:
             epochs.remove(epoch)
         _append(epochs, AgentEpoch(number=sequence, uid=join.uid, is_target=TARGET in join.roles))
 
-    def _epoch(self, name: str, number: int) -> AgentEpoch:
-        """The epoch with this number; created if its join is not in the log."""
+    def _get_epoch(self, name: str, number: int) -> AgentEpoch:
+        """Return the epoch with this number, creating it if its join is not in the log."""
         epochs = self._epochs.setdefault(name, [])
         for epoch in epochs:
             if epoch.number == number:

@@ -1,7 +1,7 @@
 """Members are shown where an administrator wants an inventory."""
 
 from mcs.agent.virtual_nodes import cluster_profiles
-from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfiles
+from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
@@ -19,7 +19,7 @@ class Source(Member):
     def __init__(self):
         super().__init__(Log(), "c1")
         self.targets = TargetHeartbeats(self.connection)
-        self.profiles = ClusterProfiles(self.context(), self.targets)
+        self.profiles = ClusterProfileController(self.context(), self.targets)
 
     def beat(self, name, free):
         epoch = self.log.join(name, ClusterJoined(id=name, uid=name, roles=("target",)))
@@ -45,7 +45,7 @@ class Source(Member):
 
 
 async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
-    monkeypatch.setattr(cluster_profiles, "EVERY_S", 0.01)
+    monkeypatch.setattr(cluster_profiles, "UPDATE_INTERVAL_S", 0.01)
     source = Source()
     await source.cluster.create(NAMESPACES, {"metadata": {"name": HOME}})
     source.beat("c2", 500)

@@ -12,9 +12,9 @@ from mcs.ports import HttpRequest
 ERRORS = {
     NoAnswer(
         "no reply"
-    ): "cluster c2, where the pod runs, does not answer; its last heartbeat came at 12:00",
+    ): "cluster c2, where the pod runs, does not respond. Its last heartbeat was at 12:00",
     Refused("cluster c2 already serves 512 logs"): "cluster c2 already serves 512 logs",
-    Unavailable("not connected"): "the agent of this cluster does not reach NATS: not connected",
+    Unavailable("not connected"): "the agent of this cluster cannot reach NATS: not connected",
 }
 
 
@@ -24,7 +24,7 @@ class Target:
     def __init__(self, error):
         self.error = error
 
-    async def refusal(self, _node, _request, _certificate):
+    async def find_denial(self, _node, _request, _certificate):
         return None
 
     async def ask(self, *_question):
@@ -42,6 +42,6 @@ async def test_a_target_that_cannot_be_asked_is_an_error(path, error):
     context = SimpleNamespace(pods=pods, sealed=target, streams=target)
     api = KubeletApi(context, target, lambda _: "12:00")
 
-    answer = await api.answer("mcs-c2", HttpRequest("GET", path), None)
+    answer = await api.handle_request("mcs-c2", HttpRequest("GET", path), None)
 
     assert (answer.response.status, (await answer.read()).decode()) == (500, ERRORS[error])

@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.agent.virtual_nodes.kubelet_authorization import (
-    REMEMBERED_S,
-    KubeletAuthorization,
+    CACHE_TTL_S,
+    KubeletAuthorizer,
     SubjectAccessReview,
     TokenReview,
     _AccessStatus,
@@ -40,13 +40,13 @@ class ApiServer:
 
 
 def authorization(server):
-    return KubeletAuthorization(server, VirtualClock())
+    return KubeletAuthorizer(server, VirtualClock())
 
 
 async def test_the_api_server_comes_with_a_certificate():
     server = ApiServer(("apiserver", "get", "proxy"))
 
-    assert await authorization(server).refusal("mcs-c2", LOGS, APISERVER) is None
+    assert await authorization(server).find_denial("mcs-c2", LOGS, APISERVER) is None
     assert server.asked[0]["groups"] == ["masters", "system:authenticated"]
     assert server.asked[0]["resourceAttributes"]["name"] == "mcs-c2"
 
@@ -55,8 +55,10 @@ async def test_others_come_with_a_token():
     server = ApiServer(("prometheus", "get", "metrics"))
     rights = authorization(server)
 
-    assert await rights.refusal("mcs-c2", TOKEN, None) is None
-    refusal = await rights.refusal("mcs-c2", HttpRequest("GET", "/exec/a/b/c", TOKEN.headers), None)
+    assert await rights.find_denial("mcs-c2", TOKEN, None) is None
+    refusal = await rights.find_denial(
+        "mcs-c2", HttpRequest("GET", "/exec/a/b/c", TOKEN.headers), None
+    )
     assert refusal == (
         403,
         "Forbidden (user=prometheus, verb=get, resource=nodes, subresource(s)=[proxy])",
@@ -68,7 +70,7 @@ async def test_who_shows_nothing_gets_nothing():
 
     for headers in ((), (("authorization", "Bearer wrong"),), (("authorization", "Basic t1"),)):
         request = HttpRequest("GET", "/metrics/resource", headers)
-        assert await rights.refusal("mcs-c2", request, None) == (401, "Unauthorized")
+        assert await rights.find_denial("mcs-c2", request, None) == (401, "Unauthorized")
 
 
 async def test_answers_are_remembered_for_a_while():
@@ -77,12 +79,12 @@ async def test_answers_are_remembered_for_a_while():
     server = ApiServer(("prometheus", "get", "metrics"))
     rights = authorization(server)
     for _ in range(3):
-        await rights.refusal("mcs-c2", TOKEN, None)
+        await rights.find_denial("mcs-c2", TOKEN, None)
     assert len(server.asked) == 2
 
     server.allowed.clear()
-    await asyncio.sleep(REMEMBERED_S)
-    assert (await rights.refusal("mcs-c2", TOKEN, None))[0] == 403
+    await asyncio.sleep(CACHE_TTL_S)
+    assert (await rights.find_denial("mcs-c2", TOKEN, None))[0] == 403
 
 
 @pytest.mark.parametrize("error", [Unreachable("connection refused"), LeadershipLost("expired")])
@@ -91,4 +93,4 @@ async def test_nothing_is_allowed_while_the_api_server_is_not_asked(error):
         async def create(self, *_):
             raise error
 
-    assert (await authorization(Silent()).refusal("mcs-c2", LOGS, APISERVER))[0] == 500
+    assert (await authorization(Silent()).find_denial("mcs-c2", LOGS, APISERVER))[0] == 500

@@ -5,7 +5,7 @@ import logging
 import pytest
 
 from mcs.agent.virtual_nodes import queue_quotas
-from mcs.agent.virtual_nodes.queue_quotas import QueueQuotas
+from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import Forbidden
 from mcs.events.decisions import ClusterLost
@@ -21,10 +21,10 @@ class Source(Member):
 
     def __init__(self, monkeypatch):
         super().__init__(Log(), "c1")
-        monkeypatch.setattr(queue_quotas, "EVERY_S", 0.01)
-        monkeypatch.setattr(queue_quotas, "ABSENT_S", 0.01)
+        monkeypatch.setattr(queue_quotas, "UPDATE_INTERVAL_S", 0.01)
+        monkeypatch.setattr(queue_quotas, "POLL_WHEN_ABSENT_S", 0.01)
         self.targets = TargetHeartbeats(self.connection)
-        self.quotas = QueueQuotas(self.context(cluster=self), self.targets)
+        self.quotas = QueueQuotaController(self.context(cluster=self), self.targets)
         self.refused, self.applied = False, 0
         self.fixed = set()  # queues that Kueue lets nobody change
 
@@ -112,8 +112,8 @@ async def test_a_queue_that_cannot_follow_keeps_no_other_from_it(source, caplog)
         await eventually(lambda: _has(source, "plain", "4"))
         await settled()
     [lends, odd] = [each.message for each in caplog.records]
-    assert lends.startswith("ClusterQueue lends: lendingLimit must be")
-    assert odd.startswith("ClusterQueue odd: '1e99' is out of range")
+    assert lends.startswith("cannot update ClusterQueue lends: lendingLimit must be")
+    assert odd.startswith("cannot update ClusterQueue odd: '1e99' is out of range")
 
 
 async def test_no_queue_shrinks_while_an_agent_that_begins_lists_its_nodes(source):

@@ -32,11 +32,11 @@ async def test_a_cluster_is_a_target_from_its_first_heartbeat():
     world = World()
     epoch = world.join()
     async with world.read() as targets:
-        assert targets.heartbeat("c2") is None
+        assert targets.get_heartbeat("c2") is None
 
         world.beat(epoch, 3)
-        await eventually(lambda: targets.heartbeat("c2"))
-        assert targets.heartbeat("c2").nodes == 3
+        await eventually(lambda: targets.get_heartbeat("c2"))
+        assert targets.get_heartbeat("c2").nodes == 3
         assert world.calls == ["c2", "c2"]
 
 
@@ -46,16 +46,16 @@ async def test_a_new_epoch_keeps_the_last_heartbeat_until_its_own_first_one():
     second = world.join()
     world.log.observe("c2", "cluster", ClusterLeft(), epoch=second)
     async with world.read() as targets:
-        assert targets.heartbeat("c2").nodes == 3
+        assert targets.get_heartbeat("c2").nodes == 3
         world.beat(second, 4)
-        await eventually(lambda: targets.heartbeat("c2").nodes == 4)
+        await eventually(lambda: targets.get_heartbeat("c2").nodes == 4)
 
 
 async def test_a_cluster_with_only_the_source_role_is_no_target():
     world = World()
     world.beat(world.join(roles=("source",)), 3)
     async with world.read() as targets:
-        assert targets.heartbeat("c2") is None
+        assert targets.get_heartbeat("c2") is None
 
 
 async def test_a_name_belongs_to_the_first_cluster_that_joined_until_its_removal():
@@ -65,8 +65,8 @@ async def test_a_name_belongs_to_the_first_cluster_that_joined_until_its_removal
     stranger = world.join(uid="other")
     world.beat(stranger, 99)
     async with world.read() as targets:
-        assert targets.heartbeat("c2").nodes == 3
-        assert targets.heartbeat("c2", since=removed).nodes == 99
+        assert targets.get_heartbeat("c2").nodes == 3
+        assert targets.get_heartbeat("c2", since=removed).nodes == 99
 
 
 async def test_a_removed_cluster_is_no_target_until_it_joins_again():
@@ -74,14 +74,14 @@ async def test_a_removed_cluster_is_no_target_until_it_joins_again():
     epoch = world.join()
     world.beat(epoch, 3)
     async with world.read() as targets:
-        assert targets.heartbeat("c2", since=epoch) is None
+        assert targets.get_heartbeat("c2", since=epoch) is None
 
 
 async def test_a_cluster_whose_join_was_trimmed_is_a_target():
     world = World()
     world.beat(1, 3)
     async with world.read() as targets:
-        assert targets.heartbeat("c2").nodes == 3
+        assert targets.get_heartbeat("c2").nodes == 3
 
 
 async def test_many_joins_cost_no_memory():
@@ -89,7 +89,7 @@ async def test_many_joins_cost_no_memory():
     for nodes in range(20):
         world.beat(world.join(), nodes)
     async with world.read() as targets:
-        assert targets.heartbeat("c2").nodes == 19
+        assert targets.get_heartbeat("c2").nodes == 19
         assert len(targets._epochs["c2"]) <= 3
 
 
@@ -100,5 +100,5 @@ async def test_invented_uids_and_epochs_take_limited_memory():
         world.join(uid=f"invented-{number}")
         world.beat(world.join("c3"), 1, name="c4")
     async with world.read() as targets:
-        assert targets.heartbeat("c2").nodes == 7
+        assert targets.get_heartbeat("c2").nodes == 7
         assert max(map(len, targets._epochs.values())) <= 32
