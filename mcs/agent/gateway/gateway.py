@@ -72,7 +72,7 @@ UNSUPPORTED_SERVICE: Final = "the gateway supports neither headless Services nor
 _logger = logging.getLogger(__name__)
 
 
-class Route(NamedTuple):
+class GatewayRoute(NamedTuple):
     """The path from this cluster to the remote pods of one namespace in one target."""
 
     namespace: str
@@ -97,10 +97,10 @@ class _RemotePod:
         self.turn = 0
 
     @property
-    def route(self) -> Route:
+    def route(self) -> GatewayRoute:
         """The route that leads to this pod."""
         node = self.pod.spec.node_name or ""
-        return Route(self.pod.metadata.namespace, node.removeprefix(VIRTUAL_NODE_PREFIX))
+        return GatewayRoute(self.pod.metadata.namespace, node.removeprefix(VIRTUAL_NODE_PREFIX))
 
 
 class ServiceGateway:
@@ -128,7 +128,7 @@ class ServiceGateway:
         # The remote pods by namespace and uid.
         self._pods: defaultdict[str, dict[str, _RemotePod]] = defaultdict(dict)
         # The result of each route's last probe: the error message, or "" if the route works.
-        self._route_errors: dict[Route, str] = {}
+        self._route_errors: dict[GatewayRoute, str] = {}
         self._listening: dict[ServiceKey, _Listeners] = {}
         # The ports in the EndpointSlices of a previous agent. Nodes may still send traffic for
         # those Services there, so other Services must not get these ports.
@@ -172,7 +172,7 @@ class ServiceGateway:
     def get_unready_condition(self, proxy: Pod, target: str) -> Condition | None:
         """Return a false `Ready` condition if a Service cannot reach a remote pod, else None."""
         namespace = proxy.metadata.namespace
-        reason = self._route_errors.get(Route(namespace, target))
+        reason = self._route_errors.get(GatewayRoute(namespace, target))
         for name in self._services.selecting(proxy):
             key = ServiceKey(namespace, name)
             ports = self._services.objects[namespace][name].spec.ports or ()
@@ -248,7 +248,7 @@ class ServiceGateway:
             if self._route_errors.get(candidate.route) == "" and is_ready_elsewhere(candidate.pod)
         ]
 
-    async def _probe(self, route: Route) -> float | None:
+    async def _probe(self, route: GatewayRoute) -> float | None:
         """Test a route by opening one connection to one of its pods.
 
         After a failure, the next probe uses another pod, because the cause may be just one node.

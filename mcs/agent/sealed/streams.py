@@ -262,7 +262,7 @@ class _ServerStream:
             # Retrieve the exception, so that asyncio does not log it if no request waits for it.
             task.add_done_callback(lambda task: task.cancelled() or task.exception())
             self._responses[verb, self._last_started[verb]] = task
-            # The client has at most `MAX_AHEAD` requests in flight, so it has this response.
+            # The client has at most `MAX_PIPELINED_READS` in flight, so it has this response.
             self._responses.pop((verb, self._last_started[verb] - MAX_PIPELINED_READS), None)
         if (response := self._responses.get((verb, number))) is None:
             raise Unavailable(f"the response to stream request {number} was already discarded")
