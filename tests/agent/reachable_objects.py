@@ -20,7 +20,7 @@ def measure_reachable(roots, *, excluded):
 
     Returns:
         A Counter. Each key names the nearest attribute of an mcs service, such as
-        ``Executor._left``, so that a failing test shows which structure grows.
+        `Executor._left`, so that a failing test shows which structure grows.
     """
     excluded = (type, ModuleType, CodeType, *excluded)
     sizes, seen = Counter(), {}

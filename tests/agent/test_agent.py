@@ -1,4 +1,4 @@
-"""A whole agent on in-memory twins: standby, leader, clean stop, restart."""
+"""Tests for the lifecycle of an agent: standby, leadership, shutdown and restart."""
 
 import asyncio
 import itertools
@@ -65,7 +65,7 @@ class World(Log):
         return agent
 
     async def leading(self, agent):
-        """The agent's context, once its first resync is complete."""
+        """Wait until the agent's first resync is complete, and return its context."""
 
         def is_leading():
             if agent.context is not None and agent.context.observer.complete.is_set():
@@ -78,7 +78,7 @@ class World(Log):
         return agent.context
 
     async def crash(self, agent):
-        """Like kill -9: the agent publishes nothing more and keeps the Lease."""
+        """Kill the agent, so that it publishes nothing more and does not release the Lease."""
         self.runs[agent].cancel()
         await asyncio.gather(self.runs.pop(agent), return_exceptions=True)
 
@@ -93,13 +93,13 @@ class World(Log):
         return [event for event in self.published("c1", "cluster") if isinstance(event, kind)]
 
     async def beats(self, count=1):
-        """Advance the clock by ``count`` heartbeats."""
+        """Advance the clock by `count` heartbeats."""
         for _ in range(count):
             await self.hand.advance(SETTINGS.heartbeat_s)
 
 
 async def failure(task):
-    """The first of the errors that ended a task."""
+    """Wait for a task to fail, and return its first exception."""
     await asyncio.wait({task}, timeout=BOUND_S)
     error = task.exception()
     while isinstance(error, BaseExceptionGroup):
@@ -165,7 +165,7 @@ async def test_the_first_heartbeat_waits_for_the_first_lists_up_to_a_limit():
         slow.set()
 
 
-async def test_services_run_by_role_while_the_agent_leads():
+async def test_controllers_run_by_role_only_while_the_agent_leads():
     async with World() as world:
         ran = []
 
@@ -236,8 +236,8 @@ async def test_a_stopped_agent_saves_the_log_position_of_its_last_event():
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_an_agent_that_finds_a_loss_saves_its_known_position_for_the_next_one(stream):
-    """Only this agent knows the lost message, and the log has grown to its old length."""
+async def test_an_agent_that_detects_lost_messages_saves_its_log_position(stream):
+    """Only this agent has seen the lost message, and the log regrows to its old length."""
     async with World() as world:
         first = world.agent()
         member = await world.leading(first)
@@ -349,7 +349,7 @@ async def test_an_agent_that_lost_its_lease_leads_again_in_a_new_epoch():
         assert second.publisher.epoch > first.publisher.epoch
 
 
-async def test_a_controller_that_asks_nothing_writes_nothing_once_the_lease_is_lost(caplog):
+async def test_controller_writes_are_fenced_once_the_lease_is_lost(caplog):
     async with World() as world:
         written_s = []
 
@@ -371,7 +371,7 @@ async def test_a_controller_that_asks_nothing_writes_nothing_once_the_lease_is_l
         assert caplog.text.count("is no longer the leader") == 1
 
 
-async def test_decisions_that_come_once_the_lease_is_lost_are_not_carried_out():
+async def test_decisions_after_the_lease_is_lost_are_not_carried_out():
     async with World() as world:
         agent = world.agent(controllers=CONTROLLERS)
         await world.leading(agent)
@@ -400,7 +400,7 @@ async def _hold_renewals(request):
         await asyncio.Event().wait()
 
 
-async def test_a_successor_ends_the_epoch():
+async def test_the_join_of_a_newer_agent_ends_the_epoch():
     async with World() as world:
         agent = world.agent()
         member = await world.leading(agent)
@@ -422,7 +422,7 @@ async def test_the_agent_of_a_removed_cluster_joins_again():
         assert (await world.leading(agent)).publisher.epoch > first.publisher.epoch
 
 
-async def test_a_lost_leadership_in_a_service_does_not_end_the_process():
+async def test_leadership_lost_in_a_controller_does_not_end_the_process():
     async with World() as world:
         troubles = [LeadershipLost("first"), Unreachable("second")]
 
@@ -438,7 +438,7 @@ async def test_a_lost_leadership_in_a_service_does_not_end_the_process():
         assert troubles == []
 
 
-async def test_an_unexpected_error_in_a_service_ends_the_process():
+async def test_an_unexpected_error_in_a_controller_ends_the_process():
     async with World() as world:
 
         async def service(_member):
@@ -449,7 +449,7 @@ async def test_an_unexpected_error_in_a_service_ends_the_process():
         assert isinstance(await failure(world.runs[agent]), ZeroDivisionError)
 
 
-async def test_another_log_ends_the_process():
+async def test_a_replaced_log_ends_the_process():
     async with World() as world:
         agent = world.agent()
         await world.leading(agent)
@@ -461,7 +461,7 @@ async def test_another_log_ends_the_process():
         assert isinstance(await failure(world.runs[agent]), LogLost)
 
 
-async def test_another_log_is_rejected_by_the_next_leader():
+async def test_a_replaced_log_is_rejected_by_the_next_leader():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -476,7 +476,7 @@ async def test_another_log_is_rejected_by_the_next_leader():
     assert world.published("c1", "cluster") == []
 
 
-async def test_the_wrong_cluster_ends_the_process():
+async def test_a_name_that_belongs_to_another_cluster_ends_the_process():
     async with World() as world:
         first = world.agent()
         await world.leading(first)
@@ -486,7 +486,7 @@ async def test_the_wrong_cluster_ends_the_process():
         assert len(world.cluster_events(ClusterJoined)) == 1
 
 
-async def test_a_wrong_kubeconfig_is_reported_before_any_service_starts():
+async def test_a_wrong_kubeconfig_is_reported_before_any_task_starts():
     async with World() as world:
         await world.leading(world.agent())
         elsewhere = MemoryCluster("elsewhere", world.hand)
@@ -526,7 +526,7 @@ async def test_an_agents_crash_deletes_no_delegate_and_loses_none():
     assert [e.placement for e in again if isinstance(e, DelegateObserved)] == ["b.1"]
 
 
-async def test_a_request_for_a_resync_is_answered_with_one():
+async def test_a_resync_request_triggers_a_resync():
     async with World() as world:
         member = await world.leading(world.agent())
         await world.hand.advance(SETTINGS.resync_every_s)

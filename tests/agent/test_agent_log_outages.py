@@ -1,4 +1,4 @@
-"""An agent reports again soon enough after an outage of the log that its cluster is never lost."""
+"""Tests that heartbeats resume quickly after a log outage, so the cluster is not lost."""
 
 import asyncio
 import itertools
@@ -26,7 +26,7 @@ SETTINGS = AgentSettings(cluster="c1", lease=LeaseSettings(namespace="default"),
 
 
 class Federation(Terms):
-    """A scheduler and the agent of cluster c1. Setting ``deposed`` ends the agent's term."""
+    """A scheduler and the agent of cluster c1. Setting `deposed` ends the agent's term."""
 
     async def __aenter__(self):
         self.start("scheduler", policy=Policy(lost_after_s=LOST_AFTER_S))

@@ -248,7 +248,7 @@ def _reject_leases(request):
 
 
 def _assert_flat(before, after, *, leak):
-    """Fail if something holds ``leak`` more references in all later samples than in any before."""
+    """Fail if something holds `leak` more references in all later samples than in any before."""
     growth = functools.reduce(operator.and_, after) - functools.reduce(operator.or_, before)
     leaks = {
         holder: count

@@ -1,4 +1,4 @@
-"""What a cluster says of itself gives it labels."""
+"""Tests for reading cluster labels from ClusterProperty objects."""
 
 import pytest
 
@@ -22,7 +22,9 @@ NO_KIND = NotFound("no such kind", code=404)
         (0, [Invalid("a broken definition", code=422)], {}),
     ],
 )
-async def test_properties_are_labels_where_the_agent_may_read_them(served, failures, labels):
+async def test_cluster_properties_become_labels_if_the_agent_can_read_them(
+    served, failures, labels
+):
     clock = LeapingClock()
     cluster = MemoryCluster("c1", clock)
     stated = {"metadata": {"name": "country"}, "spec": {"value": "de"}}

@@ -1,6 +1,6 @@
-"""The life of a pod on in-memory twins: scheduler, two agents, a kube-scheduler and a kubelet.
+"""Tests for the life of a pod with an in-memory scheduler, two agents and a kubelet.
 
-c1 is the source, c2 the target.
+c1 is the source, and c2 is the target.
 """
 
 import asyncio
@@ -28,7 +28,8 @@ from tests.support.members import KEYS, USER_POD, settled
 from tools.polling import eventually
 
 BOUND_S = 60.0
-AWHILE = "1.5"  # seconds: observed as running even if the machine pauses for one
+# A run time in seconds that is long enough to be observed even on a stalled machine.
+AWHILE = "1.5"
 NODE = virtual_node("c2")
 DELEGATE = "c1-default-a"
 LEASE = LeaseSettings(namespace="kube-system", retry_s=0.05)
@@ -147,7 +148,7 @@ class Federation:
         await eventually(gone)
 
     def log(self):
-        """Tags of the events about placements, in each stream's order."""
+        """Return the tags of all decisions in log order."""
         return [
             event.__struct_config__.tag
             for message in self.broker.streams[Stream.DECISIONS].messages
@@ -184,7 +185,7 @@ async def test_an_agent_with_both_roles_reads_each_subject_once():
 
 
 async def settled_readers(connection):
-    """Whether all of an agent's services have begun to read."""
+    """Return whether all controllers of the agent have started reading the log."""
     before = len(connection.readers)
     await settled()
     return before and len(connection.readers) == before
@@ -203,7 +204,8 @@ async def test_a_pod_runs_in_another_cluster_and_is_released_after_its_deletion(
 
         decided = [tag for tag in world.log() if tag.split(".")[0] in {"pod", "placement", "proxy"}]
         if decided[0] == "pod.deferred":
-            del decided[0]  # it came before its clusters' first resyncs
+            # The pod was created before the first resyncs of the clusters.
+            del decided[0]
         assert decided == ["pod.placed", "placement.withdrawn", "proxy.released"]
 
 

@@ -1,4 +1,4 @@
-"""Changes of a running pod, from one cluster to the other, on in-memory twins."""
+"""Tests for propagating changes between a running proxy and its delegate."""
 
 import itertools
 
@@ -53,7 +53,7 @@ class Changing(Federation):
         return [event for event in events if isinstance(event, DelegateUpdated)]
 
 
-async def test_a_running_pod_gets_what_is_changed_in_its_own_cluster():
+async def test_changes_to_a_running_proxy_reach_its_delegate():
     async with Changing().running() as world:
         await world.runs()
         await world.annotate(world.source, note="1", ready="yes")
@@ -68,7 +68,7 @@ async def test_a_running_pod_gets_what_is_changed_in_its_own_cluster():
         await eventually(replaced)
 
 
-async def test_annotations_of_the_target_come_home_without_an_update():
+async def test_delegate_annotations_are_copied_to_the_proxy_without_an_update_loop():
     async with Changing().running() as world:
         await world.runs()
         await world.annotate(world.target, address="10.0.0.7", note="the target's")

@@ -56,7 +56,7 @@ async def test_the_first_candidate_leads_at_once():
         assert spec.renew_time == "2025-06-15T15:06:40.000000Z"
 
 
-async def test_of_two_candidates_one_leads():
+async def test_exactly_one_of_two_candidates_becomes_leader():
     async with World() as world:
         first, second = world.candidate("first"), world.candidate("second")
         for candidate in first, second:
@@ -137,7 +137,7 @@ async def test_a_leader_paused_beyond_its_lease_loses_leadership():
             await holding
 
 
-async def test_a_lease_created_without_an_answer_is_found_by_the_next_attempt():
+async def test_a_lease_whose_create_response_was_lost_is_acquired_on_retry():
     async with World() as world:
         lost = []
 

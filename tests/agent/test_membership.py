@@ -73,7 +73,7 @@ async def test_the_sequence_of_the_join_is_the_epoch():
     assert epoch.digest == digest(stored.subject, stored.data)
 
 
-async def test_the_first_stored_join_with_an_id_counts_after_a_lost_answer():
+async def test_the_first_stored_copy_of_a_retried_join_defines_the_epoch():
     bench = Bench()
     bench.observe("c2", "capacity")
     fates = [Fate.ANSWER_LOST, Fate.LOST, Fate.ANSWER_LOST, Fate.DELIVERED]

@@ -1,4 +1,4 @@
-"""What an agent says that it waits for: names, and no content of pods."""
+"""Tests that `/debug/placements` shows wait reasons but no pod content."""
 
 import asyncio
 
@@ -13,7 +13,7 @@ from tests.support.members import Log, Member, running
 from tools.polling import eventually
 
 
-def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
+def test_a_standby_reports_that_it_waits_for_the_lease():
     assert (
         what_waits(None)["waits_for"]
         == "the Lease: this replica is a standby, so query the leader instead"
@@ -21,7 +21,7 @@ def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
     assert what_waits(None, "no NATS")["waits_for"] == "no NATS"
 
 
-async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
+async def test_a_starting_agent_reports_waiting_for_the_log_and_then_the_api_server():
     world, pods, log = Federation(), asyncio.Event(), asyncio.Event()
     agent = world.agent(world.target, TARGET)
 
@@ -57,7 +57,7 @@ async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
         await asyncio.gather(working, return_exceptions=True)
 
 
-async def test_a_queue_names_no_secret_that_a_pod_uses():
+async def test_the_debug_endpoint_does_not_reveal_secret_names():
     member, answers = Member(Log(), "c1"), asyncio.Event()
 
     async def hang(_request):

@@ -1,4 +1,4 @@
-"""ConfigMaps and Secrets of one cluster follow its pods into another, both in memory."""
+"""Tests for copying ConfigMaps and Secrets between two in-memory clusters."""
 
 import asyncio
 import base64
@@ -30,14 +30,14 @@ HIDDEN = base64.b64encode(b"what nobody else may see").decode()
 
 
 def env(kind, name, **reference):
-    """A container whose environment is one object."""
+    """Return a pod spec whose container takes its environment from one object."""
     field = "configMapRef" if kind == CONFIG else "secretRef"
     source = {field: {"name": name, **reference}}
     return {"containers": [{"name": "main", "image": "busybox", "envFrom": [source]}]}
 
 
 def sealed(log, name):
-    """The requests of a cluster that has joined."""
+    """Join a cluster to the log, and return its client for encrypted requests."""
     sealing, connection = PlainSealing(name), log.broker.connect()
     log.join(name, ClusterJoined(id=f"join-{name}", uid=name, key=sealing.renew()))
     ids = iter(range(1_000_000))
@@ -81,7 +81,7 @@ class Source(Member):
         await self.cluster.delete(KINDS[kind], name, namespace="default")
 
     async def place(self, spec, *, name="a", target="c2", attempt=1, notes=None, labels=None):
-        """Create an elected pod, and decide that it runs in ``target``; returns the decision."""
+        """Create an elected pod, place it in `target`, and return the decision."""
         notes = {KEYS.elect: "", **(notes or {})}
         metadata = {"name": name, "namespace": "default", "annotations": notes, "labels": labels}
         pod = await self.cluster.create(
@@ -105,7 +105,7 @@ class Source(Member):
 
 
 class Pair:
-    """A source ``c1`` and a target ``c2``."""
+    """A source `c1` and a target `c2`."""
 
     def __init__(self):
         self.log = Log()
@@ -121,7 +121,7 @@ class Pair:
             yield self
 
     async def copy(self, kind, name="app", source="c1"):
-        """The content of the copy, or None."""
+        """Return the content of the copy, or None if it does not exist."""
         copied = copy_name(source, name)
         try:
             return content(await self.target.cluster.read(KINDS[kind], copied, namespace="default"))
@@ -129,7 +129,7 @@ class Pair:
             return None
 
     async def copies(self):
-        """Names of all objects in the target."""
+        """Return the names of all objects of the copied kinds in the target."""
         lists = [await self.target.cluster.list(kind) for kind in KINDS.values()]
         return {item.metadata.name for listed in lists for item in listed.items}
 
@@ -151,7 +151,7 @@ class Pair:
         )
 
     async def rejection(self):
-        """The first rejection that the target reports."""
+        """Wait for the first rejection that the target reports."""
         return (await eventually(lambda: self.target.published(DelegateRejected)))[0]
 
 
@@ -166,7 +166,7 @@ class Pair:
     ],
     ids=["ConfigMap", "empty", "immutable", "registry", "1 MiB"],
 )
-async def test_a_delegate_starts_with_copies_of_what_it_names(kind, fields):
+async def test_a_delegate_starts_with_copies_of_the_objects_it_references(kind, fields):
     async with Pair().running() as pair:
         await pair.source.put(kind, **fields)
         placed = await pair.source.place(env(kind, "app"))
@@ -180,7 +180,7 @@ async def test_a_delegate_starts_with_copies_of_what_it_names(kind, fields):
 
 
 @pytest.mark.parametrize("notes", [{}, {KEYS.clustername: "c2"}])
-async def test_a_claim_is_made_from_the_template_that_a_pod_names_at_home(notes):
+async def test_a_claim_template_is_copied_to_the_target(notes):
     devices = {"requests": [{"name": "gpu", "exactly": {"deviceClassName": "gpu"}}]}
     template = {"spec": {"metadata": {"labels": {"a": "b"}}, "spec": {"devices": devices}}}
     claim = {"name": "gpu", "resourceClaimTemplateName": "app"}
@@ -197,7 +197,7 @@ async def test_a_claim_is_made_from_the_template_that_a_pod_names_at_home(notes)
         assert whole["spec"]["resourceClaims"] == [copied]
 
 
-async def test_copies_follow_their_originals():
+async def test_copies_are_updated_and_deleted_with_their_originals():
     async with Pair().running() as pair:
         await pair.source.put(CONFIG, data={"a": "1", "b": "1"})
         await pair.source.place(env(CONFIG, "app"))
@@ -221,7 +221,7 @@ async def test_copies_follow_their_originals():
         )
 
 
-async def test_a_new_pod_never_sees_older_content_than_at_home():
+async def test_a_new_delegate_never_starts_with_a_stale_copy():
     pair = Pair()
     seen = []
 
@@ -277,7 +277,7 @@ async def test_copies_are_deleted_after_their_last_delegate():
         await eventually(lambda: _equals(pair.copies(), {"app"}))
 
 
-async def test_copies_stay_while_a_delegate_has_a_list_that_cannot_be_read(caplog):
+async def test_copies_are_kept_while_a_delegates_annotation_is_unparsable(caplog):
     async with Pair().running() as pair:
         await pair.source.put(CONFIG, data={"a": "1"})
         first = await pair.source.place(env(CONFIG, "app"))
@@ -333,7 +333,7 @@ async def test_a_pod_starts_without_an_object_only_if_it_is_optional(reference):
         await eventually(lambda: pair.copy(SECRET))
 
 
-async def test_service_account_tokens_stay_at_home():
+async def test_service_account_tokens_are_never_copied():
     async with Pair().running() as pair:
         kind = "kubernetes.io/service-account-token"
         await pair.source.put(SECRET, data={"token": HIDDEN}, type=kind)
@@ -343,7 +343,7 @@ async def test_service_account_tokens_stay_at_home():
         assert await pair.copies() == set()
 
 
-async def test_objects_of_the_target_are_neither_read_nor_changed():
+async def test_a_target_object_with_the_name_of_a_copy_is_not_overwritten():
     async with Pair().running() as pair:
         own = {"metadata": {"name": copy_name("c1", "app")}, "data": {"a": "own"}}
         await pair.target.cluster.create(KINDS[CONFIG], own, namespace="default")
@@ -356,13 +356,13 @@ async def test_objects_of_the_target_are_neither_read_nor_changed():
 
 
 async def own(pair, kind, name, metadata, data):
-    """An object that the target has for itself."""
+    """Create an object that belongs to the target."""
     manifest = {"metadata": {"name": name, **metadata}, "data": data}
     await pair.target.cluster.create(KINDS[kind], manifest, namespace="default")
 
 
 async def data(pair, kind, name):
-    """The data of the copy."""
+    """Return the `data` field of the copy."""
     return ((await pair.copy(kind, name)) or {}).get("data")
 
 
@@ -379,7 +379,7 @@ async def data(pair, kind, name):
         (CONFIG, "ca", {"annotations": {"service.beta.openshift.io/inject-cabundle": "true"}}),
     ],
 )
-async def test_what_each_cluster_has_for_itself_is_that_of_the_target(kind, name, metadata):
+async def test_a_ca_bundle_of_the_target_overrides_the_sources(kind, name, metadata):
     async with Pair().running() as pair:
         await pair.source.put(kind, name, data={"ca": "QQ=="})
         await own(pair, kind, name, metadata, {"ca": "Qg=="})
@@ -395,7 +395,7 @@ async def test_what_each_cluster_has_for_itself_is_that_of_the_target(kind, name
         await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
 
 
-async def test_a_secret_of_the_target_is_only_used_if_its_owner_says_so():
+async def test_a_target_secret_overrides_the_sources_only_with_the_mcs_label():
     async with Pair().running() as pair:
         await pair.source.put(SECRET, "bundle", data={"ca": "QQ=="})
         marked = {"labels": {"trust.cert-manager.io/bundle": "bundle"}}
@@ -407,7 +407,7 @@ async def test_a_secret_of_the_target_is_only_used_if_its_owner_says_so():
         assert await data(pair, SECRET, "bundle") == {"ca": "QQ=="}
 
 
-async def test_two_sources_with_the_same_names_have_copies_of_their_own():
+async def test_same_named_objects_from_two_sources_get_separate_copies():
     pair = Pair()
     other = Source(pair.log, "c3")
     async with pair.running(other):
@@ -522,7 +522,7 @@ async def test_a_refused_copy_is_explained_without_its_content_i10(caplog):
         {"kind": "Pod"},
     ],
 )
-async def test_a_target_gets_only_what_the_pods_placed_there_name(wanted):
+async def test_a_target_can_fetch_only_objects_that_its_placed_pods_reference(wanted):
     from mcs.agent.copies import messages
 
     pair = Pair()

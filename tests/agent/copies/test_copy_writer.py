@@ -55,7 +55,7 @@ async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(kind, t
     assert "is not managed by mcs" in refusal
 
 
-async def test_a_label_that_another_controller_applied_is_no_takeover():
+async def test_a_label_from_another_controller_is_not_a_takeover():
     copy = Copy("ConfigMap")
     await copy.write("old")
     applied = APPLIED | {"fieldsV1": {"f:metadata": {"f:labels": {"f:team": {}}}}}

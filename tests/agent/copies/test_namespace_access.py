@@ -1,4 +1,4 @@
-"""The agent's access to ConfigMaps and Secrets follows the label of namespaces."""
+"""Tests for the RoleBindings that the agent creates in labeled namespaces."""
 
 from mcs.agent.copies import namespace_access
 from mcs.agent.copies.namespace_access import BINDINGS, NamespaceAccessController
@@ -20,7 +20,7 @@ def access(member):
     return NamespaceAccessController(member.cluster, member.clock, "agent")
 
 
-async def test_access_comes_and_goes_with_the_label():
+async def test_the_role_binding_is_created_and_deleted_with_the_namespace_label():
     member = Member(Log(), "c1")
     await member.opt_in()
     async with running(access(member)):
@@ -35,7 +35,9 @@ async def test_access_comes_and_goes_with_the_label():
         await eventually(lambda: _is(bound(member), set()))
 
 
-async def test_a_missing_right_is_reported_and_delays_no_other_namespace(caplog, monkeypatch):
+async def test_a_missing_permission_is_logged_and_does_not_delay_other_namespaces(
+    caplog, monkeypatch
+):
     monkeypatch.setattr(namespace_access, "FORBIDDEN_RETRY_S", 0.01)
     member = Member(Log(), "c1")
 

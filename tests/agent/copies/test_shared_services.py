@@ -1,4 +1,4 @@
-"""Services of a source exist in the targets where pods run that they select, all in memory."""
+"""Tests for copying Services to the targets that run the pods they select."""
 
 import asyncio
 import contextlib
@@ -20,7 +20,7 @@ HEADLESS = {"clusterIP": "None", "selector": PEERS}
 
 
 class Cluster(Source):
-    """A source that shares its Services once it is ``ready``."""
+    """A source that shares its Services once it is `ready`."""
 
     def __init__(self, log, name="c1"):
         super().__init__(log, name)
@@ -46,7 +46,7 @@ class Cluster(Source):
 
 
 class Clusters(Pair):
-    """A source ``c1`` and a target ``c2`` that has its Services."""
+    """A source `c1`, and a target `c2` that copies its Services."""
 
     def __init__(self):
         super().__init__()
@@ -69,7 +69,7 @@ class Clusters(Pair):
         await self.target.cluster.delete(PODS, placed.delegate, namespace="default", grace_s=0)
 
     async def service(self, name="train"):
-        """The Service in the target, or None."""
+        """Return the Service in the target, or None."""
         with contextlib.suppress(NotFound):
             return await self.target.cluster.get(SERVICES, name, namespace="default")
 
@@ -86,11 +86,11 @@ async def _same(found, wanted):
 
 
 def narrowed(source="c1", **spec):
-    """The Service for pods of one source."""
+    """Return the spec of a Service copy, which selects only the pods of one source."""
     return HEADLESS | spec | {"selector": {"job": "train", KEYS.source: source}}
 
 
-async def test_a_service_goes_where_its_pods_are_and_leaves_with_the_last_of_them():
+async def test_a_service_is_copied_to_the_target_until_its_last_pod_there_ends():
     async with Clusters().running() as pair:
         await pair.source.serve(publishNotReadyAddresses=True)
         await pair.source.serve("other", selector={"job": "other"})
@@ -108,7 +108,7 @@ async def test_a_service_goes_where_its_pods_are_and_leaves_with_the_last_of_the
         await pair.shows(None)
 
 
-async def test_a_service_that_comes_later_and_changes_is_followed():
+async def test_a_service_created_or_changed_after_its_pods_is_copied():
     port = {"port": 80, "targetPort": "http", "nodePort": 30080, "protocol": "TCP"}
     copied = {key: port[key] for key in ("protocol", "port", "targetPort")}
     balancer = {"clusterIP": "10.96.0.7", "type": "LoadBalancer", "ports": [port]}
@@ -145,7 +145,7 @@ async def test_a_service_that_comes_later_and_changes_is_followed():
         },
     ],
 )
-async def test_what_a_target_has_of_that_name_is_never_touched(metadata):
+async def test_a_target_service_with_the_same_name_is_never_modified(metadata):
     pair = Clusters()
     own = {"metadata": {"name": "train", **metadata}, "spec": {"selector": {"app": "own"}}}
     await pair.target.cluster.create(SERVICES, own, namespace="default")
@@ -165,7 +165,7 @@ async def test_what_a_target_has_of_that_name_is_never_touched(metadata):
         assert await pair.service() == before
 
 
-async def test_a_service_that_was_made_by_hand_for_the_same_pods_is_fine():
+async def test_a_manually_created_service_for_the_same_pods_causes_no_warning():
     pair = Clusters()
     own = {"metadata": {"name": "train"}, "spec": HEADLESS}
     await pair.target.cluster.create(SERVICES, own, namespace="default")
@@ -179,7 +179,7 @@ async def test_a_service_that_was_made_by_hand_for_the_same_pods_is_fine():
         assert not await events(pair.target)
 
 
-async def test_a_service_that_is_refused_delays_no_other_and_says_why():
+async def test_a_refused_service_gets_an_event_and_does_not_delay_others():
     pair = Clusters()
 
     def quota(request):
@@ -197,7 +197,7 @@ async def test_a_service_that_is_refused_delays_no_other_and_says_why():
         assert "Service a does not exist in cluster c2: exceeded quota" in shown.message
 
 
-async def test_a_change_that_is_refused_delays_no_other_service():
+async def test_a_refused_update_does_not_delay_other_services():
     pair = Clusters()
     async with pair.running():
         for name in "ab":
@@ -219,7 +219,7 @@ async def test_a_change_that_is_refused_delays_no_other_service():
         assert "Service a is out of date in cluster c2: no changes on Fr" in shown.message
 
 
-async def test_a_copy_that_may_not_be_deleted_delays_no_other_service():
+async def test_a_forbidden_deletion_does_not_delay_other_services():
     pair = Clusters()
 
     async def refuse(request):
@@ -238,7 +238,7 @@ async def test_a_copy_that_may_not_be_deleted_delays_no_other_service():
         assert await pair.service("a")
 
 
-async def test_a_source_that_has_not_read_its_log_takes_nothing_away():
+async def test_service_copies_are_kept_while_the_source_is_still_starting():
     pair = Clusters()
     async with pair.running():
         await pair.source.serve()
@@ -252,7 +252,7 @@ async def test_a_source_that_has_not_read_its_log_takes_nothing_away():
         assert await pair.service() == before
 
 
-async def test_a_new_process_removes_what_nothing_uses():
+async def test_a_restarted_agent_deletes_unused_service_copies():
     pair = Clusters()
     async with pair.running():
         await pair.source.serve()
@@ -311,7 +311,7 @@ async def test_a_copy_that_was_taken_over_is_neither_changed_nor_deleted(takeove
 
 @pytest.mark.parametrize("verb", ["patch", "delete"])
 @pytest.mark.parametrize("is_takeover", [True, False])
-async def test_a_write_that_races_with_another_client_is_decided_again(verb, is_takeover):
+async def test_ownership_is_checked_again_after_a_conflicting_write(verb, is_takeover):
     label = {"metadata": {"labels": {"team": "a"}}}
     changes = [TAKEOVERS["new selector"] if is_takeover else label]
     async with Clusters().running() as pair:
@@ -350,7 +350,7 @@ async def test_a_copy_stays_a_copy_after_changes_of_its_metadata_and_status():
         await pair.shows(None)
 
 
-async def test_a_copy_of_an_earlier_version_is_prepared_for_kubectl_apply():
+async def test_a_copy_from_an_older_agent_gets_the_last_applied_annotation():
     pair = Clusters()
     marks = {"labels": {KEYS.source: "c1"}, "annotations": {KEYS.copy_of: "train"}}
     async with pair.running():

@@ -1,4 +1,4 @@
-"""A create request without an answer may take effect until it times out or is settled."""
+"""Tests for tracking create requests whose outcome is unknown."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from mcs.decisions.delegate_reconciler import Creation
 
 @pytest.fixture
 def quick():
-    """The times are the real ones here."""
+    """Override the fixture that shortens timeouts, so that the real values apply."""
 
 
 class HandClock:
@@ -26,7 +26,7 @@ def sent():
     return requests, clock
 
 
-def test_a_request_is_open_before_it_is_sent():
+def test_a_create_request_is_open_as_soon_as_it_is_marked_sent():
     requests, _ = sent()
 
     assert requests.get_state("p") is Creation.OPEN
@@ -40,7 +40,7 @@ def test_a_rejected_request_counts_as_not_sent():
     assert requests.get_state("p") is Creation.NONE
 
 
-def test_a_rejection_does_not_settle_an_earlier_request_without_an_answer():
+def test_a_refusal_does_not_resolve_an_earlier_unanswered_request():
     requests, clock = sent()
     requests.mark_unanswered("p")
     clock.seconds += 5
@@ -52,7 +52,7 @@ def test_a_rejection_does_not_settle_an_earlier_request_without_an_answer():
     assert requests.get_remaining_s("p") == 60.0
 
 
-def test_an_observed_delegate_stays_created_after_any_answer():
+def test_an_observed_delegate_stays_created_whatever_the_response():
     requests, _ = sent()
     requests.mark_created("p")
     requests.mark_unanswered("p")
@@ -62,7 +62,7 @@ def test_an_observed_delegate_stays_created_after_any_answer():
     assert not requests.is_unanswered("p")
 
 
-def test_a_request_without_an_answer_is_settled_after_a_time_limit():
+def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
     requests, clock = sent()
     requests.mark_unanswered("p")
     clock.seconds += 65
@@ -71,7 +71,7 @@ def test_a_request_without_an_answer_is_settled_after_a_time_limit():
     assert requests.is_unanswered("p")
 
 
-def test_a_delegate_that_was_found_or_vanished_settles_its_request():
+def test_finding_or_losing_the_delegate_resolves_an_unanswered_request():
     for settle, state in (("mark_created", Creation.MADE), ("mark_vanished", Creation.LOST)):
         requests, _ = sent()
         requests.mark_unanswered("p")

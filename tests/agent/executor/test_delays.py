@@ -1,4 +1,4 @@
-"""A delegate that cannot be created for long is reported, but not at each try."""
+"""Tests for the rate at which failing delegate creations are reported."""
 
 import pytest
 
@@ -10,7 +10,7 @@ PLACEMENT = Placement(id="u.1", uid="u", attempt=1, namespace="default", delegat
 
 @pytest.fixture
 def quick():
-    """The times are the real ones here."""
+    """Override the fixture that shortens timeouts, so that the real values apply."""
 
 
 class HandClock:
@@ -21,7 +21,7 @@ class HandClock:
 
 
 def reports(*tries, every_s=10):
-    """When each of these tries, which fail for a reason, is reported."""
+    """Fail one attempt for each reason, and return the time and message of each report."""
     clock = HandClock()
     delays, found = CreationDelayTracker(clock), []
     for why in tries:
@@ -31,28 +31,28 @@ def reports(*tries, every_s=10):
     return found
 
 
-def test_a_short_delay_is_normal():
+def test_a_short_creation_delay_is_not_reported():
     assert reports("a", "a", "a", every_s=4) == []
 
 
-def test_one_try_that_takes_too_long_is_enough():
+def test_a_single_slow_attempt_is_reported():
     clock = HandClock()
     delays = CreationDelayTracker(clock)
 
     assert delays.record_failure(PLACEMENT, "no answer in time", clock.seconds - 35).name == "d"
 
 
-def test_the_same_reason_is_repeated_ever_more_rarely():
+def test_an_unchanged_reason_is_reported_at_growing_intervals():
     times = [at_s for at_s, _ in reports(*["a"] * 100)]
 
     assert times == [10, 70, 140, 280, 560]
 
 
-def test_another_reason_is_reported_at_most_once_a_minute():
+def test_a_changing_reason_is_reported_at_most_once_a_minute():
     assert reports(*"ababababab") == [(10, "b"), (70, "b")]
 
 
-def test_after_a_creation_the_time_begins_anew():
+def test_forgetting_a_placement_resets_its_delay():
     clock = HandClock()
     delays = CreationDelayTracker(clock)
     delays.record_failure(PLACEMENT, "a", clock.seconds - 5)

@@ -1,4 +1,4 @@
-"""An executor keeps the number of delegates that each workload should have here."""
+"""Tests for the replica counts that the executor writes to DelegateSets."""
 
 import msgspec
 import pytest
@@ -22,7 +22,7 @@ def delegate(number):
 
 
 def placed(number, owner=WEB):
-    """The decision to run a pod that its source sends with this controller."""
+    """Return a placement decision for a pod that has this owner in its source."""
     metadata = {"name": f"web-{number}", **({"ownerReferences": [owner]} if owner else {})}
     home = Home(metadata=metadata)
     home.pods[f"uid-{number}"] = home.text
@@ -46,7 +46,7 @@ def _of(event, number, **fields):
 
 
 async def replicas(target, name=NAME):
-    """Of the DelegateSet; None if there is none."""
+    """Return the replica count of a DelegateSet, or None if it does not exist."""
     found = (await target.cluster.list(SETS)).items
     return next((item.spec.replicas for item in found if item.metadata.name == name), None)
 
@@ -63,7 +63,7 @@ async def pods(target):
 
 
 def at_writes(target, verb):
-    """The replicas at each request that creates or deletes a pod."""
+    """Return a list that records the replica count at each pod request with this verb."""
     seen = []
 
     async def before(request):
@@ -74,7 +74,7 @@ def at_writes(target, verb):
     return seen
 
 
-async def test_the_number_is_written_before_a_delegate_is_created_and_before_it_is_deleted():
+async def test_replicas_are_written_before_a_delegate_is_created_or_deleted():
     async with Target().acting() as target:
         seen = at_writes(target, "create")
         for number in range(3):
@@ -88,7 +88,7 @@ async def test_the_number_is_written_before_a_delegate_is_created_and_before_it_
         assert seen == [2]
 
 
-async def test_the_delegate_set_is_the_controller_and_the_namespace_another_owner():
+async def test_a_delegate_is_owned_by_its_delegate_set_and_its_namespace():
     async with Target().acting() as target:
         target.decide(placed(0))
         pod = await eventually(lambda: target.pod(delegate(0)))
@@ -98,7 +98,7 @@ async def test_the_delegate_set_is_the_controller_and_the_namespace_another_owne
         assert (second.kind, second.name, second.controller) == ("Namespace", "default", False)
 
 
-async def test_an_evicted_delegate_is_expected_until_its_replacement_may_have_come():
+async def test_an_evicted_delegate_counts_as_a_replica_while_awaiting_its_replacement():
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number))
@@ -113,8 +113,8 @@ async def test_an_evicted_delegate_is_expected_until_its_replacement_may_have_co
         assert await replicas(target) == 2
 
 
-async def test_without_a_replacement_the_number_falls_and_another_delegate_is_touched(monkeypatch):
-    """Kubernetes computes a budget only when a pod changes."""
+async def test_without_a_replacement_replicas_drop_and_a_delegate_is_annotated(monkeypatch):
+    """Kubernetes recomputes a PodDisruptionBudget only when a pod changes."""
     monkeypatch.setattr("mcs.agent.executor.delegate_sets.REPLACEMENT_WAIT_S", 0.01)
     async with Target().acting() as target:
         for number in range(2):
@@ -130,8 +130,8 @@ async def test_without_a_replacement_the_number_falls_and_another_delegate_is_to
         await eventually(touched)
 
 
-async def test_a_delegate_is_touched_once_kubernetes_knows_a_new_definition(monkeypatch):
-    """Before that, budgets that select the first delegates cannot be computed."""
+async def test_a_delegate_is_annotated_after_kubernetes_discovers_the_crd(monkeypatch):
+    """Until Kubernetes knows the CRD, it cannot compute budgets that select delegates."""
     monkeypatch.setattr("mcs.agent.executor.delegate_sets.CRD_DISCOVERY_S", 0.2)
     async with Target().acting() as target:
         await eventually(target.executor.ready.is_set)
@@ -144,7 +144,7 @@ async def test_a_delegate_is_touched_once_kubernetes_knows_a_new_definition(monk
         await eventually(touched)
 
 
-async def test_a_restarted_agent_repairs_the_number():
+async def test_a_restarted_agent_corrects_the_replica_count():
     target = Target()
     async with target.acting():
         for number in range(2):
@@ -157,7 +157,7 @@ async def test_a_restarted_agent_repairs_the_number():
         await has(again, 2)
 
 
-async def test_a_delegate_set_goes_some_time_after_its_last_delegate():
+async def test_an_empty_delegate_set_is_deleted_after_a_delay():
     target = Target()
     async with target.acting():
         target.decide(placed(0))
@@ -175,7 +175,7 @@ async def test_a_delegate_set_goes_some_time_after_its_last_delegate():
         await has(again, None)
 
 
-async def test_a_refused_delegate_is_not_expected():
+async def test_a_refused_delegate_does_not_keep_its_delegate_set():
     target = Target()
 
     def refuse(request):
@@ -190,7 +190,7 @@ async def test_a_refused_delegate_is_not_expected():
         await has(target, None)
 
 
-async def test_pods_without_a_controller_share_a_delegate_set_that_expects_none():
+async def test_pods_without_a_controller_share_a_delegate_set_with_zero_replicas():
     async with Target().acting() as target:
         for number in range(2):
             target.decide(placed(number, owner=None))
@@ -200,7 +200,7 @@ async def test_pods_without_a_controller_share_a_delegate_set_that_expects_none(
         assert len((await target.cluster.list(SETS)).items) == 1
 
 
-async def test_the_pods_of_a_job_have_only_their_namespace():
+async def test_delegates_of_a_job_are_owned_only_by_their_namespace():
     async with Target().acting() as target:
         target.decide(placed(0, owner={**WEB, "apiVersion": "batch/v1", "kind": "Job"}))
         pod = await eventually(lambda: target.pod(delegate(0)))
@@ -210,7 +210,7 @@ async def test_the_pods_of_a_job_have_only_their_namespace():
 
 
 @pytest.mark.parametrize("owner", [WEB, None])
-async def test_without_the_definition_delegates_run_and_a_warning_has_the_remedy(caplog, owner):
+async def test_delegates_run_without_the_crd_and_a_warning_names_the_fix(caplog, owner):
     target = Target()
 
     async def missing(request):

@@ -1,4 +1,4 @@
-"""An executor on in-memory twins: creates once, deletes only by decision, reports failures."""
+"""Tests for how the executor creates and deletes delegates and reports failures."""
 
 import asyncio
 import contextlib
@@ -33,7 +33,7 @@ TO_C1 = delegate_channel("c1")
 
 
 def placed(attempt=1, home=None, **fields):
-    """The decision to run the pod that ``home`` sends."""
+    """Return a placement decision for the pod that the fake source `home` serves."""
     digest = (home or Home()).digest
     return msgspec.structs.replace(placements.placed(attempt), digest=digest, **fields)
 
@@ -77,7 +77,7 @@ async def test_a_placement_becomes_a_delegate():
         assert pod.metadata.labels[KEYS.attempt] == "1"
 
 
-async def test_messages_name_the_pod_that_was_created_and_deleted(caplog):
+async def test_log_lines_name_the_delegate_that_was_created_and_deleted(caplog):
     caplog.set_level("INFO", "mcs")
     async with Target().acting() as target:
         target.decide(placed())
@@ -130,7 +130,7 @@ async def test_nothing_is_created_before_the_log_was_read_to_its_end(stream, sub
         await eventually(lambda: target.creates)
 
 
-async def test_the_observer_reports_the_end_of_a_delegate_that_a_watch_showed():
+async def test_the_executor_leaves_a_deletion_seen_by_the_watch_to_the_observer():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: ID in target.pods.delegates)
@@ -143,7 +143,7 @@ async def test_the_observer_reports_the_end_of_a_delegate_that_a_watch_showed():
         assert not target.published(DelegateGone)
 
 
-async def test_the_executor_reports_the_end_of_a_delegate_that_no_watch_showed():
+async def test_the_executor_reports_the_end_of_a_delegate_that_the_watch_missed():
     target = Target()
     async with target.acting():
         await eventually(target.executor.ready.is_set)
@@ -153,7 +153,8 @@ async def test_the_executor_reports_the_end_of_a_delegate_that_no_watch_showed()
                 target.cluster.after = None
                 target.cluster.break_watches()
                 await target.cluster.delete(PODS, DELEGATE, namespace="default", grace_s=0)
-                target.cluster.compact()  # no watch can be resumed, and a list shows nothing
+                # Compaction prevents the watch from resuming, and a new list will not show the pod.
+                target.cluster.compact()
 
         target.cluster.after = vanish
         target.decide(placed())
@@ -181,7 +182,7 @@ async def test_an_event_is_not_published_again_before_it_was_read_back():
         assert len(target.published(DelegateGone)) == 1
 
 
-async def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace():
+async def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace_period():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -279,7 +280,8 @@ async def test_namespaces_without_the_label_reject_delegates():
 async def test_a_namespace_labelled_just_before_the_create_accepts_delegates():
     async with Target().acting(opted_in=False) as target:
         await eventually(target.executor.ready.is_set)
-        target.cluster.break_watches()  # the executor's view is stale now
+        # This makes the executor's namespace cache stale.
+        target.cluster.break_watches()
         await target.opt_in()
         target.decide(placed())
 
@@ -306,7 +308,7 @@ async def test_a_rejection_is_reported_once_with_the_api_servers_message():
         assert target.creates == 1
 
 
-async def test_what_is_no_pod_is_rejected():
+async def test_an_invalid_pod_manifest_is_rejected():
     async with Target().acting() as target:
         target.home.pod = {"spec": {"containers": 1}}
         target.decide(placed(home=target.home))
@@ -315,7 +317,7 @@ async def test_what_is_no_pod_is_rejected():
         assert event.reason == "Invalid"
 
 
-async def test_a_foreign_pod_with_the_delegates_name_is_a_rejection():
+async def test_a_delegate_is_rejected_if_an_unrelated_pod_has_its_name():
     target = Target()
     await target.create_pod(name=DELEGATE)
     async with target.acting():
@@ -344,7 +346,7 @@ async def test_a_create_waits_until_an_older_placement_frees_the_name():
         assert pod.metadata.labels[KEYS.attempt] == "2"
 
 
-async def test_a_create_whose_answer_was_lost_is_sent_again_and_found():
+async def test_a_create_with_a_lost_response_results_in_one_delegate():
     target = Target()
 
     async def lose(request):
@@ -393,7 +395,8 @@ async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_del
         target.cluster.after = lose
         await eventually(lambda: target.creates >= 1)
     target.cluster.after = None
-    assert await target.pod(DELEGATE)  # it succeeded, and its sender died before the answer
+    # The create succeeded, but the executor stopped before it got a response.
+    assert await target.pod(DELEGATE)
 
     again = Target(target.log, target.cluster)
     async with again.acting():
@@ -404,7 +407,7 @@ async def test_an_executor_restarted_in_the_middle_of_a_create_ends_with_one_del
         assert len((await again.cluster.list(PODS)).items) == 1
 
 
-async def test_a_withdrawn_placement_is_not_reported_while_its_create_is_open():
+async def test_a_withdrawn_placement_is_not_reported_while_a_create_may_be_in_flight():
     target = Target()
     down = True
 
@@ -426,7 +429,7 @@ async def test_a_withdrawn_placement_is_not_reported_while_its_create_is_open():
 
 
 def failing(target, error):
-    """The API server answers every create of a pod so."""
+    """Make every pod create request fail with `error`."""
 
     async def fail(request):
         target.creates += request.verb == "create" and request.kind is PODS
@@ -444,7 +447,7 @@ def failing(target, error):
         (Unreachable("reset by peer"), "its API server does not answer: reset by peer"),
     ],
 )
-async def test_what_keeps_a_delegate_from_being_created_is_reported(error, said):
+async def test_a_persistent_create_error_is_reported_as_a_delay(error, said):
     target = Target()
     failing(target, error)
     async with target.acting():
@@ -454,7 +457,7 @@ async def test_what_keeps_a_delegate_from_being_created_is_reported(error, said)
         assert (event.placement, event.name, event.message) == (ID, DELEGATE, said)
 
 
-async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
+async def test_a_placement_shows_a_wait_reason_until_its_delegate_exists():
     target = Target()
     target.home.silent = True
     async with target.acting():
@@ -482,7 +485,7 @@ async def test_a_placement_waits_with_a_reason_until_its_delegate_is_there():
 
 
 class Reticent(Home):
-    """Sends its pods, and nothing that they name."""
+    """A fake source that serves pod manifests but no ConfigMaps or Secrets."""
 
     async def ask(self, cluster, topic, question):
         if topic != MANIFESTS_TOPIC:
@@ -528,7 +531,7 @@ async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(mon
         assert not target.published(DelegateGone)
 
 
-async def test_a_pod_that_a_webhook_kept_out_can_leave_at_once(monkeypatch):
+async def test_a_create_blocked_by_a_failing_webhook_is_withdrawn_immediately(monkeypatch):
     monkeypatch.setattr(creations, "SETTLE_S", 1000.0)
     target = Target()
     failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))

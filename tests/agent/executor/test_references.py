@@ -1,4 +1,4 @@
-"""What a target looks up of a pod before it creates the delegate."""
+"""Tests for the checks of a pod's references before its delegate is created."""
 
 from types import SimpleNamespace
 
@@ -20,13 +20,13 @@ RULES = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
         {"env": [{"name": "a", "value": "b"}], "lifecycle": {"preStop": {"sleep": {"seconds": 1}}}},
     ],
 )
-async def test_a_pod_that_names_nothing_of_the_target_may_run(fields):
+async def test_a_pod_without_references_to_target_objects_is_accepted(fields):
     manifest = {"spec": {"containers": [{"name": "main", **fields}], "initContainers": [fields]}}
 
     assert await check_references(None, PLACEMENT, manifest) is None
 
 
-async def test_a_kind_that_does_not_travel_keeps_the_pod_at_home():
+async def test_a_reference_to_a_resource_claim_rejects_a_remote_delegate():
     claims = [{"name": "gpu", "resourceClaimName": "one"}]
 
     rejection = await check_references(None, PLACEMENT, {"spec": {"resourceClaims": claims}})

@@ -29,7 +29,9 @@ async def place_with_class(pair, value, labels, *, is_default=False):
         (1000, {f"{LABEL}ALL": "disabled"}, True),
     ],
 )
-async def test_a_delegate_with_a_closed_class_is_rejected(value, labels, is_default):
+async def test_a_priority_class_not_open_to_the_source_rejects_the_delegate(
+    value, labels, is_default
+):
     async with Pair().running() as pair:
         placed = await place_with_class(pair, value, labels, is_default=is_default)
 
@@ -45,7 +47,7 @@ async def test_a_delegate_with_a_closed_class_is_rejected(value, labels, is_defa
 @pytest.mark.parametrize(
     ("value", "labels"), [(2_000_001_000, {f"{LABEL}c1": "enabled"}), (1_000_000_000, {})]
 )
-async def test_a_delegate_with_an_open_class_is_created(value, labels):
+async def test_a_delegate_with_a_permitted_priority_class_is_created(value, labels):
     async with Pair().running() as pair:
         placed = await place_with_class(pair, value, labels)
 

@@ -1,4 +1,4 @@
-"""An executor makes the changes of proxies to their delegates, on in-memory twins."""
+"""Tests for propagating changes from a proxy to its delegate."""
 
 import msgspec
 
@@ -14,7 +14,7 @@ NEW_IMAGE = {"containers": [{"name": "main", "image": "busybox:2"}]}
 
 
 def change(target, *, spec=None, status=None, **metadata):
-    """Change the pod at home, and have the log say so."""
+    """Change the pod in the source, and append the matching decision to the log."""
     target.home.pod = USER_POD | {
         "metadata": USER_POD["metadata"] | metadata,
         "spec": USER_POD["spec"] | (spec or {}),
@@ -28,12 +28,12 @@ def notes(pod):
 
 
 async def events(target):
-    """The first Event, if there is one."""
+    """Return the first Event in the target, or None."""
     return next(iter((await target.cluster.list(EVENTS)).items), None)
 
 
 async def shows(target, **annotations):
-    """The delegate, once it is up to date and has exactly these annotations."""
+    """Wait until the delegate is up to date and has exactly these annotations."""
 
     async def check():
         pod = await target.pod(DELEGATE)
@@ -67,7 +67,7 @@ async def test_every_kind_of_change_reaches_the_delegate():
     assert (gate.status, gate.reason) == ("True", "Told")
 
 
-async def test_what_is_removed_at_home_is_removed_from_the_delegate():
+async def test_fields_removed_from_the_proxy_are_removed_from_the_delegate():
     async with Target().acting() as target:
         gate = {"conditions": [{"type": GATE, "status": "True"}]}
         target.home.pod = USER_POD | {
@@ -85,7 +85,7 @@ async def test_what_is_removed_at_home_is_removed_from_the_delegate():
     assert not pod.status.conditions
 
 
-async def test_a_pod_that_was_changed_before_its_creation_starts_as_it_is():
+async def test_a_pod_changed_after_placement_is_created_with_the_change():
     async with Target().acting(opted_in=False) as target:
         target.decide(placed())
         change(target, annotations={"note": "1"})
@@ -95,7 +95,7 @@ async def test_a_pod_that_was_changed_before_its_creation_starts_as_it_is():
         assert target.creates == 1
 
 
-async def test_a_longer_time_limit_replaces_that_of_the_same_toleration():
+async def test_new_toleration_seconds_replace_the_old_value():
     async with Target().acting() as target:
         target.decide(placed())
         await eventually(lambda: target.pod(DELEGATE))
@@ -108,8 +108,8 @@ async def test_a_longer_time_limit_replaces_that_of_the_same_toleration():
             assert limits == [seconds]
 
 
-async def test_a_delegate_that_an_earlier_version_made_at_home_gets_all_but_labels():
-    """They have other keys there, or Services would count the pod twice."""
+async def test_a_local_delegate_from_an_older_agent_is_updated_except_for_its_labels():
+    """Its labels have renamed keys, so that Services do not select the pod twice."""
     target, home = Target(), {"source": "c2"}
     made = msgspec.json.decode(manifest(source="c2"))
     made["metadata"]["name"] = DELEGATE
@@ -136,7 +136,7 @@ async def test_a_delegate_that_an_earlier_version_made_at_home_gets_all_but_labe
     assert [container.image for container in pod.spec.containers] == ["busybox:2"]
 
 
-async def test_a_restarted_executor_makes_no_change_again():
+async def test_a_restarted_executor_does_not_reapply_an_update():
     target = Target()
     async with target.acting():
         target.decide(placed())
@@ -151,7 +151,7 @@ async def test_a_restarted_executor_makes_no_change_again():
         await shows(again, note="the target's", more="2")
 
 
-async def test_a_restarted_executor_makes_the_changes_that_the_one_before_it_missed():
+async def test_a_restarted_executor_applies_the_updates_it_missed():
     target = Target()
     async with target.acting():
         target.decide(placed())
@@ -164,7 +164,7 @@ async def test_a_restarted_executor_makes_the_changes_that_the_one_before_it_mis
         await shows(again, note="1")
 
 
-async def test_a_change_that_the_target_refuses_keeps_no_other_away():
+async def test_a_refused_change_does_not_block_the_other_changes():
     target = Target()
 
     def refuse(request):
@@ -184,7 +184,7 @@ async def test_a_change_that_the_target_refuses_keeps_no_other_away():
     assert "images come from registry.example.com only" in event.message
 
 
-async def test_a_delegate_that_changes_meanwhile_is_updated_afterwards():
+async def test_a_delegate_update_is_retried_after_a_conflict():
     target = Target()
     async with target.acting():
         target.decide(placed())

@@ -1,4 +1,4 @@
-"""Feedback on in-memory twins: binds and updates proxies with few writes, releases by decision."""
+"""Tests for how feedback binds, updates and releases proxies with few writes."""
 
 import contextlib
 
@@ -59,7 +59,7 @@ class Source(Member):
             yield self
 
     async def proxy(self, name="a", **spec):
-        """A new proxy, and a writer of events about it."""
+        """Create a proxy, and return a helper that appends log events about it."""
         pod = await self.create_pod(spec, name=name, annotations={KEYS.elect: ""})
         await eventually(lambda: pod.metadata.uid in self.pods.proxies)
         self.writes.clear()
@@ -214,7 +214,7 @@ async def test_a_proxy_stays_unbound_until_its_delegate_has_started():
         assert source.writes == [("patch", "status")]
 
 
-async def test_a_slow_start_is_shown_after_a_delay():
+async def test_a_pending_status_is_written_after_a_delay():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -226,7 +226,7 @@ async def test_a_slow_start_is_shown_after_a_delay():
         await eventually(starting)
 
 
-async def test_a_deferred_proxy_shows_the_reason_and_is_never_unschedulable():
+async def test_a_deferred_proxy_shows_its_reason_instead_of_unschedulable():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.defer(c2=Insufficient(resource="cpu"))
@@ -282,7 +282,8 @@ async def test_events_of_the_delegate_are_recorded_with_their_cluster():
         failed = KubernetesEvent(
             reason="FailedMount", message="no x", warning=True, count=3, component="kubelet"
         )
-        for cluster in "c3", "c2":  # c3 has no say about it
+        # c3 is not the target, so its report must be ignored.
+        for cluster in "c3", "c2":
             told = DelegateReported(placement=proxy.id, events=(failed,))
             source.log.observe(cluster, delegate_channel("c1"), told)
 
@@ -296,7 +297,7 @@ async def test_events_of_the_delegate_are_recorded_with_their_cluster():
         assert event.involved_object.uid == proxy.uid
 
 
-async def test_a_failed_event_delays_no_status():
+async def test_a_failure_to_write_an_event_does_not_delay_the_status():
     async def refuse(request):
         if request.kind is EVENTS:
             raise Unreachable("no events today")
@@ -385,7 +386,7 @@ async def test_a_release_before_the_log_was_read_is_carried_out_by_the_next_agen
         await Proxied.is_gone(proxy)
 
 
-async def test_an_evicted_proxy_is_deleted_and_its_finalizer_waits():
+async def test_an_evicted_proxy_is_deleted_but_keeps_its_finalizer_until_released():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -435,7 +436,7 @@ async def test_a_vanished_delegate_fails_its_proxy_with_an_event():
         await eventually(recorded_event)
 
 
-async def test_a_waiting_proxy_of_a_lost_cluster_is_bound_except_to_its_own_cluster():
+async def test_a_proxy_placed_in_a_lost_cluster_is_bound_unless_it_is_local():
     async with Source().acting() as source:
         proxy, own = await source.proxy(), await source.proxy("b")
         proxy.place()
@@ -447,7 +448,7 @@ async def test_a_waiting_proxy_of_a_lost_cluster_is_bound_except_to_its_own_clus
         assert (await own.pod()).spec.node_name is None
 
 
-async def test_pods_are_ready_again_after_kubernetes_said_otherwise_unless_their_cluster_is_lost():
+async def test_an_overwritten_ready_condition_is_restored_unless_the_target_is_lost():
     async with Source().acting() as source:
         proxy = await source.proxy()
         proxy.place()
@@ -520,7 +521,7 @@ async def test_a_deleted_proxy_is_forgotten():
         await eventually(lambda: not source.feedback._placements.ledger.placements)
 
 
-async def test_a_burst_of_pods_is_shown_completely():
+async def test_every_pod_in_a_burst_gets_its_status_with_two_writes():
     async with Source().acting() as source:
         proxies = [await source.proxy(f"p{number}") for number in range(30)]
         for proxy in proxies:
@@ -533,7 +534,7 @@ async def test_a_burst_of_pods_is_shown_completely():
         assert len(source.writes) == 2 * len(proxies)
 
 
-async def test_where_a_pod_goes_is_no_event_once_it_is_deleted(monkeypatch):
+async def test_no_placement_event_is_recorded_for_a_deleted_pod(monkeypatch):
     monkeypatch.setattr("mcs.runtime.event_recorder.DELAY_S", 0.3)
     source = Source()
     async with source.acting():
@@ -548,7 +549,7 @@ async def test_where_a_pod_goes_is_no_event_once_it_is_deleted(monkeypatch):
         assert [name.partition(".")[0] for name in await eventually(recorded)] == ["stays"]
 
 
-async def test_a_slow_start_in_a_burst_costs_no_write():
+async def test_a_pending_status_is_not_written_during_a_burst():
     async with Source().acting() as source:
         proxies = [await source.proxy(f"p{number}") for number in range(30)]
         for proxy in proxies:

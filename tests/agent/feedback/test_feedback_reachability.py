@@ -1,4 +1,4 @@
-"""A pod in another cluster is ready behind a Service only if it can be reached here."""
+"""Tests that a remote pod behind a Service is ready only if the source can reach it."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def service(**spec):
 
 
 async def running(source, target="c2", owners=(OWNER,), **spec):
-    """A proxy with label app=web whose delegate runs and is ready."""
+    """Create a proxy with the label app=web whose delegate is running and ready."""
     proxy = await source.proxy(**spec)
     metadata = {"labels": {"app": "web"}, "ownerReferences": owners}
     await source.cluster.patch(
@@ -40,7 +40,7 @@ async def ready(proxy):
     return condition(await proxy.pod(), "Ready")
 
 
-async def test_a_pod_behind_a_service_that_nothing_here_can_reach_is_not_ready():
+async def test_a_remote_pod_that_its_service_cannot_reach_is_not_ready():
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
         proxy = await running(source)
@@ -53,8 +53,8 @@ async def test_a_pod_behind_a_service_that_nothing_here_can_reach_is_not_ready()
         assert (await eventually(source.events))["NotReachable"] == shown.message
 
 
-async def test_a_pod_that_runs_to_its_end_is_ready_behind_a_service():
-    """No update waits for it, and Kueue would end its Job."""
+async def test_a_run_to_completion_pod_is_ready_even_if_unreachable():
+    """No rollout depends on its readiness, and Kueue would evict its Job if it were unready."""
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
         proxy = await running(source, restartPolicy="Never")
@@ -63,8 +63,8 @@ async def test_a_pod_that_runs_to_its_end_is_ready_behind_a_service():
         assert (await proxy.pod()).status.pod_ip is None
 
 
-async def test_a_pod_without_a_controller_is_ready_behind_a_service():
-    """No update waits for it, but the operator of a distributed computation."""
+async def test_a_pod_without_a_controller_is_ready_even_if_unreachable():
+    """No rollout depends on its readiness, but the operator of a distributed job may."""
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
 
@@ -75,7 +75,7 @@ async def test_a_pod_without_a_controller_is_ready_behind_a_service():
     ("subdomain", "address", "status"),
     [("web", "None", "True"), ("web", "10.96.0.7", "False"), ("another", "None", "False")],
 )
-async def test_members_that_find_each_other_by_a_service_are_ready(subdomain, address, status):
+async def test_a_pod_is_ready_if_its_subdomain_is_the_headless_service(subdomain, address, status):
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(clusterIP=address), namespace="default")
 
@@ -84,7 +84,7 @@ async def test_members_that_find_each_other_by_a_service_are_ready(subdomain, ad
         assert (await ready(proxy)).status == status
 
 
-async def test_readiness_follows_the_services():
+async def test_readiness_is_updated_when_services_change():
     async with Source().acting() as source:
         proxy = await running(source)
         assert (await ready(proxy)).status == "True"
@@ -115,7 +115,7 @@ async def test_a_pod_in_a_joined_network_is_ready_with_its_address(pattern):
         assert (await proxy.pod()).status.pod_ip == "10.0.0.7"
 
 
-async def test_a_pod_that_runs_at_home_is_ready_with_its_address():
+async def test_a_local_pod_is_ready_with_its_address():
     async with Source(joined=("c3",)).acting() as source:
         await source.cluster.create(SERVICES, service(), namespace="default")
         proxy = await running(source, "c1")
@@ -133,7 +133,7 @@ async def test_a_pod_that_runs_at_home_is_ready_with_its_address():
         {"publishNotReadyAddresses": True},
     ],
 )
-async def test_other_services_do_not_need_a_pod_to_be_reachable(spec):
+async def test_services_that_do_not_depend_on_a_pods_readiness_leave_it_ready(spec):
     async with Source().acting() as source:
         await source.cluster.create(SERVICES, service(**spec), namespace="default")
 

@@ -1,4 +1,4 @@
-"""Pods that ask for a cluster, and are not elected, say why."""
+"""Tests for the warnings on pods that are configured for mcs but were not elected."""
 
 import pytest
 
@@ -23,7 +23,7 @@ async def told(source):
     return await eventually(event)
 
 
-async def test_a_pod_that_waits_for_the_scheduler_of_mcs_in_vain_says_so():
+async def test_an_unelected_pod_that_names_the_mcs_scheduler_gets_a_condition():
     async with Source().acting() as source:
         await source.opt_in()
         await create(source, schedulerName="mcs")
@@ -34,14 +34,14 @@ async def test_a_pod_that_waits_for_the_scheduler_of_mcs_in_vain_says_so():
         assert (shown.status, shown.reason, shown.message) == ("False", "NotElected", message)
 
 
-async def test_a_pod_in_a_namespace_that_did_not_opt_in_says_so():
+async def test_a_pod_in_a_namespace_that_did_not_opt_in_gets_a_warning():
     async with Source().acting() as source:
         await create(source, annotations={KEYS.elect: ""})
 
         assert "label the namespace" in await told(source)
 
 
-async def test_a_pod_that_is_annotated_after_its_creation_says_that_it_is_too_late():
+async def test_a_pod_annotated_after_its_creation_gets_a_warning():
     async with Source().acting() as source:
         await source.opt_in()
         await create(source, nodeName="n1")
@@ -55,7 +55,7 @@ async def test_a_pod_that_is_annotated_after_its_creation_says_that_it_is_too_la
 
 
 @pytest.mark.parametrize("annotations", [{}, {"note": "1"}])
-async def test_other_pods_get_no_event(annotations):
+async def test_pods_without_mcs_annotations_get_no_event(annotations):
     async with Source().acting() as source:
         await create(source, annotations=annotations)
         await settled()
@@ -63,7 +63,7 @@ async def test_other_pods_get_no_event(annotations):
         assert await source.events() == {}
 
 
-async def test_each_pod_is_told_once():
+async def test_each_unelected_pod_gets_only_one_event():
     async with Source().acting() as source:
         await create(source, annotations={KEYS.elect: ""})
         await told(source)
@@ -76,8 +76,8 @@ async def test_each_pod_is_told_once():
         assert source.cluster.requests == created + 5
 
 
-async def test_a_pod_that_ran_at_home_while_no_agent_did_is_let_go():
-    """Somebody opened its gate. With our finalizer it could never be deleted."""
+async def test_the_finalizer_is_removed_from_a_pod_that_was_ungated_by_hand():
+    """With the mcs finalizer still in place, the pod could never be deleted."""
     source = Source()
     await create(source, annotations={KEYS.elect: ""}, nodeName="n1")
     held = {"metadata": {"finalizers": [KEYS.finalizer]}}

@@ -1,4 +1,4 @@
-"""A Service reaches its pods that run elsewhere, and a pod is ready once it does."""
+"""Tests for the gateway, which connects Services to their remote pods."""
 
 import asyncio
 import contextlib
@@ -25,7 +25,7 @@ HTTP = {"name": "http", "port": 80, "targetPort": 8888, "protocol": "TCP"}
 
 
 class Gateways:
-    """The ports on which this process listens."""
+    """A fake for the ports on which the gateway listens."""
 
     address = ADDRESS
 
@@ -47,7 +47,7 @@ class Gateways:
 
 
 class Container:
-    """An ``Exchange`` with a port of a pod that answers in capitals."""
+    """A fake `Exchange` with a pod's port, which echoes its input in upper case."""
 
     response = HttpResponse(101)
 
@@ -68,11 +68,12 @@ class Container:
 
 
 class Target:
-    """What the other cluster's agent answers."""
+    """A fake agent of the target, which records requests and can fail them."""
 
     def __init__(self):
         self.error = None
-        self.broken = ""  # the pod whose node does not answer
+        # The name of the pod whose node is unreachable.
+        self.broken = ""
         self.refusal = ""
         self.asked = []
         self.opened = []
@@ -130,7 +131,7 @@ class Home(Source):
 
     @contextlib.asynccontextmanager
     async def connected(self, client, address="10.0.0.5"):
-        """A client's connection through the Service's first port."""
+        """Connect a client to the first port of the Service."""
         found = await eventually(self.slice)
         accept = self.gateways.accepting[found.ports[0].port]
         task = asyncio.create_task(accept(client, address))
@@ -145,7 +146,7 @@ async def is_ready(proxy, status="True"):
     return condition(await proxy.pod(), "Ready").status == status
 
 
-async def test_a_service_reaches_its_pod_in_another_cluster_which_is_ready_then():
+async def test_a_service_reaches_its_remote_pod_and_the_pod_becomes_ready():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source)
@@ -165,10 +166,11 @@ async def test_a_service_reaches_its_pod_in_another_cluster_which_is_ready_then(
         counted = "gateway_bytes", "default/web"
         assert COUNTERS[counted] > 0
         await source.cluster.delete(SERVICES, "web", namespace="default")
-        await eventually(lambda: counted not in COUNTERS)  # else metrics grow with each name
+        # The counter must be dropped, or the metrics would grow with every Service name.
+        await eventually(lambda: counted not in COUNTERS)
 
 
-async def test_a_target_that_refuses_is_named_with_the_remedy_until_it_allows_it(monkeypatch):
+async def test_a_denied_connection_shows_the_remedy_until_the_target_allows_it(monkeypatch):
     monkeypatch.setattr(gateway, "RETRY_S", 0.02)
     home = Home()
     home.target.refusal = "forbidden. The cluster where the pod runs allows this with: kubectl x"
@@ -177,14 +179,15 @@ async def test_a_target_that_refuses_is_named_with_the_remedy_until_it_allows_it
         proxy = await running(source)
 
         await eventually(lambda: _says(proxy, "allows this with: kubectl x"))
-        assert condition(await proxy.pod(), "Ready").message.endswith("kubectl x")  # to be copied
+        # The command comes last, so that users can copy it.
+        assert condition(await proxy.pod(), "Ready").message.endswith("kubectl x")
         assert await source.slice() is None
         source.target.refusal = ""
         await eventually(lambda: is_ready(proxy))
         assert await source.slice()
 
 
-async def test_a_refusal_for_many_pods_is_written_once_for_each(monkeypatch):
+async def test_repeated_failed_probes_do_not_rewrite_pod_conditions(monkeypatch):
     monkeypatch.setattr(gateway, "RETRY_S", 0.02)
     home = Home()
     home.target.refusal = 'pods "{pod}" is forbidden'
@@ -220,7 +223,7 @@ async def test_a_pod_is_not_ready_after_a_connection_failed():
         await eventually(lambda: _is_gone(source))
 
 
-async def test_a_pod_that_does_not_answer_takes_no_connections_from_others():
+async def test_an_unresponsive_pod_does_not_block_connections_to_other_pods():
     async with Home().acting() as source:
         await source.serve()
         pods = [await running(source, name=name) for name in ("a", "b")]
@@ -239,7 +242,7 @@ async def test_a_pod_that_does_not_answer_takes_no_connections_from_others():
         assert all([await is_ready(pod) for pod in pods])
 
 
-async def test_a_pod_that_is_not_ready_closes_the_way_to_no_other():
+async def test_an_unready_pod_does_not_break_the_route_to_other_pods():
     async with Home().acting() as source:
         pods = [await running(source, name=name) for name in ("a", "b")]
         source.target.broken = "a"
@@ -263,7 +266,8 @@ async def test_pods_stay_ready_while_their_cluster_serves_too_many_connections()
         async with source.connected(Client()) as connection:
             with pytest.raises(Refused):
                 await connection
-        await eventually(lambda: len(source.target.asked) == before + 2)  # it was tried once more
+        # The second request is the probe after the failed connection.
+        await eventually(lambda: len(source.target.asked) == before + 2)
         await settled()
         assert await is_ready(proxy)
         assert await source.slice()
@@ -287,7 +291,7 @@ async def test_connections_are_limited(monkeypatch, limit):
             await eventually(lambda: again.heard)
 
 
-async def test_one_pod_leaves_connections_to_others(monkeypatch):
+async def test_one_pod_cannot_use_all_connections(monkeypatch):
     monkeypatch.setattr(gateway, "MAX_CONNECTIONS", 4)
     monkeypatch.setattr(gateway, "MAX_POD_CONNECTIONS_WHEN_BUSY", 1)
     async with Home().acting() as source:
@@ -302,7 +306,7 @@ async def test_one_pod_leaves_connections_to_others(monkeypatch):
                     await third
 
 
-async def test_a_service_gets_ports_once_some_are_free(monkeypatch):
+async def test_a_service_is_exposed_once_a_gateway_port_is_free(monkeypatch):
     monkeypatch.setattr(gateway, "RETRY_S", 0.02)
     home = Home()
     home.gateways.full = True
@@ -320,7 +324,7 @@ async def _is_gone(source):
 
 
 @pytest.mark.parametrize("spec", [{"clusterIP": "None"}, {"ports": [HTTP | {"protocol": "UDP"}]}])
-async def test_what_needs_an_address_for_each_pod_stays_unreachable(spec):
+async def test_headless_and_udp_services_stay_unreachable(spec):
     async with Home().acting() as source:
         await source.serve(**spec)
         proxy = await running(source)
@@ -329,7 +333,7 @@ async def test_what_needs_an_address_for_each_pod_stays_unreachable(spec):
         assert source.target.asked == []
 
 
-async def test_a_pod_is_not_ready_while_one_port_of_its_service_stays_closed():
+async def test_a_pod_is_not_ready_if_one_service_port_cannot_be_forwarded():
     udp = {"name": "quic", "port": 443, "protocol": "UDP"}
     async with Home().acting() as source:
         await source.serve(ports=[HTTP, udp])
@@ -352,7 +356,7 @@ async def test_joined_networks_need_no_gateway():
         assert source.target.asked == []
 
 
-async def test_a_pod_that_runs_at_home_needs_no_gateway():
+async def test_a_local_pod_needs_no_gateway():
     async with Home().acting() as source:
         await source.serve()
         proxy = await running(source, "c1")
@@ -363,7 +367,7 @@ async def test_a_pod_that_runs_at_home_needs_no_gateway():
         assert source.target.asked == []
 
 
-async def test_the_slice_goes_with_the_last_pod_and_with_the_service():
+async def test_the_endpoint_slice_is_deleted_with_the_last_pod_or_the_service():
     async with Home().acting() as source:
         await source.serve()
         await running(source)
@@ -383,12 +387,14 @@ async def test_the_slice_goes_with_the_last_pod_and_with_the_service():
 
 
 async def test_a_new_leader_takes_over_and_its_pods_stay_ready(monkeypatch):
-    monkeypatch.setattr(feedback, "STATUS_DELAY_S", 0.0)  # else it could hide a short change
+    # A delayed status update could hide a brief loss of readiness.
+    monkeypatch.setattr(feedback, "STATUS_DELAY_S", 0.0)
     async with Home().acting() as first:
         await first.serve()
         proxy = await running(first)
         await eventually(lambda: is_ready(proxy))
-    assert await first.slices() == {}  # else connections would still go to its address
+    # A remaining slice would send connections to the stopped agent.
+    assert await first.slices() == {}
     second = Home(log=first.log, cluster=first.cluster)
     second.gateways.address = "10.0.0.10"
     second.target.answers.clear()
@@ -445,7 +451,7 @@ async def test_network_policies_hold_for_clients_of_the_gateway():
         assert len(asked) == 1
 
 
-async def test_an_agent_newer_than_its_manifests_says_so_and_keeps_ready_what_no_update_waits_for():
+async def test_a_missing_endpoint_slice_permission_is_shown_in_the_ready_condition():
     async def refuse(request):
         if request.kind is SLICES:
             raise Forbidden("endpointslices is forbidden")
@@ -465,8 +471,8 @@ async def test_an_agent_newer_than_its_manifests_says_so_and_keeps_ready_what_no
         await eventually(lambda: is_ready(proxy))
 
 
-async def test_no_service_gets_a_port_that_nodes_connect_with_another():
-    """An agent that failed left its slices."""
+async def test_ports_in_a_previous_agents_endpoint_slices_are_not_reused():
+    """A crashed agent leaves EndpointSlices behind, which still direct traffic to its ports."""
     async with Home().acting() as first:
         await first.serve()
         proxy = await running(first)
@@ -481,7 +487,7 @@ async def test_no_service_gets_a_port_that_nodes_connect_with_another():
         assert found.ports[0].port not in (11248, 11249)
 
 
-async def test_slices_of_other_controllers_stay_as_they_are():
+async def test_endpoint_slices_of_other_controllers_are_not_modified():
     labels = {"kubernetes.io/service-name": "web"}
     other = {"metadata": {"name": "web-x1", "labels": labels}, "addressType": "IPv4"}
     async with Home().acting() as source:

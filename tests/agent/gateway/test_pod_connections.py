@@ -1,4 +1,4 @@
-"""Connections to ports of pods: by WebSocket as kubelets speak it, and with a limit of bytes."""
+"""Tests for port-forward connections to pods, and for their bandwidth limit."""
 
 import asyncio
 
@@ -21,9 +21,7 @@ PROXY = Pod(metadata=Metadata(name="lab", namespace="default", uid="u1"))
 
 
 class Kubelet:
-    """A server of WebSockets behind the streams of another cluster; its pod answers in capitals,
-    and refuses port 1.
-    """
+    """A port-forward WebSocket server that echoes in upper case and refuses port 1."""
 
     async def __aenter__(self):
         application = web.Application()
@@ -66,7 +64,7 @@ class Kubelet:
         return connection
 
 
-async def test_a_pods_port_answers_until_it_closes():
+async def test_data_flows_both_ways_until_the_pod_closes_the_connection():
     large = b"x" * 300_000
     async with Kubelet() as kubelet:
         pod = await connect_to_pod(kubelet, "c2", PROXY, 8888)
@@ -88,7 +86,7 @@ async def test_a_port_on_which_nothing_listens_is_an_error():
         await pod.close()
 
 
-async def test_a_target_that_refuses_without_end_is_not_read_to_it():
+async def test_an_endless_error_response_is_truncated():
     class Talker(TextResponse):
         async def read(self):
             return b"no" * 10_000
@@ -103,7 +101,7 @@ async def test_a_target_that_refuses_without_end_is_not_read_to_it():
 
 
 class Clock:
-    """Time passes only by sleeping."""
+    """A clock that advances only when a task sleeps."""
 
     def __init__(self):
         self.now_s = 1000.0
@@ -116,18 +114,19 @@ class Clock:
 
 
 async def passing(pace, clock, *sizes):
-    """The seconds that these parts take."""
+    """Return how many seconds the limiter takes to pass chunks of these sizes."""
     begun_s = clock.now_s
     for size in sizes:
         await pace.consume(size)
     return clock.now_s - begun_s
 
 
-async def test_a_page_passes_at_once_and_bulk_data_at_the_rate():
+async def test_the_bandwidth_limiter_allows_a_burst_and_then_enforces_the_rate():
     clock = Clock()
     pace = BandwidthLimiter(clock, 100.0)
 
     assert await passing(pace, clock, 100, 100 * (BURST_S - 1)) == 0
     assert await passing(pace, clock, *[50] * 20) == 10
-    clock.now_s += 60  # it does not save up more than one burst
+    # A long pause must not allow more than one burst.
+    clock.now_s += 60
     assert await passing(pace, clock, 100 * BURST_S + 500) == 5

@@ -1,4 +1,4 @@
-"""Which objects waiting proxies lack in their own cluster."""
+"""Tests for detecting objects that pending proxies reference but that do not exist."""
 
 import asyncio
 from collections import Counter
@@ -56,7 +56,7 @@ async def test_a_missing_object_is_noticed_soon_after_its_creation(kind):
         assert source.changed == ["u1", "u1"]
 
 
-async def test_only_what_a_pod_cannot_start_without_is_looked_up():
+async def test_optional_objects_and_service_accounts_are_not_looked_up():
     source = Source()
     spare = Dependency(kind="Secret", name="spare", optional=True)
 
@@ -99,7 +99,7 @@ async def test_thousands_of_missing_objects_cost_few_requests():
         assert source.asked.total() - before <= 3000
 
 
-async def test_an_object_that_may_not_be_read_counts_as_present(caplog):
+async def test_a_forbidden_object_is_assumed_to_exist(caplog):
     source = Source()
 
     async def refuse(_request):
@@ -114,7 +114,7 @@ async def test_an_object_that_may_not_be_read_counts_as_present(caplog):
     assert "ConfigMap default/settings, assuming that it exists" in caplog.text
 
 
-async def test_a_lookup_that_nobody_needs_any_more_delays_no_resync():
+async def test_a_resync_does_not_wait_for_a_lookup_that_is_not_needed():
     source = Source()
     source.of("u1", MAP)
     source.missing.forget("u1")
@@ -125,7 +125,7 @@ async def test_a_lookup_that_nobody_needs_any_more_delays_no_resync():
     assert waiting.done()
 
 
-async def test_no_resync_waits_for_what_was_looked_up_in_vain_and_is_no_longer_needed():
+async def test_a_resync_stops_waiting_for_a_failing_lookup_once_it_is_not_needed():
     source = Source()
 
     async def fail(_request):

@@ -1,4 +1,4 @@
-"""Pods that state no preference have that of their namespace."""
+"""Tests that pods without a cluster preference inherit the one of their namespace."""
 
 import contextlib
 import re
@@ -18,7 +18,7 @@ FAST = {"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]
 
 @contextlib.asynccontextmanager
 async def preferring(text):
-    """A source whose namespace ``default`` prefers these clusters."""
+    """Run a source whose `default` namespace has this `prefer` annotation."""
     parts = []
 
     def preferences(cluster, clock):
@@ -33,11 +33,11 @@ async def preferring(text):
 
 
 def weights(proxy):
-    """What a proxy prefers: the value of each term, with its weight."""
+    """Return the weight of each cluster preference of a proxy, by label value."""
     return {each.term.labels[0].values[0]: each.weight for each in proxy.constraints.preferred}
 
 
-async def test_pods_without_a_preference_have_that_of_their_namespace():
+async def test_pods_without_a_preference_inherit_it_from_their_namespace():
     (example,) = re.findall(rf"annotate namespace ml {KEYS.prefer}=(\S+)", PAGE.read_text())
     terms = [{"weight": 5, "preference": FAST}]
     stated = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": terms}}
@@ -50,7 +50,7 @@ async def test_pods_without_a_preference_have_that_of_their_namespace():
     assert proxies == {"silent": {"onprem": 200, "aws": 100}, "choosy": {"ssd": 5}}
 
 
-async def test_a_malformed_preference_is_named_on_each_pod_and_ignored():
+async def test_a_malformed_preference_is_ignored_with_a_warning_on_each_pod():
     async with preferring("On Prem") as source:
         await source.proxy("a")
         await source.settled()

@@ -32,11 +32,11 @@ def new(clock, usage, published):
     return NewNodes(clock, usage, published.append)
 
 
-def test_without_waiting_pods_nothing_is_held_back(new):
+def test_no_node_is_held_back_without_pending_pods(new):
     assert not new.holds(None, node())
 
 
-def test_a_new_node_waits_for_the_pod_that_it_came_for(new, usage, published):
+def test_a_new_node_is_held_back_until_its_pending_pod_is_bound(new, usage, published):
     new.set_waiting("u", BIG)
     assert new.holds(None, node())
     usage.add_pod("n1", BIG)
@@ -46,7 +46,7 @@ def test_a_new_node_waits_for_the_pod_that_it_came_for(new, usage, published):
     assert not new.holds(node(), node())
 
 
-def test_a_node_is_held_until_all_are_bound_that_fit(new, usage, published):
+def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usage, published):
     for uid in ("a", "b"):
         new.set_waiting(uid, SMALL)
     new.set_waiting("elsewhere", {"gpu": 1})
@@ -60,7 +60,7 @@ def test_a_node_is_held_until_all_are_bound_that_fit(new, usage, published):
     assert published == [node()]
 
 
-def test_only_more_capacity_is_held_back(new, published):
+def test_only_an_increase_in_capacity_is_held_back(new, published):
     new.set_waiting("u", BIG)
 
     assert not new.holds(node(), node(labels={"a": "b"}))
@@ -79,13 +79,14 @@ def test_only_more_capacity_is_held_back(new, published):
 def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage, published):
     new.set_waiting("u", BIG)
     new.holds(None, node())
-    usage.add_pod("n1", BIG)  # by another pod
+    # Another pod takes the capacity.
+    usage.add_pod("n1", BIG)
 
     assert new.holds(node(), node())
     assert published == [node()]
 
 
-def test_a_node_without_room_for_another_pod_is_not_held(new, usage):
+def test_a_node_at_its_pod_limit_is_not_held_back(new, usage):
     new.set_waiting("u", SMALL)
     usage.add_pod("n1", {})
 
@@ -101,7 +102,7 @@ def test_a_node_that_is_gone_is_not_published(new, published):
     assert published == []
 
 
-async def test_a_pod_that_is_never_bound_holds_no_node_for_long(new, clock, published):
+async def test_a_held_node_is_published_after_the_timeout(new, clock, published):
     async with running(new):
         await turns()
         new.set_waiting("u", BIG)

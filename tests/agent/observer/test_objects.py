@@ -1,4 +1,4 @@
-"""What a target reports of the objects that delegates may refer to."""
+"""Tests for the reporting of the objects that delegates may reference."""
 
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, PRIORITY_CLASSES, ROLES, SERVICE_ACCOUNTS
@@ -22,7 +22,7 @@ class Cluster(Target):
         await self.cluster.patch(kind, name, {"metadata": metadata}, namespace=namespace)
 
     def reported(self):
-        """The objects that a reader of the log knows, as ``kind namespace/name=value``."""
+        """Return the objects that the log shows, each as `kind namespace/name=value`."""
         found = {}
         for event in self.published("capacity", ObjectObserved, ObjectGone):
             key = (event.kind, event.namespace, event.name)
@@ -35,7 +35,7 @@ class Cluster(Target):
         return {f"{kind} {space}/{name}={found[kind, space, name]}" for kind, space, name in found}
 
 
-async def test_only_what_delegates_may_refer_to_is_reported():
+async def test_only_objects_that_delegates_may_reference_are_reported():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     await made.create(NAMESPACES, "private")
@@ -59,7 +59,7 @@ async def test_only_what_delegates_may_refer_to_is_reported():
     }
 
 
-async def test_only_the_role_for_results_is_reported():
+async def test_only_the_mcs_results_role_is_reported():
     made = Cluster()
     await made.create(NAMESPACES, "ci", labels=ENABLED)
     for name in ("admin", "mcs-results"):
@@ -93,7 +93,7 @@ async def test_changes_are_reported_once():
     assert len(made.published("capacity", ObjectObserved, ObjectGone)) == 5
 
 
-async def test_a_namespace_that_opts_in_or_out_takes_its_objects_with_it():
+async def test_objects_are_reported_only_while_their_namespace_is_opted_in():
     made = Cluster()
     await made.create(NAMESPACES, "ci")
     await made.create(SERVICE_ACCOUNTS, "build", "ci")

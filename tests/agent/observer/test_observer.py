@@ -1,4 +1,4 @@
-"""The observer on in-memory twins: resyncs, changes, and how delegates end."""
+"""Tests for the observer's resyncs, its change events and the ends of delegates."""
 
 import asyncio
 import contextlib
@@ -115,7 +115,7 @@ class Target:
                     raise result
 
     def published(self, channel, *types):
-        """Events of a channel in the log, of all types unless some are given."""
+        """Return the events on a channel, optionally filtered by type."""
         events = self.log.published("c2", channel)
         return [event for event in events if isinstance(event, types or object)]
 
@@ -166,7 +166,7 @@ class Target:
 
 
 def placed(log, uid, *, source="c1", requests=None):
-    """The decision that places a proxy in c2."""
+    """Append a decision that places a proxy in c2."""
     event = PodPlaced(
         placement=f"{uid}.1",
         uid=uid,
@@ -212,7 +212,7 @@ async def test_an_epoch_begins_with_a_resync_of_each_channel():
     assert capacity[-1].started == target.observer.resyncs["capacity"] == 1
 
 
-async def test_lists_are_read_only_after_the_start_is_stored():
+async def test_objects_are_listed_only_after_resync_started_is_stored():
     target = Target()
     reachable = asyncio.Event()
     target.connection.fate = lambda _: Fate.DELIVERED if reachable.is_set() else Fate.UNSENT
@@ -227,7 +227,7 @@ async def test_lists_are_read_only_after_the_start_is_stored():
         assert target.cluster.requests > 0
 
 
-async def test_a_source_publishes_no_delegates_and_a_target_no_proxies():
+async def test_only_sources_publish_proxies_and_only_targets_publish_delegates():
     for roles, channels in ("source", ["proxy"]), ("target", [TO_C1]):
         target = Target(roles=(roles,))
         await target.proxy("proxy")
@@ -349,7 +349,7 @@ async def test_a_resync_publishes_each_object_once():
     assert events[-3:] == ["NodeObserved", "PodsObserved", "NodePoolObserved"]
 
 
-async def test_a_pod_that_ends_during_a_resync_is_gone_after_it_was_published():
+async def test_a_pod_that_ends_during_a_resync_is_published_before_its_end():
     target = Target()
     pod = await target.pod("a", nodeName="n1")
     async with target.running():
@@ -363,7 +363,7 @@ async def test_a_pod_that_ends_during_a_resync_is_gone_after_it_was_published():
     assert kinds(target.published("capacity"))[-2:] == ["PodsObserved", "PodGone"]
 
 
-async def test_proxies_and_virtual_nodes_are_no_capacity():
+async def test_proxies_and_virtual_nodes_do_not_count_as_capacity():
     target = Target()
     await target.node("mcs-c3", **{VIRTUAL_NODE_TAINT: PROVIDER, KEYS.target: "c3"})
     await target.pod("foreign", nodeName="mcs-c3")
@@ -454,8 +454,10 @@ async def test_the_first_delegate_of_a_source_opens_its_channel_with_a_resync():
         "ResyncCompleted",
     ]
     reasons = [event.reason for event in events if isinstance(event, ResyncStarted)]
-    assert reasons == ["first use", "after first use"]  # without a request
-    assert target.cluster.requests == lists + 1  # the create: nothing was listed for it
+    # The observer started both resyncs on its own.
+    assert reasons == ["first use", "after first use"]
+    # The only request is the test's own create, so the resync listed nothing.
+    assert target.cluster.requests == lists + 1
 
 
 async def test_a_rejection_may_be_a_channels_first_event():
@@ -504,7 +506,7 @@ async def test_after_a_restart_only_vanished_delegates_are_reported_gone():
     assert len(third.published(TO_C1, DelegateGone)) == 2
 
 
-async def test_a_deletion_observed_before_a_restart_is_the_end_of_the_delegate():
+async def test_a_delegate_that_was_terminating_before_a_restart_ends_as_deleted():
     log = Log()
     first = Target(log, epoch=1)
     placed(log, "u1")
@@ -585,7 +587,7 @@ async def test_the_cluster_channel_has_a_resync_too():
     assert kinds(target.published("cluster")) == ["ResyncStarted", "ResyncCompleted"]
 
 
-async def test_requests_for_resyncs_are_limited():
+async def test_resync_requests_are_rate_limited():
     target = Target()
     async with target.running():
         assert not target.observer.request_resync("capacity")
@@ -657,7 +659,7 @@ async def test_every_frame_is_stored_even_if_each_first_answer_is_lost():
 
 
 def admitted(log):
-    """Whether a scheduler accepts each frame of c2, after a join at sequence 1."""
+    """Return how a scheduler would admit each frame of c2 after a join at sequence 1."""
     membership = Membership()
     membership.members["c2"] = FederationMember(name="c2", uid="", epoch=1)
     found = []
@@ -669,7 +671,7 @@ def admitted(log):
     return found
 
 
-async def test_the_summary_adds_up_what_was_observed():
+async def test_the_capacity_summary_adds_up_observed_nodes_and_pods():
     target = Target()
     await target.node("n1", zone="z")
     await target.node("n2", zone="z")

@@ -1,4 +1,4 @@
-"""Pods in columns are equal to the pods one by one."""
+"""Tests that the columnar encoding of pods is lossless and fits into a frame."""
 
 import msgspec
 from hypothesis import given
@@ -54,7 +54,7 @@ def test_columns_are_full_before_they_exceed_a_frame():
     assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take())) < FRAME_BYTES * 0.6
 
 
-def test_columns_have_room_for_a_thousand_ordinary_pods():
+def test_one_event_holds_a_thousand_ordinary_pods():
     columns = PodColumns()
     while not columns.is_full:
         uid = f"{len(columns):036d}"

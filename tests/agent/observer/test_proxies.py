@@ -1,4 +1,4 @@
-"""Of changes of proxies only a digest is published, and not too often."""
+"""Tests that proxy changes are published only as a digest, and are throttled."""
 
 import pytest
 
@@ -18,7 +18,7 @@ from tools.polling import eventually
 
 
 def changes(target):
-    """How often a changed proxy was published; each time with another digest."""
+    """Return how many proxy changes were published, and check that their digests differ."""
     events = target.published("proxy", ProxyObserved)
     assert len({(event.uid, event.digest) for event in events}) == len(events)
     return len(events) - len({event.uid for event in events})
@@ -29,7 +29,7 @@ async def annotate(target, **annotations):
     await target.settled()
 
 
-async def test_each_change_gives_another_digest_and_nothing_of_the_pod():
+async def test_each_proxy_change_publishes_a_new_digest_but_no_pod_content():
     target = Target()
     await target.proxy("a")
     async with target.running():
@@ -43,7 +43,7 @@ async def test_each_change_gives_another_digest_and_nothing_of_the_pod():
     assert "hunter2" not in str(target.published("proxy", ProxyObserved))
 
 
-async def test_a_proxy_is_published_at_once_if_its_target_waits_for_that():
+async def test_publish_now_bypasses_the_throttle():
     target = Target()
     await target.proxy("a")
     async with target.running():
@@ -58,7 +58,7 @@ async def test_a_proxy_is_published_at_once_if_its_target_waits_for_that():
     assert changes(target) == BURST + 1
 
 
-async def test_what_mcs_itself_writes_on_a_proxy_is_no_change():
+async def test_annotations_written_by_mcs_do_not_change_the_proxy_digest():
     target = Target()
     await target.proxy("a")
     async with target.running():
@@ -67,7 +67,7 @@ async def test_what_mcs_itself_writes_on_a_proxy_is_no_change():
     assert changes(target) == 0
 
 
-async def test_a_proxy_that_changes_all_the_time_is_published_seldom():
+async def test_frequent_proxy_changes_are_throttled():
     target = Target()
     await target.proxy("a")
     await target.proxy("b")
@@ -95,7 +95,7 @@ async def test_changes_of_a_proxy_that_has_ended_are_not_published():
     assert changes(target) == ended
 
 
-async def test_a_delegate_that_is_annotated_all_the_time_is_published_seldom():
+async def test_frequent_annotation_changes_of_a_delegate_are_throttled():
     target = Target()
     placed(target.log, "u1")
     await target.delegate("a", "u1")
@@ -155,7 +155,7 @@ async def test_a_proxy_keeps_its_devices_when_it_is_bound():
 
 
 @pytest.mark.parametrize("withheld", ["resourceslices", "resourceclaimtemplates"])
-async def test_a_proxy_stays_with_its_claims_where_these_cannot_be_read(withheld):
+async def test_a_claim_template_stays_a_dependency_if_devices_cannot_be_read(withheld):
     target = Target()
 
     async def refuse(request):

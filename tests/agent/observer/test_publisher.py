@@ -1,4 +1,4 @@
-"""The publisher on the in-memory log: order, numbers, retries, limits."""
+"""Tests for the order, numbering, retries and size limits of published frames."""
 
 import asyncio
 import contextlib
@@ -68,7 +68,7 @@ async def test_publish_returns_the_sequence_of_the_frame():
     assert bench.frames[1].events == tuple(pods("a", "b"))
 
 
-async def test_events_are_collected_while_an_append_is_in_flight():
+async def test_events_are_batched_while_an_append_is_in_flight():
     bench = Bench()
     bench.publisher.offer("capacity", ResyncStarted())
     async with bench.running():
@@ -108,7 +108,7 @@ async def test_frames_of_a_channel_are_numbered_and_chained():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.UNSENT, Fate.ANSWER_LOST])
-async def test_a_frame_without_an_answer_is_sent_again_byte_for_byte(fate):
+async def test_an_unacknowledged_frame_is_resent_byte_for_byte(fate):
     bench = Bench()
     COUNTERS.clear()
     sent = []
@@ -139,7 +139,7 @@ async def test_the_back_off_grows_to_a_maximum():
     assert max(bench.clock.slept) == 0.5
 
 
-async def test_a_new_channel_begins_with_a_resync_and_asks_the_observer_to_complete_it():
+async def test_a_new_channel_starts_with_a_resync_and_notifies_the_observer():
     bench = Bench()
     opened = []
     bench.publisher.on_open = opened.append
@@ -152,7 +152,7 @@ async def test_a_new_channel_begins_with_a_resync_and_asks_the_observer_to_compl
     assert bench.frames[1].number == 0
 
 
-async def test_a_resync_begins_its_frame():
+async def test_resync_started_is_the_first_event_of_its_frame():
     bench = Bench()
     bench.publisher.offer("capacity", ResyncStarted(), *pods("a"))
     bench.publisher.offer("capacity", ResyncStarted(), *pods("a"))
@@ -173,7 +173,7 @@ async def test_a_frame_stays_within_its_soft_limit():
     assert len(bench.events) == 101
 
 
-async def test_a_rejected_frame_is_split_in_order():
+async def test_an_oversized_frame_is_split_and_keeps_its_order():
     bench = Bench(max_payload=2000)
     uids = [f"{number:0100}" for number in range(60)]
     async with bench.running():
@@ -226,7 +226,7 @@ async def test_dropped_events_end_the_publisher_even_when_the_log_returns():
     assert len(bench.frames) == 1
 
 
-async def test_a_resync_may_exceed_the_backlogs_limit_while_the_log_answers():
+async def test_a_resync_may_exceed_the_backlog_limit_while_the_log_is_available():
     bench = Bench(backlog_bytes=1000)
     async with bench.running():
         bench.publisher.offer("capacity", ResyncStarted(), *pods(*["x" * 500] * 20))

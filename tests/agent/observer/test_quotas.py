@@ -1,4 +1,4 @@
-"""A pod that a quota rejected is tried again soon after the quota has room."""
+"""Tests for reporting freed quota, so that rejected pods are retried early."""
 
 from mcs.events.observations import DelegateRejected, ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, QUOTAS
@@ -7,7 +7,7 @@ from tests.agent.observer.test_observer import TO_C1
 
 
 class Limited(Cluster):
-    """A target with one quota in namespace ``ci``."""
+    """A target with one quota in namespace `ci`."""
 
     async def use(self, pods):
         await self.cluster.patch(
@@ -32,7 +32,7 @@ class Limited(Cluster):
         await self.settled()
 
 
-async def test_a_quota_with_room_again_is_reported_only_after_it_rejected_a_delegate():
+async def test_freed_quota_is_reported_only_after_the_quota_rejected_a_delegate():
     made = Limited()
     await made.cluster.create(NAMESPACES, {"metadata": {"name": "ci", "labels": ENABLED}})
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "5"}}}

@@ -1,4 +1,4 @@
-"""Running sums of what pods use."""
+"""Tests for the running totals of pod requests on each node."""
 
 from mcs.agent.observer.usage import NodeRequestTotals
 

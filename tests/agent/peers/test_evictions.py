@@ -1,4 +1,4 @@
-"""Evictions of delegates: the source's disruption budgets decide, wherever the drained node is."""
+"""Tests that the source's disruption budgets decide whether a delegate is evicted."""
 
 import msgspec
 
@@ -14,7 +14,7 @@ REFUSAL = "Cannot evict pod as it would violate the pod's disruption budget."
 
 
 class BudgetedCluster(MemoryCluster):
-    """An API server that evicts pods as long as ``allowed``."""
+    """An API server that evicts pods as long as `allowed`."""
 
     allowed = 1
 
@@ -43,7 +43,7 @@ class Federation:
         self.reviewer = EvictionReviewer("c2", self.target.cluster, KEYS, self.target.connection)
 
     async def run_elsewhere(self, name):
-        """A proxy on the target's virtual node, and its delegate."""
+        """Create a proxy on the target's virtual node, and return the name of its delegate."""
         proxy = await self.source.create_proxy(name)
         await self.source.bind(name, virtual_node("c2"))
         made = msgspec.json.decode(manifest(name=name, uid=proxy.metadata.uid))
@@ -55,7 +55,7 @@ class Federation:
         return uid in self.source.pods.proxies and self.source.pods.proxies[uid].spec.node_name
 
     async def evict(self, name, **request):
-        """The webhook's answer to an eviction in the target: allowed, and the status if not."""
+        """Review an eviction in the target, and return whether it is allowed and the status."""
         body = {"uid": "1", "namespace": "default", "name": name, "subResource": "eviction"}
         status, answer = await self.reviewer.answer(
             msgspec.json.encode({"request": body | request})
@@ -65,7 +65,7 @@ class Federation:
         return response["allowed"], response.get("status", {})
 
 
-async def test_an_eviction_of_a_delegate_evicts_its_proxy_as_budgets_there_allow():
+async def test_evicting_a_delegate_evicts_its_proxy_if_the_sources_budget_allows():
     federation = Federation()
     async with federation.source.running(federation.evictor):
         first, second = [await federation.run_elsewhere(name) for name in ("a", "b")]
@@ -73,9 +73,8 @@ async def test_an_eviction_of_a_delegate_evicts_its_proxy_as_budgets_there_allow
         assert await federation.evict(first, dryRun=True) == (True, {})
         assert await federation.evict(first) == (True, {})
         assert (await federation.source.pod("a")).metadata.deletion_timestamp
-        await eventually(
-            lambda: federation.evict(first)
-        )  # a repeated request is no second eviction
+        # Repeating the request does not count as a second eviction.
+        await eventually(lambda: federation.evict(first))
 
         allowed, status = await federation.evict(second)
         assert not allowed
@@ -84,7 +83,7 @@ async def test_an_eviction_of_a_delegate_evicts_its_proxy_as_budgets_there_allow
         assert not (await federation.source.pod("b")).metadata.deletion_timestamp
 
 
-async def test_a_source_that_does_not_answer_keeps_its_pods():
+async def test_an_eviction_is_denied_while_the_source_is_unresponsive():
     federation = Federation()
     async with federation.source.running():
         name = await federation.run_elsewhere("a")
@@ -95,7 +94,7 @@ async def test_a_source_that_does_not_answer_keeps_its_pods():
     assert "default/a in cluster c1, which does not respond" in status["message"]
 
 
-async def test_other_pods_are_evicted_without_asking():
+async def test_pods_that_are_not_delegates_are_evicted_without_a_request():
     federation = Federation()
     await federation.target.create_pod(name="plain")
 
@@ -103,7 +102,7 @@ async def test_other_pods_are_evicted_without_asking():
     assert await federation.evict("gone") == (True, {})
 
 
-async def test_a_target_cannot_have_proxies_evicted_that_run_elsewhere():
+async def test_a_target_cannot_evict_proxies_of_another_target():
     federation = Federation()
     async with federation.source.running(federation.evictor):
         await federation.run_elsewhere("a")
@@ -117,7 +116,7 @@ async def test_a_target_cannot_have_proxies_evicted_that_run_elsewhere():
         assert not (await federation.source.pod("a")).metadata.deletion_timestamp
 
 
-async def test_a_request_that_is_no_review_is_refused():
+async def test_a_body_that_is_not_an_admission_review_is_refused():
     reviewer = Federation().reviewer
 
     status, answer = await reviewer.answer(b"{}")

@@ -1,4 +1,4 @@
-"""A target asks each source for its pods: many at once, and one silent source delays no other."""
+"""Tests for how a target fetches and caches pod manifests from its sources."""
 
 import asyncio
 
@@ -14,7 +14,7 @@ from tests.support.members import running
 
 
 class Sources:
-    """Answers with ``pods``, by uid; ``errors``: what a question to a cluster raises."""
+    """Fake sources that serve `pods` by uid, or raise the error in `errors` for a cluster."""
 
     def __init__(self, count=1):
         self.pods = {f"u{number}": f'{{"pod": {number}}}' for number in range(count)}
@@ -38,7 +38,7 @@ class Sources:
         return Placement(id=f"{uid}.1", uid=uid, attempt=1, source=source, digest=digest)
 
 
-async def test_many_pods_come_with_one_answer():
+async def test_many_manifests_are_fetched_in_one_request():
     sources = Sources(150)
     placements = [sources.placement(number) for number in range(150)]
     async with running(sources.reader):
@@ -67,7 +67,7 @@ async def test_a_silent_source_delays_only_its_own_pods_i8():
         )
 
 
-async def test_an_outage_of_the_log_is_not_the_sources():
+async def test_a_log_outage_does_not_make_a_manifest_overdue():
     sources = Sources()
     sources.errors["c1"] = Unavailable("not connected")
     placement = sources.placement()
@@ -81,7 +81,7 @@ async def test_an_outage_of_the_log_is_not_the_sources():
         assert sources.reader.get(placement) == '{"pod": 0}'
 
 
-async def test_a_pod_with_another_digest_than_the_logs_is_not_created():
+async def test_a_manifest_is_not_used_until_its_digest_matches_the_log():
     sources = Sources()
     placement = sources.placement(digest="of another pod")
     async with running(sources.reader):
@@ -90,13 +90,14 @@ async def test_a_pod_with_another_digest_than_the_logs_is_not_created():
         assert sources.reader.get(placement) is None
         assert sources.notified == []
 
-        placement.digest = manifest_digest(sources.pods["u0"])  # the log has it now
+        # The log catches up with the changed pod.
+        placement.digest = manifest_digest(sources.pods["u0"])
         sources.reader.get(placement)
         await sources.clock.advance(0)
         assert sources.reader.get(placement) == '{"pod": 0}'
 
 
-async def test_large_pods_that_wait_for_their_creation_are_limited(monkeypatch):
+async def test_fetching_pauses_while_the_manifest_cache_is_full(monkeypatch):
     monkeypatch.setattr(manifests, "MAX_CACHED_BYTES", 10)
     monkeypatch.setattr(manifests, "BATCH_SIZE", 2)
     sources = Sources(4)

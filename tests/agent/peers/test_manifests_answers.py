@@ -1,4 +1,4 @@
-"""A source hands out its pods to the clusters where the log has them placed, and to no other."""
+"""Tests that a source serves a manifest only to the cluster where the pod is placed."""
 
 import asyncio
 
@@ -21,8 +21,9 @@ class Source(Member):
         self.manifests = ManifestResponder(context, self.ledger)
 
     async def place(self, name="a", read=True, **metadata):
-        """Create an elected pod that is placed in ``c2``; returns its uid. ``read``: this cluster
-        knows of it.
+        """Create an elected pod that is placed in c2, and return its uid.
+
+        With `read=False`, the source's ledger does not have the placement yet.
         """
         annotations = {KEYS.elect: "", **metadata.pop("annotations", {})}
         pod = await self.create_pod(name=name, annotations=annotations, **metadata)
@@ -37,13 +38,13 @@ class Source(Member):
         return uid
 
     async def ask(self, *uids, asker="c2"):
-        """The pods that a cluster gets; None for those that it does not get."""
+        """Request manifests as cluster `asker`, and return None for each one withheld."""
         answer = await self.manifests.handle_request(asker, msgspec.msgpack.encode(uids))
         texts = msgspec.msgpack.decode(answer)
         return [msgspec.json.decode(text) if text else None for text in texts]
 
 
-async def test_a_target_gets_the_pods_that_are_placed_there():
+async def test_a_target_gets_the_manifests_of_pods_placed_in_it():
     source = Source()
     async with source.running():
         uid = await source.place(labels={"app": "x"})
@@ -55,7 +56,7 @@ async def test_a_target_gets_the_pods_that_are_placed_there():
     assert source.republished == []
 
 
-async def test_no_other_cluster_and_no_other_pod_is_served():
+async def test_manifests_are_not_served_without_a_live_placement_in_the_requester():
     source = Source()
     async with source.running():
         uid = await source.place()
@@ -94,7 +95,7 @@ async def test_a_pod_that_was_changed_since_its_placement_is_published_at_once()
     assert source.republished == [uid]
 
 
-async def test_a_target_that_read_the_decision_first_gets_the_pod_with_its_first_question():
+async def test_a_manifest_request_waits_until_the_source_has_read_the_placement():
     source = Source()
     async with source.running():
         uid = await source.place(read=False)

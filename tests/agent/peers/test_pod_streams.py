@@ -1,4 +1,4 @@
-"""A cluster reaches its own delegates only, and each connection leaves an event."""
+"""Tests that a source can stream only from its own delegates, and that this is logged."""
 
 from types import SimpleNamespace
 
@@ -26,7 +26,7 @@ def delegate(source, proxy, attempt):
 
 
 class Target:
-    """A cluster with delegates of c1 and c3, its API server's answer, and what was published."""
+    """A fake target with delegates from c1 and c3, and a fixed API server response."""
 
     def __init__(self, answer):
         self.delegates = dict(
@@ -67,7 +67,7 @@ class Upgraded(TextResponse):
         self.response = HttpResponse(101)
 
 
-async def test_the_newest_delegate_answers_and_the_log_knows():
+async def test_exec_reaches_the_newest_delegate_and_is_recorded_in_the_log():
     target = Target(Upgraded())
 
     assert await target.ask("c1", "u1") == (101, "")
@@ -77,14 +77,14 @@ async def test_the_newest_delegate_answers_and_the_log_knows():
     assert target.published == [("delegate.c1", event)]
 
 
-async def test_logs_leave_no_event():
+async def test_reading_pod_logs_is_not_recorded_in_the_event_log():
     target = Target(TextResponse(200, "line"))
 
     assert await target.ask("c1", "u1", Subresource.LOG) == (200, "line")
     assert target.published == []
 
 
-async def test_of_many_connections_to_ports_the_log_knows_one_a_minute():
+async def test_port_forwarding_is_recorded_once_a_minute_per_pod():
     target = Target(Upgraded())
 
     for now_s in 1.0, 30.0, 60.0, 61.0, 100.0:
@@ -119,7 +119,7 @@ async def test_a_refusal_names_the_users_pod_and_the_remedy():
     assert target.published == []
 
 
-async def test_a_dead_api_server_is_an_answer():
+async def test_an_unreachable_api_server_results_in_status_500():
     target = Target(Unreachable("connection refused"))
 
     assert await target.ask("c1", "u1") == (

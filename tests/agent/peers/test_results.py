@@ -1,4 +1,4 @@
-"""Results of delegates arrive beside their proxies, or the user sees why they do not."""
+"""Tests for fetching the results of finished delegates into their source."""
 
 import asyncio
 import contextlib
@@ -54,7 +54,7 @@ class Federation:
             yield self
 
     async def step(self, name="a", **outputs):
-        """A proxy, its placement, and its delegate, which wrote ``outputs``."""
+        """Create a proxy and a delegate with `outputs`, and return the proxy and placement."""
         proxy = await self.source.create_proxy(name, **{NAMED_BY: f"w-{name}"})
         uid = proxy.metadata.uid
         made = msgspec.json.decode(manifest(name=name, uid=uid))
@@ -67,18 +67,18 @@ class Federation:
         return proxy, Placement(id=f"{uid}.1", uid=uid, attempt=1, target="c2")
 
     def written(self):
-        """Outputs of the results in the source, by name."""
+        """Return the outputs of the results in the source, by name."""
         found = self.source.cluster.objects(TASK_RESULTS)
         return {each["metadata"]["name"]: each.get("outputs") for each in found}
 
     async def settle(self, proxy, latest):
-        """The state of a proxy's results once it is known."""
+        """Request a proxy's results, and return their state once it is final."""
         self.collector.request_results(proxy, latest)
         await eventually(lambda: not self.collector.get_state(proxy, latest).due)
         return self.collector.get_state(proxy, latest)
 
 
-async def test_a_result_stands_beside_the_proxy_before_it_counts_as_collected():
+async def test_a_result_is_stored_in_the_source_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
         assert federation.collector.get_state(proxy, latest) == Results(due=True)
@@ -96,13 +96,13 @@ async def test_no_result_is_in_the_log_i10():
         assert all(b"hunter2" not in each.data for stream in streams for each in stream.messages)
 
 
-async def test_a_pod_that_wrote_nothing_is_not_waited_for():
+async def test_a_pod_that_wrote_no_result_is_not_waited_for():
     async with Federation().running() as federation:
         assert await federation.settle(*await federation.step()) == Results()
         assert federation.written() == {}
 
 
-async def test_pods_without_results_and_those_in_their_own_cluster_are_not_waited_for():
+async def test_local_pods_and_pods_without_results_are_not_waited_for():
     federation = Federation()
     plain = await federation.source.create_proxy("plain")
     step = await federation.source.create_proxy("step", **ANNOTATIONS)
@@ -115,7 +115,7 @@ async def test_pods_without_results_and_those_in_their_own_cluster_are_not_waite
     assert federation.collector.get_state(step, elsewhere) == Results(due=True)
 
 
-async def test_many_results_arrive():
+async def test_more_results_than_fit_in_one_batch_all_arrive():
     async with Federation().running() as federation:
         steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH_SIZE + 1)]
         await asyncio.gather(*(federation.settle(*step) for step in steps))
@@ -150,7 +150,7 @@ async def test_the_result_of_another_pod_is_not_replaced(owners):
         assert federation.written() == {"w-a": {"result": 1}}
 
 
-async def test_results_wait_for_a_target_that_is_away_and_the_user_sees_why():
+async def test_results_from_an_unavailable_target_are_retried_with_a_warning():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
@@ -181,7 +181,7 @@ async def test_results_of_a_deleted_delegate_are_lost():
         assert "deleted" in (await federation.settle(proxy, latest)).lost
 
 
-async def test_another_clusters_delegates_are_not_handed_out():
+async def test_a_cluster_cannot_fetch_the_results_of_another_source():
     federation = Federation()
     thief = Member(federation.source.log, "c3")
     thief.join()

@@ -1,4 +1,4 @@
-"""Delegates' usage: a cluster without the Metrics API has none, one that does not answer fails."""
+"""Tests for usage requests when the Metrics API is missing or unreachable."""
 
 from types import SimpleNamespace
 
@@ -11,7 +11,7 @@ from mcs.kubernetes.kinds import Metadata, Pod
 
 
 class Cluster:
-    """Answers with an error. The delegate ``d`` runs in it."""
+    """A fake cluster with one delegate, whose API server always fails."""
 
     delegates = ()
 
@@ -35,7 +35,7 @@ async def test_a_cluster_without_the_metrics_api_has_no_usage():
     assert msgspec.msgpack.decode(await _reporter(cluster)._handle_request("c1", b"")) == {}
 
 
-async def test_a_metrics_api_that_does_not_answer_is_an_error():
+async def test_an_unreachable_metrics_api_is_an_error():
     cluster = Cluster(Unreachable("the server is currently unable to handle the request"))
 
     with pytest.raises(Unreachable):

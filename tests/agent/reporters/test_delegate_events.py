@@ -1,4 +1,4 @@
-"""Kubernetes Events about delegates are published: warnings at once, others together."""
+"""Tests for the batching and deduplication of Kubernetes Events about delegates."""
 
 import contextlib
 
@@ -42,12 +42,12 @@ class Reported(Target):
         await turns()
 
     async def unschedulable(self, pod):
-        """kube-scheduler finds no node for a pod."""
+        """Mark a pod as unschedulable, as kube-scheduler would."""
         told = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
         await self.status(pod, conditions=[told | {"message": "no node"}])
 
     def reasons(self):
-        """The reasons of each observation."""
+        """Return the Event reasons in each published observation."""
         return [[e.reason for e in told.events] for told in self.published(TO_C1, DelegateReported)]
 
 
@@ -64,7 +64,7 @@ async def test_normal_events_are_published_together():
     assert target.reasons() == [["Pulled", "Created", "Started"]]
 
 
-async def test_a_warning_is_published_at_once_after_what_came_before_it():
+async def test_a_warning_is_published_immediately_after_the_pods_earlier_events():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         await target.event(pod, "Pulling")
@@ -74,7 +74,7 @@ async def test_a_warning_is_published_at_once_after_what_came_before_it():
         assert target.reasons() == [["Pulling", "Failed"]]
 
 
-async def test_events_of_other_pods_and_older_ones_are_not_published():
+async def test_preexisting_events_and_events_of_other_pods_are_not_published():
     target = Reported()
     old = await target.delegate("old", "u1", nodeName="n1")
     other = await target.pod("other", nodeName="n1")
@@ -87,7 +87,7 @@ async def test_events_of_other_pods_and_older_ones_are_not_published():
     assert target.reasons() == []
 
 
-async def test_a_repeated_event_is_published_when_its_number_has_doubled():
+async def test_a_repeated_event_is_published_when_its_count_has_doubled():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for number in range(1, 41):
@@ -105,7 +105,8 @@ async def test_many_different_messages_count_as_repetitions():
             await target.event(pod, "Unhealthy", type="Warning", message=str(number))
         await target.settled()
 
-    assert len(target.reasons()) == MAX_MESSAGES_PER_REASON + 2  # and the 16th and 32nd
+    # The 16th and 32nd Events are published as repetitions.
+    assert len(target.reasons()) == MAX_MESSAGES_PER_REASON + 2
 
 
 async def test_the_last_events_of_a_delegate_that_is_gone_are_published():
@@ -119,7 +120,7 @@ async def test_the_last_events_of_a_delegate_that_is_gone_are_published():
     assert target.reasons() == [["Killing"]]
 
 
-async def test_strange_reasons_are_limited_for_each_delegate():
+async def test_the_number_of_event_reasons_per_delegate_is_limited():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1", nodeName="n1")
         for number in range(MAX_REASONS + 5):
@@ -129,11 +130,12 @@ async def test_strange_reasons_are_limited_for_each_delegate():
     assert len(target.reasons()) == MAX_REASONS
 
 
-async def test_an_autoscaler_refuses_a_node_until_it_adds_one():
+async def test_a_scale_up_refusal_is_reported_until_the_autoscaler_nominates_a_node():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1")
         await target.unschedulable("d")
-        await target.event(pod, "FailedScheduling", type="Warning")  # kube-scheduler's
+        # The first Event stands for kube-scheduler's.
+        await target.event(pod, "FailedScheduling", type="Warning")
         await target.event(pod, "FailedScheduling", type="Warning", component="karpenter")
         await target.event(pod, "Nominated", component="karpenter")
         await target.clock.advance(BATCH_S)
@@ -148,7 +150,7 @@ async def test_an_autoscaler_refuses_a_node_until_it_adds_one():
     ]
 
 
-async def test_a_refusal_is_read_though_kube_scheduler_said_much_with_the_same_reason():
+async def test_kube_scheduler_events_do_not_hide_a_karpenter_refusal():
     async with Reported().watching() as target:
         pod = await target.delegate("d", "u1")
         await target.unschedulable("d")

@@ -1,4 +1,4 @@
-"""What a cluster can grow by is published; what grew, after the pods that it grew for."""
+"""Tests for publishing autoscaling node pools and the nodes that they add."""
 
 from mcs.agent.reporters.karpenter import ABSENT_S, POLL_S, KarpenterReader
 from mcs.errors import NotFound, Unreachable
@@ -30,7 +30,7 @@ async def bind(target, pod, node):
     await target.cluster.create(PODS, binding, **named)
 
 
-async def test_a_stated_pool_is_published_before_it_has_a_node():
+async def test_a_declared_pool_is_published_before_it_has_a_node():
     target = Target(pools=[A100])
     async with target.running():
         await target.node("n1", agentpool="a100")
@@ -44,7 +44,7 @@ async def test_a_stated_pool_is_published_before_it_has_a_node():
     assert target.observer.capacity.get_scale_up_capacity() == {"cpu": 4000}
 
 
-async def test_nodes_that_are_there_and_those_that_may_come_have_the_labels_of_their_cluster():
+async def test_nodes_and_node_pools_get_the_labels_of_their_cluster():
     target = Target(pools=[parse_pool("a100=4cpu,max=2,disk=ssd")], labels={"price": "3"})
     async with target.running():
         await target.node("n1", agentpool="a100", price="own")
@@ -89,7 +89,7 @@ class Karpenter:
         await self.target.cluster.create(KARPENTER_POOLS, manifest)
 
 
-async def test_karpenters_pools_are_read_again_and_again():
+async def test_karpenter_node_pools_are_polled_periodically():
     target = Target()
     karpenter = Karpenter(target)
     async with target.running(), running(karpenter.reader):
@@ -104,7 +104,7 @@ async def test_karpenters_pools_are_read_again_and_again():
     assert pools(target)[-1] == NodePoolGone(name="burst")
 
 
-async def test_without_karpenter_its_objects_are_sought_seldom():
+async def test_node_pools_are_polled_less_often_without_karpenter():
     target = Target()
     karpenter = Karpenter(target)
     answers = [NotFound("no such kind", code=404), Unreachable("no answer")]

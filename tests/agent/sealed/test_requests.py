@@ -1,4 +1,4 @@
-"""Confidential questions between agents, over a log in memory."""
+"""Tests for encrypted requests between agents, using an in-memory log."""
 
 import asyncio
 import contextlib
@@ -42,7 +42,7 @@ class Members:
 
 
 class Replays:
-    """A connection on which every question gets the answer to the first one."""
+    """A connection that replays the first response for every later request."""
 
     def __init__(self, requests):
         self._requests, self._answer, self.count = requests, None, 0
@@ -67,7 +67,7 @@ async def echo(asker, question):
 
 
 @pytest.mark.parametrize("size", [0, 1, PART_BYTES, PART_BYTES + 1, 5 * PART_BYTES])
-async def test_answers_of_any_size_arrive_whole(size):
+async def test_responses_of_any_size_arrive_complete(size):
     members = Members()
     asked, asker = await members.join("c1"), await members.join("c2")
     async with answering(asked, echo):
@@ -81,7 +81,7 @@ async def test_answers_of_any_size_arrive_whole(size):
         assert await asker.ask("c1", "copies", b"") == bytes(size)
 
 
-async def test_who_asks_in_anothers_name_cannot_read_the_answer():
+async def test_an_impersonating_requester_cannot_read_the_response():
     members = Members()
     asked = await members.join("c1")
     await members.join("c2")
@@ -91,7 +91,7 @@ async def test_who_asks_in_anothers_name_cannot_read_the_answer():
             await thief.ask("c1", "copies", b"?")
 
 
-async def test_a_cluster_that_never_joined_gets_no_answer():
+async def test_a_cluster_that_never_joined_gets_no_response():
     members = Members()
     asked = await members.join("c1")
     stranger = members.member("c9", PlainSealing("c9"))
@@ -100,7 +100,7 @@ async def test_a_cluster_that_never_joined_gets_no_answer():
             await stranger.ask("c1", "copies", b"?")
 
 
-async def test_answers_go_to_the_newest_agent_of_a_cluster():
+async def test_responses_are_encrypted_for_the_newest_agent_of_a_cluster():
     members = Members()
     asked, old = await members.join("c1"), await members.join("c2", owner="old")
     new = await members.join("c2", owner="new")
@@ -110,7 +110,7 @@ async def test_answers_go_to_the_newest_agent_of_a_cluster():
             await old.ask("c1", "copies", b"?")
 
 
-async def test_nobody_answers_in_anothers_name():
+async def test_a_response_cannot_be_forged_by_an_impersonator():
     members = Members()
     _, asker = await members.join("c1"), await members.join("c2")
     forger = members.member("c1", PlainSealing("forger"))
@@ -119,7 +119,7 @@ async def test_nobody_answers_in_anothers_name():
             await asker.ask("c1", "copies", b"?")
 
 
-async def test_an_answer_cannot_be_used_again():
+async def test_a_response_cannot_be_replayed():
     members = Members()
     asked, asker = await members.join("c1"), await members.join("c2")
     asker._requests = requests = Replays(asker._requests)
@@ -130,7 +130,7 @@ async def test_an_answer_cannot_be_used_again():
     assert requests.count == 2
 
 
-async def test_questions_at_the_same_time_get_their_own_answers():
+async def test_concurrent_requests_get_their_own_responses():
     members = Members()
     asked = await members.join("c1")
     askers = [await members.join(name) for name in ("c2", "c3")]
@@ -144,7 +144,7 @@ async def test_questions_at_the_same_time_get_their_own_answers():
     assert [answer[:3] for answer in answers] == [b"c2A", b"c2B", b"c2C", b"c3A", b"c3B", b"c3C"]
 
 
-async def test_an_agent_without_an_answer_or_with_an_unreadable_one_is_unavailable():
+async def test_a_missing_failed_or_malformed_response_raises_unavailable():
     members = Members()
     asked, asker = await members.join("c1"), await members.join("c2")
     with pytest.raises(Unavailable):
@@ -166,7 +166,7 @@ async def test_an_agent_without_an_answer_or_with_an_unreadable_one_is_unavailab
         await asker.ask("c1", "copies", b"?")
 
 
-async def test_an_answer_too_large_for_the_asker_is_not_collected():
+async def test_an_oversized_response_is_not_fetched():
     members = Members()
     _, asker = await members.join("c1"), await members.join("c2")
     asked = []

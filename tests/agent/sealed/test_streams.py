@@ -1,4 +1,4 @@
-"""Streams between agents arrive whole and in order, and end when either side does."""
+"""Tests that streams between agents are complete and ordered, and close on both sides."""
 
 import asyncio
 import itertools
@@ -25,7 +25,7 @@ from tools.servers.nats import NatsServer
 
 
 class Pipe:
-    """An ``Exchange`` in memory: what is written comes back."""
+    """An in-memory `Exchange` that echoes what is written to it."""
 
     def __init__(self, *parts, upgraded=False):
         self.response = HttpResponse(101 if upgraded else 200, (("content-type", "text/plain"),))
@@ -45,8 +45,9 @@ class Pipe:
 
 
 class Network:
-    """The requests of c1: while it is ``silent`` they wait for the end of their timeout, or only
-    their answers are lost; ``twice``: each arrives again.
+    """An unreliable network for the requests of c1.
+
+    `silent` drops requests, `deaf` drops responses, and `twice` duplicates requests.
     """
 
     def __init__(self, connection):
@@ -68,7 +69,7 @@ class Network:
 
 
 class Pair:
-    """Clusters c1, which asks, and c2, which answers with ``pipe``."""
+    """A client cluster c1, and a server cluster c2 that serves `pipe`."""
 
     def __init__(self, *parts, **options):
         self.pipe = Pipe(*parts, **options)
@@ -117,7 +118,7 @@ async def whole(stream):
     return found
 
 
-async def test_a_long_answer_arrives_whole_and_in_order():
+async def test_a_long_stream_arrives_complete_and_in_order():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
         stream = await pair.open()
@@ -129,7 +130,7 @@ async def test_a_long_answer_arrives_whole_and_in_order():
         assert pair.pipe.closed
 
 
-async def test_a_connection_that_is_idle_for_hours_goes_on():
+async def test_a_stream_survives_hours_of_inactivity():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(stream.read())
@@ -139,7 +140,7 @@ async def test_a_connection_that_is_idle_for_hours_goes_on():
         assert await reading == b"typed"
 
 
-async def test_a_connection_that_is_idle_after_much_output_goes_on():
+async def test_a_stream_survives_inactivity_after_a_burst_of_output():
     async with Pair(*[b"line"] * 20, upgraded=True) as pair:
         stream = await pair.open()
         for _ in range(20):
@@ -153,7 +154,7 @@ async def test_a_connection_that_is_idle_after_much_output_goes_on():
 
 @pytest.mark.parametrize("silence_s", [2, 5, 20, 45])
 @pytest.mark.parametrize("lost", ["silent", "deaf"])
-async def test_a_stream_goes_on_after_a_silence_of_the_network(silence_s, lost):
+async def test_a_stream_survives_a_network_partition(silence_s, lost):
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(whole(stream))
@@ -169,7 +170,7 @@ async def test_a_stream_goes_on_after_a_silence_of_the_network(silence_s, lost):
 
 
 @pytest.mark.parametrize("lost", ["silent", "deaf"])
-async def test_what_is_typed_during_a_silence_arrives_once(lost):
+async def test_data_written_during_a_network_partition_arrives_exactly_once(lost):
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         setattr(pair.network, lost, True)
@@ -183,7 +184,7 @@ async def test_what_is_typed_during_a_silence_arrives_once(lost):
         assert await stream.read() + await stream.read() == b"rm x; ls"
 
 
-async def test_requests_that_arrive_twice_are_done_once():
+async def test_duplicate_stream_requests_are_executed_once():
     parts = [bytes([number]) * 1000 for number in range(200)]
     async with Pair(*parts, b"") as pair:
         stream = await pair.open()
@@ -192,7 +193,7 @@ async def test_requests_that_arrive_twice_are_done_once():
         assert await whole(stream) == b"".join(parts)
 
 
-async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
+async def test_a_permanent_partition_raises_an_error_instead_of_ending_the_stream():
     async with Pair(b"half of it", upgraded=True) as pair:
         stream = await pair.open()
         assert await stream.read() == b"half of it"
@@ -202,7 +203,7 @@ async def test_a_silence_that_does_not_end_is_an_error_and_not_the_end():
             await stream.read()
 
 
-async def test_a_silent_cluster_is_reported_within_five_seconds():
+async def test_an_unresponsive_cluster_is_reported_within_five_seconds():
     async with Pair(b"never sent") as pair:
         pair.network.silent = True
 
@@ -210,8 +211,8 @@ async def test_a_silent_cluster_is_reported_within_five_seconds():
             await asyncio.wait_for(pair.open(), 5)
 
 
-async def test_an_older_agent_is_asked_once_for_each_part(monkeypatch):
-    """It would answer a repeated request with the next part, and one would be missing."""
+async def test_stream_requests_to_an_older_agent_are_not_retried(monkeypatch):
+    """An older agent responds to a retry with the next part, so one part would be lost."""
     monkeypatch.setattr(sealed_streams, "_Opened", lambda _: msgspec.Raw(b""))
     async with Pair(b"one", b"two", upgraded=True) as pair:
         stream = await pair.open()
@@ -256,13 +257,13 @@ async def test_a_stream_opens_while_its_agent_restarts():
         assert await whole(await opening) == b"late"
 
 
-async def test_an_agent_that_stays_away_is_an_error_within_seconds():
+async def test_opening_a_stream_to_a_stopped_agent_fails_within_seconds():
     async with asyncio.timeout(5):
         with pytest.raises(NoAnswer, match=r"c2 does not respond: .* no responders"):
             await Pair().open()
 
 
-async def test_an_agent_that_ends_breaks_its_streams():
+async def test_reads_fail_after_the_serving_agent_has_stopped():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         pair.serving.cancel()
@@ -272,7 +273,7 @@ async def test_an_agent_that_ends_breaks_its_streams():
             await stream.read()
 
 
-async def test_an_agent_that_ends_says_so_to_those_who_wait_for_news():
+async def test_a_stopping_agent_fails_pending_reads_immediately():
     async with Pair(upgraded=True) as pair:
         stream = await pair.open()
         reading = asyncio.create_task(stream.read())
@@ -283,7 +284,7 @@ async def test_an_agent_that_ends_says_so_to_those_who_wait_for_news():
             await asyncio.wait_for(reading, 1)
 
 
-async def test_each_cluster_has_its_own_limit():
+async def test_the_number_of_streams_per_cluster_is_limited():
     async with Pair(upgraded=True) as pair:
         for _ in range(MAX_STREAMS):
             await pair.open()
@@ -305,7 +306,7 @@ class Gigabyte(Pipe):
 
 @pytest.mark.live
 async def test_a_gigabyte_of_logs_delays_no_heartbeat(tmp_path):
-    """Streams have a connection of their own, so what is appended meanwhile overtakes them."""
+    """Streams use a separate NATS connection, so appends do not queue behind them."""
     async with NatsServer(tmp_path) as server:
         log = await connect(server.url, name="heartbeats")
         await apply_streams(log)

@@ -1,4 +1,4 @@
-"""Members are shown where an administrator wants an inventory."""
+"""Tests for the ClusterProfiles that list the targets in a labeled namespace."""
 
 from mcs.agent.virtual_nodes import cluster_profiles
 from mcs.agent.virtual_nodes.cluster_profiles import ClusterProfileController
@@ -28,7 +28,7 @@ class Source(Member):
         self.log.observe(name, "cluster", beat, epoch=epoch)
 
     async def shown(self):
-        """Names of the profiles."""
+        """Return the names of the ClusterProfiles."""
         listed = await self.cluster.list(PROFILES, namespace=HOME)
         return [item.metadata.name for item in listed.items]
 
@@ -36,7 +36,7 @@ class Source(Member):
         return not await self.shown()
 
     async def status(self, name, healthy="True"):
-        """The status of a profile, once it has this condition."""
+        """Return a profile's status if its health condition has this value, else None."""
         if name not in await self.shown():
             return None
         found = await self.cluster.read(PROFILES, name, namespace=HOME)
@@ -44,7 +44,7 @@ class Source(Member):
         return status if status and status["conditions"][0]["status"] == healthy else None
 
 
-async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
+async def test_each_target_gets_a_cluster_profile_if_the_namespace_is_labeled(monkeypatch):
     monkeypatch.setattr(cluster_profiles, "UPDATE_INTERVAL_S", 0.01)
     source = Source()
     await source.cluster.create(NAMESPACES, {"metadata": {"name": HOME}})
@@ -71,7 +71,7 @@ async def test_an_inventory_has_a_profile_of_each_target(monkeypatch):
         await eventually(source.is_empty)
 
 
-async def test_a_profile_of_another_manager_stays_and_hides_no_member():
+async def test_a_profile_of_another_manager_is_kept_and_does_not_block_others():
     source = Source()
     stated = {"name": HOME, "labels": {CLUSTER_SET: "ours"}}
     await source.cluster.create(NAMESPACES, {"metadata": stated})

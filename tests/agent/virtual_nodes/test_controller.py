@@ -1,4 +1,4 @@
-"""Virtual nodes on in-memory twins: created, repaired, and NotReady only by a decision."""
+"""Tests for creating, repairing and deleting virtual nodes, and for their readiness."""
 
 import contextlib
 
@@ -184,7 +184,7 @@ async def test_a_lost_clusters_deleted_node_is_created_again_and_stays_not_ready
 
 
 @pytest.mark.parametrize("cloud", [gce, aws, azure], ids=lambda each: each.__name__)
-async def test_no_cloud_deletes_a_lost_clusters_node(cloud):
+async def test_cloud_controllers_do_not_delete_a_lost_clusters_virtual_node(cloud):
     async with Source().acting() as source:
         source.join()
         source.log.decide(ClusterLost(cluster="c2"))
@@ -197,7 +197,7 @@ async def test_no_cloud_deletes_a_lost_clusters_node(cloud):
         assert (await source.node(NODE)).metadata.uid == before.metadata.uid
 
 
-async def test_a_node_shows_the_version_of_its_own_cluster():
+async def test_a_virtual_node_reports_the_kubernetes_version_of_the_source():
     """`kubeadm upgrade` refuses to go on if a node's kubelet is too old."""
     async with Source().acting() as source:
         source.join(kubernetes="v1.30.0")
@@ -207,7 +207,7 @@ async def test_a_node_shows_the_version_of_its_own_cluster():
         assert shown == await source.cluster.version()
 
 
-async def test_a_cordon_is_kept():
+async def test_a_cordoned_virtual_node_stays_cordoned():
     async with Source().acting() as source:
         source.join()
         await source.becomes("True")
@@ -218,7 +218,7 @@ async def test_a_cordon_is_kept():
         assert (await source.node(NODE)).spec.unschedulable
 
 
-async def test_a_heartbeat_costs_no_request(monkeypatch):
+async def test_a_heartbeat_causes_no_api_request(monkeypatch):
     monkeypatch.setattr(controller, "RENEW_S", 60.0)
     async with Source().acting() as source:
         epoch = source.join()
@@ -262,7 +262,7 @@ async def test_a_removed_clusters_node_waits_for_a_proxy_that_is_being_bound_to_
 
 
 async def test_a_virtual_node_returns_for_a_proxy_that_was_bound_too_late_i7():
-    """Otherwise the pod garbage collector would delete it."""
+    """Without the node, the pod garbage collector would delete the proxy."""
     async with Source().acting() as source:
         epoch = source.join()
         await source.becomes("True")
@@ -304,7 +304,7 @@ async def test_a_removed_cluster_that_joins_again_gets_a_new_node():
         await source.becomes("True")
 
 
-async def test_a_real_node_with_the_name_is_left_alone():
+async def test_a_real_node_with_the_name_of_a_virtual_node_is_not_modified():
     source = Source()
     await source.cluster.create(NODES, {"metadata": {"name": NODE}})
     async with source.acting():
@@ -327,7 +327,7 @@ async def test_an_unknown_virtual_node_is_kept():
         assert await again.ready() == "True"
 
 
-async def test_a_feature_that_the_api_server_does_not_keep_is_declared_once():
+async def test_node_features_are_declared_once_even_if_the_api_server_drops_them():
     async def endpoint_of(_node):
         return Endpoint("10.0.0.1", 10250)
 

@@ -1,4 +1,4 @@
-"""Pods of others on a virtual node, on in-memory twins."""
+"""Tests for pods on a virtual node that are not proxies, such as DaemonSet pods."""
 
 from mcs.agent.virtual_nodes.kubelet import VirtualKubelet
 from mcs.kubernetes.kinds import NODES, PODS
@@ -12,7 +12,7 @@ NODE = "mcs-c2"
 
 
 class Source(Member):
-    """A source cluster with a virtual node, unless ``empty``."""
+    """A source cluster that runs the virtual kubelet."""
 
     def __init__(self):
         super().__init__(Log(), "c1")
@@ -76,7 +76,7 @@ async def test_a_pod_that_was_bound_before_its_node_was_seen_runs_too():
         await source.runs()
 
 
-async def test_running_pods_cost_no_request():
+async def test_running_foreign_pods_cause_no_api_requests():
     source = Source()
     async with source.acting():
         await source.add_node()

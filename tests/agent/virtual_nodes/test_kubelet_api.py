@@ -1,4 +1,4 @@
-"""A target that does not answer is an error of its virtual node, and never "no pods"."""
+"""Tests that the kubelet API reports an unreachable target as an error."""
 
 from types import SimpleNamespace
 
@@ -19,7 +19,7 @@ ERRORS = {
 
 
 class Target:
-    """Raises this error for each question."""
+    """A fake target that raises the same error for every request."""
 
     def __init__(self, error):
         self.error = error
@@ -35,7 +35,7 @@ class Target:
 
 @pytest.mark.parametrize("error", ERRORS, ids=lambda error: type(error).__name__)
 @pytest.mark.parametrize("path", ["/metrics/resource", "/containerLogs/default/a/main"])
-async def test_a_target_that_cannot_be_asked_is_an_error(path, error):
+async def test_an_unreachable_target_results_in_status_500(path, error):
     target = Target(error)
     proxy = Pod(metadata=Metadata(name="a", namespace="default"), spec=PodSpec(node_name="mcs-c2"))
     pods = SimpleNamespace(proxies={"u": proxy})

@@ -1,4 +1,4 @@
-"""Who may use a virtual node's port is what the API server says."""
+"""Tests for authentication and authorization of the kubelet API of virtual nodes."""
 
 import pytest
 
@@ -21,7 +21,7 @@ LOGS = HttpRequest("GET", "/containerLogs/ns/web/main")
 
 
 class ApiServer:
-    """Knows token t1 of user ``prometheus``, and allows what ``allowed`` names."""
+    """A fake API server that maps token t1 to `prometheus` and permits only `allowed`."""
 
     def __init__(self, *allowed):
         self.allowed = set(allowed)
@@ -43,7 +43,7 @@ def authorization(server):
     return KubeletAuthorizer(server, VirtualClock())
 
 
-async def test_the_api_server_comes_with_a_certificate():
+async def test_the_api_server_authenticates_with_a_client_certificate():
     server = ApiServer(("apiserver", "get", "proxy"))
 
     assert await authorization(server).find_denial("mcs-c2", LOGS, APISERVER) is None
@@ -51,7 +51,7 @@ async def test_the_api_server_comes_with_a_certificate():
     assert server.asked[0]["resourceAttributes"]["name"] == "mcs-c2"
 
 
-async def test_others_come_with_a_token():
+async def test_other_clients_authenticate_with_a_bearer_token():
     server = ApiServer(("prometheus", "get", "metrics"))
     rights = authorization(server)
 
@@ -65,7 +65,7 @@ async def test_others_come_with_a_token():
     )
 
 
-async def test_who_shows_nothing_gets_nothing():
+async def test_a_request_without_valid_credentials_is_unauthorized():
     rights = authorization(ApiServer())
 
     for headers in ((), (("authorization", "Bearer wrong"),), (("authorization", "Basic t1"),)):
@@ -73,7 +73,7 @@ async def test_who_shows_nothing_gets_nothing():
         assert await rights.find_denial("mcs-c2", request, None) == (401, "Unauthorized")
 
 
-async def test_answers_are_remembered_for_a_while():
+async def test_review_results_are_cached_for_a_limited_time():
     import asyncio
 
     server = ApiServer(("prometheus", "get", "metrics"))
@@ -88,7 +88,7 @@ async def test_answers_are_remembered_for_a_while():
 
 
 @pytest.mark.parametrize("error", [Unreachable("connection refused"), LeadershipLost("expired")])
-async def test_nothing_is_allowed_while_the_api_server_is_not_asked(error):
+async def test_requests_are_denied_if_the_review_fails(error):
     class Silent:
         async def create(self, *_):
             raise error

@@ -1,4 +1,4 @@
-"""Quotas follow the clusters that are not lost."""
+"""Tests that Kueue quotas track the capacity of the targets that are not lost."""
 
 import logging
 
@@ -17,7 +17,7 @@ from tools.polling import eventually
 
 
 class Source(Member):
-    """A source with Kueue. Its API server replaces lists whole, as Kueue's definitions say."""
+    """A source with Kueue, whose API server replaces lists atomically as Kueue's CRDs do."""
 
     def __init__(self, monkeypatch):
         super().__init__(Log(), "c1")
@@ -26,7 +26,8 @@ class Source(Member):
         self.targets = TargetHeartbeats(self.connection)
         self.quotas = QueueQuotaController(self.context(cluster=self), self.targets)
         self.refused, self.applied = False, 0
-        self.fixed = set()  # queues that Kueue lets nobody change
+        # Kueue refuses all changes to these queues.
+        self.fixed = set()
 
     async def list(self, kind):
         if self.refused:
@@ -82,7 +83,7 @@ async def test_a_queue_has_its_share_of_all_targets_that_are_not_lost(source):
         assert source.applied == applied, "nothing is written twice"
 
 
-async def test_an_agent_without_the_right_to_queues_says_nothing(source, caplog):
+async def test_a_missing_cluster_queue_permission_logs_no_warning(source, caplog):
     await source.queue("all", "100%")
     source.refused = True
     source.beat("c2", 4000)
@@ -93,7 +94,7 @@ async def test_an_agent_without_the_right_to_queues_says_nothing(source, caplog)
         await eventually(lambda: _has(source, "all", "4"))
 
 
-async def test_a_wrong_share_is_named_once(source, caplog):
+async def test_an_invalid_share_is_logged_once(source, caplog):
     await source.queue("odd", "half")
     source.beat("c2", 4000)
     async with source.running(source.targets, source.quotas):
@@ -102,7 +103,7 @@ async def test_a_wrong_share_is_named_once(source, caplog):
         assert len([each for each in caplog.records if "ClusterQueue odd" in each.message]) == 1
 
 
-async def test_a_queue_that_cannot_follow_keeps_no_other_from_it(source, caplog):
+async def test_a_queue_that_cannot_be_updated_does_not_block_others(source, caplog):
     source.fixed = {"lends"}
     await source.queue("lends", "100%")
     await source.queue("odd", "100%", cpu="1e99")
@@ -116,7 +117,7 @@ async def test_a_queue_that_cannot_follow_keeps_no_other_from_it(source, caplog)
     assert odd.startswith("cannot update ClusterQueue odd: '1e99' is out of range")
 
 
-async def test_no_queue_shrinks_while_an_agent_that_begins_lists_its_nodes(source):
+async def test_no_quota_shrinks_while_a_starting_agent_lists_its_nodes(source):
     await source.queue("all", "100%", cpu="12")
     source.beat("c2", 4000)
     source.beat("c3", 0)

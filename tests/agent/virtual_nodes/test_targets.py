@@ -51,7 +51,7 @@ async def test_a_new_epoch_keeps_the_last_heartbeat_until_its_own_first_one():
         await eventually(lambda: targets.get_heartbeat("c2").nodes == 4)
 
 
-async def test_a_cluster_with_only_the_source_role_is_no_target():
+async def test_a_cluster_with_only_the_source_role_is_not_a_target():
     world = World()
     world.beat(world.join(roles=("source",)), 3)
     async with world.read() as targets:
@@ -69,7 +69,7 @@ async def test_a_name_belongs_to_the_first_cluster_that_joined_until_its_removal
         assert targets.get_heartbeat("c2", since=removed).nodes == 99
 
 
-async def test_a_removed_cluster_is_no_target_until_it_joins_again():
+async def test_a_removed_cluster_is_not_a_target_until_it_joins_again():
     world = World()
     epoch = world.join()
     world.beat(epoch, 3)
@@ -84,7 +84,7 @@ async def test_a_cluster_whose_join_was_trimmed_is_a_target():
         assert targets.get_heartbeat("c2").nodes == 3
 
 
-async def test_many_joins_cost_no_memory():
+async def test_repeated_joins_use_bounded_memory():
     world = World()
     for nodes in range(20):
         world.beat(world.join(), nodes)

@@ -81,7 +81,7 @@ async def test_a_replica_that_loses_the_race_to_renew_uses_the_winners_certifica
     assert (await certificates(at, Stamp("loser")).current()).certificate == b"winner-1"
 
 
-async def test_endless_races_end_in_an_error():
+async def test_repeated_conflicts_on_the_secret_raise_an_error():
     at = cluster()
 
     async def refuse(request):

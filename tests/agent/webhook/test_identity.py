@@ -1,4 +1,4 @@
-"""An agent asks for its user name until the API server answers."""
+"""Tests for looking up the agent's user name."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.support.clocks import LeapingClock
 
 
 class Server:
-    """Gives its answers one after another."""
+    """A fake API server that returns the given responses in order."""
 
     def __init__(self, *answers):
         self.answers = list(answers)
@@ -32,7 +32,7 @@ async def test_the_user_name_comes_from_the_api_server():
     )
 
 
-async def test_a_request_without_an_answer_is_retried():
+async def test_the_user_name_lookup_is_retried_while_the_api_server_is_down():
     clock = LeapingClock()
 
     assert await whoami(Server(Unreachable("down"), Unreachable("down"), NAMED), clock)

@@ -12,7 +12,7 @@ MIB = 1 << 20
 
 
 def create(budget, namespace, *, operation="CREATE", **fields):
-    """The API server's answer to a new elected pod; None if it is admitted."""
+    """Review a new elected pod, and return the denial status or None if it is admitted."""
     pod = {
         "metadata": {"name": "a", "annotations": {KEYS.elect: ""}},
         "spec": {"containers": [{"name": "main"}]},
@@ -45,7 +45,7 @@ def test_a_namespace_that_creates_too_many_pods_waits_and_others_do_not():
     assert 100 < flood(budget, "eve") < 200
 
 
-def test_requests_that_create_nothing_cost_nothing():
+def test_dry_run_requests_do_not_use_the_log_budget():
     budget = LogBudget(HandClock(), 1)
     for _ in range(3):
         assert create(budget, "eve", dryRun=True) is None

@@ -116,7 +116,7 @@ async def test_a_missing_permission_is_explained():
         await registration(at).ensure_webhook(b"PEM")
 
 
-async def test_who_may_not_write_checks_that_the_certificate_is_trusted():
+async def test_a_read_only_agent_verifies_that_its_certificate_is_trusted():
     at = cluster()
     checked = registration(at, writes=False)
 
@@ -133,7 +133,7 @@ async def test_who_may_not_write_checks_that_the_certificate_is_trusted():
 
 
 async def reset(at):
-    """What `kubectl apply` and `helm upgrade` do: the manifests have paths without a word."""
+    """Remove the path suffix, as `kubectl apply` and `helm upgrade` do."""
     hooks = (await registered(at))["webhooks"]
     for hook in hooks:
         url = hook["clientConfig"]["url"]
@@ -157,7 +157,7 @@ async def test_webhooks_answer_only_on_paths_that_nobody_guesses():
         assert not await served.is_registered(guessed)
 
 
-async def test_every_replica_knows_the_word_and_a_restart_keeps_it():
+async def test_all_replicas_share_the_path_suffix_and_a_restart_keeps_it():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
     paths = registered_paths(await registered(at))
@@ -168,7 +168,7 @@ async def test_every_replica_knows_the_word_and_a_restart_keeps_it():
         assert registered_paths(await registered(at)) == paths
 
 
-async def test_an_applied_registration_works_at_once_and_gets_a_new_word():
+async def test_a_reapplied_registration_works_immediately_and_gets_a_new_suffix():
     at = cluster()
     agent, keeper = registration(at, writes=False), registration(at)
     await keeper.ensure_webhook(b"PEM")
@@ -186,7 +186,7 @@ async def test_an_applied_registration_works_at_once_and_gets_a_new_word():
     assert not await agent.is_registered("/evict")
 
 
-async def test_unknown_paths_cost_one_reading_for_all_that_wait():
+async def test_concurrent_requests_for_unknown_paths_share_one_read():
     at = cluster()
     served, reads = registration(at), []
     await served.ensure_webhook(b"PEM")
@@ -226,7 +226,7 @@ def deployment(*, ready=2, annotations=None):
     ],
     ids=["older agents", "some older agents", "all new"],
 )
-async def test_the_paths_get_a_word_once_all_agents_of_an_upgrade_know_it(agents, has_word):
+async def test_paths_get_a_suffix_only_after_all_agents_are_upgraded(agents, has_word):
     at = cluster()
     status = {"status": agents["status"]}
     await at.create(DEPLOYMENTS, agents, namespace="default")

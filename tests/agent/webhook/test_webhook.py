@@ -9,7 +9,7 @@ from mcs.errors import BadSettings, Unreachable
 
 
 class Deeds(list):
-    """Server and registrar; records the calls in order. ``failing`` raises once."""
+    """A fake server and registration that records calls, and raises `failing` once."""
 
     failing = None
 
@@ -34,7 +34,7 @@ class Source:
 
 
 class Clock:
-    """Lets a number of waits pass at once, then stops the loop."""
+    """A clock that skips sleeps, and cancels the caller after a given number of them."""
 
     def __init__(self, waits):
         self.waits = waits
@@ -64,7 +64,7 @@ async def test_the_webhook_serves_before_it_is_registered():
     assert deeds == [("serve", b"c", b"k"), ("register", b"ca")]
 
 
-async def test_a_controller_without_a_server_registers_for_others():
+async def test_a_controller_without_a_server_only_registers_the_webhooks():
     deeds = Deeds()
 
     await WebhookController(None, Source(), deeds, Clock(1)).step()

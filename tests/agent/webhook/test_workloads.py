@@ -20,7 +20,7 @@ async def answer(cluster, body=None):
     return status, json.loads(text)
 
 
-async def test_a_service_of_the_namespace_is_named():
+async def test_only_services_in_the_workloads_namespace_cause_a_warning():
     cluster = MemoryCluster("c1", HandClock())
     web = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}}}
     await cluster.create(SERVICES, web, namespace="default")
@@ -44,5 +44,5 @@ async def test_a_workload_is_allowed_if_services_cannot_be_read():
     assert (status, review["response"]["allowed"]) == (200, True)
 
 
-async def test_another_body_is_a_bad_request():
+async def test_a_body_that_is_not_an_admission_review_is_a_bad_request():
     assert (await answer(MemoryCluster("c1", HandClock()), b"{}"))[0] == 400
