@@ -147,8 +147,7 @@ class Agent:
         """Verify that the cluster name does not belong to another cluster.
 
         `join` checks this too, but that can be too late. With a wrong kubeconfig, the agent of
-        another
-        cluster may hold the Lease, so this process would never reach `join`.
+        another cluster may hold the Lease, so this process would never reach `join`.
         """
 
         async def check() -> None:

@@ -17,8 +17,7 @@ async def read_properties(cluster: Cluster, clock: Clock) -> dict[str, str]:
     """Return the cluster labels that ClusterProperty objects define.
 
     Retries while the API server is unreachable. The result is empty if the ClusterProperty CRD is
-    not
-    installed or the agent has no permission to list the objects.
+    not installed or the agent has no permission to list the objects.
     """
     for kind in PROPERTIES:
         try:

@@ -29,10 +29,8 @@ class AgentContext:
 
     Controllers do not start the shared informers and log readers. The observer runs `pods`, `nodes`
     and `objects`. The agent runs `recorder`, `namespaces`, `cluster_status` and `placements`. To
-    miss
-    no event, a controller must subscribe before its first `await`. It must then wait for `synced`
-    or
-    `caught_up` before it acts on their content.
+    miss no event, a controller must subscribe before its first `await`. It must then wait for
+    `synced` or `caught_up` before it acts on their content.
 
     Attributes:
         name: The name of this cluster.

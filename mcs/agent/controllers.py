@@ -64,10 +64,8 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
     """Run the controllers that represent each target in this source.
 
     They maintain a virtual node and a ClusterProfile for each target, and adjust Kueue quotas to
-    the
-    capacity of the targets. If API servers can reach this agent, they also serve the kubelet API
-    for
-    commands such as `kubectl logs`.
+    the capacity of the targets. If API servers can reach this agent, they also serve the kubelet
+    API for commands such as `kubectl logs`.
     """
     targets, endpoint_of = TargetHeartbeats(context.log), None
     async with EndlessTasks() as tasks:

@@ -1,9 +1,9 @@
 """Leader election with a Lease, modeled on client-go's `tools/leaderelection`.
 
-The clocks of different processes are never compared. A candidate waits until, by its own clock,
-the Lease has not changed for its full duration. The leader gives up earlier, counting from just
-before it sent its last successful renewal. Each write carries the resourceVersion that was read,
-so only one of two competing candidates wins.
+The clocks of different processes are never compared. A candidate waits until, by its own clock, the
+Lease has not changed for its full duration. The leader gives up earlier, counting from just before
+it sent its last successful renewal. Each write carries the resourceVersion that was read, so only
+one of two competing candidates wins.
 
 An annotation of the Lease also stores the last known position in both streams (`KnownLog`). With
 it, the next leader detects a log that was replaced or has lost messages.
@@ -164,8 +164,7 @@ class LeaderElector:
         """Load `known` from the annotation of the Lease.
 
         If this process remembers a later position from an earlier term, that position is kept,
-        unless an
-        operator has deleted the Lease since then.
+        unless an operator has deleted the Lease since then.
         """
         text = (lease.metadata.annotations or {}).get(self._annotation, "{}")
         try:

@@ -1,8 +1,8 @@
 """Garbage collection of unused ConfigMap and Secret copies, by mark and sweep.
 
 A copy is deleted after two consecutive passes have found it unused. Most passes check only the
-namespaces in which a copy has lost its last user. An occasional full pass checks all namespaces,
-to find copies that earlier agent processes left behind.
+namespaces in which a copy has lost its last user. An occasional full pass checks all namespaces, to
+find copies that earlier agent processes left behind.
 """
 
 from __future__ import annotations
@@ -30,8 +30,7 @@ class CopyCollector:
     """A garbage collector for copies that no delegate uses.
 
     `run` only finds the copies. It calls `on_unused` with the name of their source, and the worker
-    of
-    that source then calls `delete_unused`.
+    of that source then calls `delete_unused`.
     """
 
     def __init__(
@@ -78,8 +77,7 @@ class CopyCollector:
         """Delete the unused copies from a source, except those that are in use again.
 
         The caller must ensure that no other write to this source's copies runs concurrently.
-        Otherwise a
-        delegate could start with a copy that is just being deleted.
+        Otherwise a delegate could start with a copy that is just being deleted.
         """
         for key, uid in self._unused.pop(source, {}).items():
             if self._table.is_used(key):

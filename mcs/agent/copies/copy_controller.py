@@ -217,9 +217,8 @@ class CopyController:
                 listed.discard(scope)
         for key, copy in copies.items():
             copy.requested_s = self._clock.monotonic()
-            if (key.namespace, key.kind) in listed and _get_revision(
-                present.get(key)
-            ) != copy.written:
+            revision = _get_revision(present.get(key))
+            if (key.namespace, key.kind) in listed and revision != copy.written:
                 # Another client changed or deleted the copy. Without a version in the request, the
                 # source sends the full content again.
                 copy.version = ""

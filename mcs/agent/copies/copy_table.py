@@ -67,8 +67,7 @@ class CopyRecord:
         """The uid of a proxy that references the original, or "" if the copy has no users.
 
         This is the newest user at first. Each time the source does not recognize the proxy, the
-        next older
-        user is tried.
+        next older user is tried.
         """
         users = tuple(self.users)
         if not users:

@@ -1,8 +1,8 @@
 """Writing of ConfigMap and Secret copies to the API server of the target.
 
 When an API server refuses an object, its error message may quote the object's content. So `write`
-reports only the type of an error and the failed request. Messages about quotas and RBAC
-permissions are the exception, because they contain no content.
+reports only the type of an error and the failed request. Messages about quotas and RBAC permissions
+are the exception, because they contain no content.
 """
 
 from __future__ import annotations

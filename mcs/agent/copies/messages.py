@@ -1,7 +1,7 @@
 """The messages with which a target requests ConfigMaps and Secrets from a source.
 
-Agents of different versions exchange these messages, so the topic, the order of fields and the
-enum values must not change.
+Agents of different versions exchange these messages, so the topic, the order of fields and the enum
+values must not change.
 """
 
 from __future__ import annotations

@@ -73,8 +73,7 @@ class ObjectResponder:
         """Return the current versions of the objects that the target already has a copy of.
 
         One list request for each namespace and kind replaces one get request for each object. The
-        result
-        therefore includes the other objects of those namespaces and kinds.
+        result therefore includes the other objects of those namespaces and kinds.
         """
         versions = {}
         for namespace, kind in sorted(

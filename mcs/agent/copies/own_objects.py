@@ -1,8 +1,8 @@
 """Objects that differ in every cluster, such as the CA certificate of a service mesh.
 
 A delegate connects to the API server and Services of its target, so it needs the target's CA
-certificates. The copy of such an object gets the content of the target's object with the same
-name, instead of the content from the source.
+certificates. The copy of such an object gets the content of the target's object with the same name,
+instead of the content from the source.
 """
 
 from __future__ import annotations

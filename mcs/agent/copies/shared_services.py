@@ -4,8 +4,8 @@ A target polls each source whose delegates it runs, because a Service can be cre
 and can change. The source responds with all Services that select pods placed in that target. The
 target writes those Services and deletes its earlier copies that are not in the response.
 
-The target's own Services are never changed, even if they have the same name. The same applies to
-a copy that another client in the target has taken over.
+The target's own Services are never changed, even if they have the same name. The same applies to a
+copy that another client in the target has taken over.
 """
 
 from __future__ import annotations
@@ -74,8 +74,7 @@ class ServiceResponder:
     """A handler for the requests of targets for the Services that select their delegates.
 
     It responds only after `ready` is set. Until then, `services` and `ledger` may be incomplete,
-    and a
-    target would delete Services that its pods still use.
+    and a target would delete Services that its pods still use.
     """
 
     def __init__(

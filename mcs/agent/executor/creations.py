@@ -1,8 +1,8 @@
 """Creation of delegates, including the tracking of create requests with an unknown outcome.
 
-A create request that got no response can still take effect until the API server times it out.
-While its outcome is unknown, the executor reports neither a rejection nor that the delegate was
-never created. Either report would let the scheduler start a second delegate (invariant I1).
+A create request that got no response can still take effect until the API server times it out. While
+its outcome is unknown, the executor reports neither a rejection nor that the delegate was never
+created. Either report would let the scheduler start a second delegate (invariant I1).
 
 Sending the request again resolves the uncertainty, because the pod name is the same. If the
 delegate is not wanted anymore, the executor has to wait for the timeout instead.
@@ -156,8 +156,8 @@ class DelegateCreator:
         """Create the delegate of a placement once its preconditions are met.
 
         The namespace must accept delegates, the source must have sent the pod manifest, and the
-        pod's
-        ConfigMaps and Secrets must be copied. A local pod only needs its scheduling gate removed.
+        pod's ConfigMaps and Secrets must be copied. A local pod only needs its scheduling gate
+        removed.
 
         Raises:
             ClusterError: The outcome is unknown or the failure is transient. The caller must retry.

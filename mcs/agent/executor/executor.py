@@ -130,8 +130,8 @@ class Executor:
         """Assume that the previous leader has a create in flight for each withdrawn placement.
 
         This applies only to placements whose delegate was never seen. A placement that is still
-        wanted
-        needs no such assumption, because creating its delegate again resolves the uncertainty.
+        wanted needs no such assumption, because creating its delegate again resolves the
+        uncertainty.
         """
         for placement in self._placements.ledger.placements.values():
             unseen = placement.stage is Stage.DECIDED and placement.id not in self._pods.delegates

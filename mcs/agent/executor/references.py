@@ -68,7 +68,7 @@ async def check_references(
 async def check_priority_class(
     cluster: Cluster, objects: ObjectInformer, placement: Placement, spec: Json
 ) -> DelegateRejected | None:
-    """Reject a remote delegate that would get a PriorityClass which is closed to its source.
+    """Return a rejection if a remote delegate would get a PriorityClass its source may not use.
 
     A class that does not exist is left to the API server, which refuses the pod.
 

@@ -1,7 +1,7 @@
 """Enforcement of the source's NetworkPolicies for connections through the gateway.
 
-The network plugins cannot enforce them. The source sees only a connection to the agent, and the
-pod sees only a connection from its own node.
+The network plugins cannot enforce them. The source sees only a connection to the agent, and the pod
+sees only a connection from its own node.
 """
 
 from __future__ import annotations

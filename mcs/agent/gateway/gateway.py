@@ -107,9 +107,8 @@ class ServiceGateway:
     """A TCP proxy that serves as the endpoint of Services whose pods are remote.
 
     Create it before the informers start, so that it misses no event. Without `context.servers` it
-    does
-    nothing, because no client could connect. `changed` is called with the uid of each proxy that
-    becomes reachable or unreachable.
+    does nothing, because no client could connect. `changed` is called with the uid of each proxy
+    that becomes reachable or unreachable.
     """
 
     def __init__(
@@ -235,17 +234,17 @@ class ServiceGateway:
     def _find_pods(self, key: ServiceKey) -> Iterator[_RemotePod]:
         """Yield the remote pods that a Service selects."""
         if served := self._get_service(key):
-            for candidate in self._pods.get(key.namespace, {}).values():
-                if selects(served.spec.selector or {}, candidate.pod.metadata.labels or {}):
-                    yield candidate
+            for remote in self._pods.get(key.namespace, {}).values():
+                if selects(served.spec.selector or {}, remote.pod.metadata.labels or {}):
+                    yield remote
 
     def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
         """Return the ready remote pods of a Service that have a working route."""
         pods = self._find_pods(key) if self._get_ports(key) else ()
         return [
-            candidate
-            for candidate in pods
-            if self._route_errors.get(candidate.route) == "" and is_ready_elsewhere(candidate.pod)
+            remote
+            for remote in pods
+            if self._route_errors.get(remote.route) == "" and is_ready_elsewhere(remote.pod)
         ]
 
     async def _probe(self, route: GatewayRoute) -> float | None:
@@ -297,14 +296,14 @@ class ServiceGateway:
         return RETRY_S if reason else None
 
     def _notify(self, pods: Iterable[_RemotePod]) -> None:
-        for candidate in pods:
-            self._changed(candidate.pod.metadata.uid)
+        for remote in pods:
+            self._changed(remote.pod.metadata.uid)
 
     async def _sync_service(self, key: ServiceKey) -> float | None:
         """Keep an EndpointSlice for a Service as long as the gateway reaches one of its pods."""
         pods = [*self._find_pods(key)]
         if self._get_ports(key):
-            for route in {candidate.route for candidate in pods} - self._route_errors.keys():
+            for route in {remote.route for remote in pods} - self._route_errors.keys():
                 self._probes.add(route)
         before = key in self._offered
         if pods and self._list_available_pods(key):

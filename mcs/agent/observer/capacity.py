@@ -1,8 +1,8 @@
 """The `capacity` channel: real nodes, node pools, and the requests of pods not managed by mcs.
 
-The informers store exactly what was published, so a change is detected by comparing the old and
-the new object. A resync publishes every node and pod once, with the pods in a columnar format.
-A new node is published only after the pods that were waiting for it are bound (see `new_nodes`).
+The informers store exactly what was published, so a change is detected by comparing the old and the
+new object. A resync publishes every node and pod once, with the pods in a columnar format. A new
+node is published only after the pods that were waiting for it are bound (see `new_nodes`).
 """
 
 from __future__ import annotations

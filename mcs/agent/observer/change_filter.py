@@ -72,8 +72,7 @@ class ChangeFilter:
         """Drop a key, and publish the final event `last` if the object was published before.
 
         An object that the current resync has not published needs no final event. Readers drop it
-        when the
-        resync completes.
+        when the resync completes.
         """
         self._throttle.forget(key)
         if self._published.pop(key, None) is not None and last is not None:

@@ -156,8 +156,7 @@ class DelegateReporter:
         """Return the observation with the delegate's devices added to its requests.
 
         The ResourceClaims may be observed later than the binding. Until then, the devices of the
-        placement
-        are assumed.
+        placement are assumed.
         """
         devices = (self._pods.devices or {}).get(observed.uid)
         if devices is None:

@@ -49,10 +49,8 @@ class Observer:
     """The controller that publishes the state of the cluster during one epoch.
 
     The caller must run `publisher`, `cluster_status` and `placements`. `placements` and `objects`
-    are
-    None if the cluster is not a target, and `source` is False if it is not a source. `pools` are
-    the
-    autoscaling node pools that the operator declared, and `labels` are the cluster labels.
+    are None if the cluster is not a target, and `source` is False if it is not a source. `pools`
+    are the autoscaling node pools that the operator declared, and `labels` are the cluster labels.
 
     Attributes:
         resyncs: For each channel, the sequence at which its last completed resync started.

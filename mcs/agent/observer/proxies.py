@@ -114,8 +114,7 @@ class ProxyReporter:
 
         Most dependencies matter only until the pod is placed. ResourceClaimTemplates always matter,
         because they determine its device requests. If the agent cannot count devices, the templates
-        are
-        not resolved, which keeps the pod in its source.
+        are not resolved, which keeps the pod in its source.
         """
         is_pending, counts_devices = _is_pending(pod), self._pods.devices is not None
         return tuple(

@@ -1,8 +1,8 @@
 """The writer that appends a cluster's observations to the log, in order and in numbered frames.
 
-Only one append is in flight at a time, across all channels. Events that are queued during an
-append are batched into the next frames. Only consecutive events share a frame, because merging an
-event into an earlier frame would let it overtake the events of another channel.
+Only one append is in flight at a time, across all channels. Events that are queued during an append
+are batched into the next frames. Only consecutive events share a frame, because merging an event
+into an earlier frame would let it overtake the events of another channel.
 
 In each epoch, the first event on a channel must be `ResyncStarted`, and the publisher inserts one
 if necessary. The exception is the `cluster` channel, which begins with the join.

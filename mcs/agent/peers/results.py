@@ -122,8 +122,7 @@ class ResultCollector:
     """The source's client that fetches the results of finished delegates and stores them.
 
     `changed(uid)` is called when a proxy's results have arrived or are lost. `late(proxy, message)`
-    is
-    called while they are overdue.
+    is called while they are overdue.
     """
 
     def __init__(

@@ -1,8 +1,8 @@
 """Encrypted requests between agents, with responses that can exceed the size of a NATS message.
 
 Request and response are encrypted ("sealed") with the public key from the recipient's join event,
-so no other cluster can read them. The request contains a nonce to which the response must be
-bound, so no other cluster can forge or replay a response.
+so no other cluster can read them. The request contains a nonce to which the response must be bound,
+so no other cluster can forge or replay a response.
 
 The requester fetches a response in parts, each with a separate NATS request. The responder keeps
 one response for each requester and topic, until the last part is fetched or a new request arrives.
@@ -79,8 +79,7 @@ class SealedRequests:
         """Send a request to the agent of `cluster`, and return its decrypted response.
 
         Requests to the same cluster and topic run one at a time, because the responder keeps only
-        one
-        response. A request to this cluster itself is handled within the process.
+        one response. A request to this cluster itself is handled within the process.
 
         Raises:
             NoAnswer: The agent does not respond, refuses, or encrypted its response for another

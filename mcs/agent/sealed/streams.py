@@ -5,9 +5,9 @@ slow reader delays no other stream, and a fast reader keeps several requests in 
 arrives, a read gets an empty response after a few seconds. All parts are encrypted for the two
 agents (see `mcs.ports.Sealing`), and nothing is stored.
 
-Requests are numbered, and the server executes each number only once. The client can therefore
-retry a request that got no response, so a stream survives a short network partition. A stream that
-breaks raises an error and never looks like a normal end of data.
+Requests are numbered, and the server executes each number only once. The client can therefore retry
+a request that got no response, so a stream survives a short network partition. A stream that breaks
+raises an error and never looks like a normal end of data.
 
 Agents of different versions exchange these messages, so their fields and values must not change.
 """
@@ -85,8 +85,7 @@ class _Opened(msgspec.Struct, frozen=True, array_like=True):
     """The response to `OPEN`.
 
     Older agents send an empty response instead. They do not deduplicate requests, so a request to
-    them
-    must never be retried.
+    them must never be retried.
     """
 
     refusal: str = ""
@@ -260,7 +259,7 @@ class _ServerStream:
             self._last_started[verb] += 1
             task = asyncio.create_task(self._read() if verb is _Verb.READ else self._write(data))
             # Retrieve the exception, so that asyncio does not log it if no request waits for it.
-            task.add_done_callback(lambda task: task.cancelled() or task.exception())
+            task.add_done_callback(lambda done: done.cancelled() or done.exception())
             self._responses[verb, self._last_started[verb]] = task
             # The client has at most `MAX_PIPELINED_READS` in flight, so it has this response.
             self._responses.pop((verb, self._last_started[verb] - MAX_PIPELINED_READS), None)

@@ -1,7 +1,7 @@
 """Authentication and authorization for the kubelet API of virtual nodes, as a kubelet does it.
 
-API servers authenticate with a client certificate, and other clients with a bearer token. The
-agent validates a token with a TokenReview, and checks access with a SubjectAccessReview.
+API servers authenticate with a client certificate, and other clients with a bearer token. The agent
+validates a token with a TokenReview, and checks access with a SubjectAccessReview.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Adjustment of the quotas of Kueue's ClusterQueues to the capacity of the federation.
 
-Only queues with the `quota` annotation are changed. The agent needs the permissions from
-`mcs manifests kueue`. Without them, it only checks occasionally whether they have been granted.
+Only queues with the `quota` annotation are changed. The agent needs the permissions from `mcs
+manifests kueue`. Without them, it only checks occasionally whether they have been granted.
 """
 
 from __future__ import annotations
@@ -83,8 +83,7 @@ class QueueQuotaController:
         """Return the current plus scale-up capacity of all targets that are not lost.
 
         The result is empty while a newly started agent has not listed its nodes yet, so that quotas
-        do not
-        shrink temporarily.
+        do not shrink temporarily.
         """
         total: Resources = {}
         for name, heartbeat in self._targets.get_current_targets(

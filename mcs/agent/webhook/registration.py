@@ -1,7 +1,7 @@
 """Creation and repair of the MutatingWebhookConfiguration, and tracking of its URL paths.
 
-The paths end in a random suffix. The webhook server accepts only registered paths, so a client
-that cannot read the configuration cannot call the webhooks.
+The paths end in a random suffix. The webhook server accepts only registered paths, so a client that
+cannot read the configuration cannot call the webhooks.
 """
 
 from __future__ import annotations
@@ -86,8 +86,7 @@ class Registration:
         """Return whether a URL path belongs to a registered webhook.
 
         An unknown path may be new, so the configuration is read again. The previous paths stay
-        valid,
-        because some API servers keep calling them briefly after a change.
+        valid, because some API servers keep calling them briefly after a change.
         """
         requested_s = self._clock.monotonic()
         if not self._is_known_path(path):
