@@ -1,8 +1,8 @@
-"""What an agent says that it waits for: names, and no content of pods."""
+"""Tests that `/debug/placements` shows wait reasons but no pod content."""
 
 import asyncio
 
-from mcs.agent.observer.missing import WORKERS, MissingObjects
+from mcs.agent.observer.missing import WORKERS, MissingObjectTracker
 from mcs.agent.waiting import what_waits
 from mcs.events.constraints import Dependency
 from mcs.events.subjects import decision
@@ -13,12 +13,15 @@ from tests.support.members import Log, Member, running
 from tools.polling import eventually
 
 
-def test_an_agent_without_the_lease_sends_to_the_one_that_has_it():
-    assert what_waits(None)["waits_for"] == "the Lease: ask the agent of this cluster that has it"
+def test_a_standby_reports_that_it_waits_for_the_lease():
+    assert (
+        what_waits(None)["waits_for"]
+        == "the Lease: this replica is a standby, so query the leader instead"
+    )
     assert what_waits(None, "no NATS")["waits_for"] == "no NATS"
 
 
-async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
+async def test_a_starting_agent_reports_waiting_for_the_log_and_then_the_api_server():
     world, pods, log = Federation(), asyncio.Event(), asyncio.Event()
     agent = world.agent(world.target, TARGET)
 
@@ -44,9 +47,9 @@ async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
     connection.read = later
     working = asyncio.create_task(agent.run())
     try:
-        await says("the log, to read it to its end")
+        await says("the initial read of the event log")
         log.set()
-        await says("its API server, to list the pods")
+        await says("the initial list of pods from the API server")
         pods.set()
         await says("")
     finally:
@@ -54,17 +57,17 @@ async def test_an_agent_that_begins_names_the_log_and_then_the_api_server():
         await asyncio.gather(working, return_exceptions=True)
 
 
-async def test_a_queue_names_no_secret_that_a_pod_uses():
+async def test_the_debug_endpoint_does_not_reveal_secret_names():
     member, answers = Member(Log(), "c1"), asyncio.Event()
 
     async def hang(_request):
         await answers.wait()
 
     member.cluster.before = hang
-    missing = MissingObjects(member.cluster, member.clock, str)
+    missing = MissingObjectTracker(member.cluster, member.clock, str)
     async with running(missing):
         secrets = [Dependency(kind=SECRETS.name, name=f"db-{n}") for n in range(WORKERS + 1)]
-        missing.of("uid", "default", secrets)
+        missing.get_missing("uid", "default", secrets)
 
         async def queued():
             shown = what_waits(None)["queues"].get("references")

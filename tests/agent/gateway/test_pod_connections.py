@@ -1,4 +1,4 @@
-"""Connections to ports of pods: by WebSocket as kubelets speak it, and with a limit of bytes."""
+"""Tests for port-forward connections to pods, and for their bandwidth limit."""
 
 import asyncio
 
@@ -8,8 +8,8 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters.http.exchange import HttpConnection
-from mcs.agent.gateway.pod_connections import BURST_S, Pace, connect
-from mcs.agent.peers.pod_streams import PodQuestion, TextAnswer
+from mcs.agent.gateway.pod_connections import BURST_S, BandwidthLimiter, connect_to_pod
+from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Metadata, Pod
 from mcs.kubernetes.nodes.kubelet_api import passed
@@ -21,9 +21,7 @@ PROXY = Pod(metadata=Metadata(name="lab", namespace="default", uid="u1"))
 
 
 class Kubelet:
-    """A server of WebSockets behind the streams of another cluster; its pod answers in capitals,
-    and refuses port 1.
-    """
+    """A port-forward WebSocket server that echoes in upper case and refuses port 1."""
 
     async def __aenter__(self):
         application = web.Application()
@@ -58,7 +56,7 @@ class Kubelet:
 
     async def open(self, _cluster, question):
         """Send the request as the other cluster's agent does."""
-        asked = msgspec.msgpack.decode(question, type=PodQuestion).request
+        asked = msgspec.msgpack.decode(question, type=PodStreamRequest).request
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
         connection = HttpConnection(reader, writer, h11.CLIENT)
         headers = (("host", "kubelet"), *passed(asked.headers))
@@ -66,10 +64,10 @@ class Kubelet:
         return connection
 
 
-async def test_a_pods_port_answers_until_it_closes():
+async def test_data_flows_both_ways_until_the_pod_closes_the_connection():
     large = b"x" * 300_000
     async with Kubelet() as kubelet:
-        pod = await connect(kubelet, "c2", PROXY, 8888)
+        pod = await connect_to_pod(kubelet, "c2", PROXY, 8888)
         found = b""
         for said in b"hello", large, b"bye":
             await pod.write(said)
@@ -82,14 +80,14 @@ async def test_a_pods_port_answers_until_it_closes():
 
 async def test_a_port_on_which_nothing_listens_is_an_error():
     async with Kubelet() as kubelet:
-        pod = await connect(kubelet, "c2", PROXY, 1)
+        pod = await connect_to_pod(kubelet, "c2", PROXY, 1)
         with pytest.raises(Unavailable, match="connection refused"):
             await pod.read()
         await pod.close()
 
 
-async def test_a_target_that_refuses_without_end_is_not_read_to_it():
-    class Talker(TextAnswer):
+async def test_an_endless_error_response_is_truncated():
+    class Talker(TextResponse):
         async def read(self):
             return b"no" * 10_000
 
@@ -99,11 +97,11 @@ async def test_a_target_that_refuses_without_end_is_not_read_to_it():
 
     with pytest.raises(Unavailable, match="nonono"):
         async with asyncio.timeout(5):
-            await connect(Streams(), "c2", PROXY, 80)
+            await connect_to_pod(Streams(), "c2", PROXY, 80)
 
 
 class Clock:
-    """Time passes only by sleeping."""
+    """A clock that advances only when a task sleeps."""
 
     def __init__(self):
         self.now_s = 1000.0
@@ -116,18 +114,19 @@ class Clock:
 
 
 async def passing(pace, clock, *sizes):
-    """The seconds that these parts take."""
+    """Return how many seconds the limiter takes to pass chunks of these sizes."""
     begun_s = clock.now_s
     for size in sizes:
-        await pace.passed(size)
+        await pace.consume(size)
     return clock.now_s - begun_s
 
 
-async def test_a_page_passes_at_once_and_bulk_data_at_the_rate():
+async def test_the_bandwidth_limiter_allows_a_burst_and_then_enforces_the_rate():
     clock = Clock()
-    pace = Pace(clock, 100.0)
+    pace = BandwidthLimiter(clock, 100.0)
 
     assert await passing(pace, clock, 100, 100 * (BURST_S - 1)) == 0
     assert await passing(pace, clock, *[50] * 20) == 10
-    clock.now_s += 60  # it does not save up more than one burst
+    # A long pause must not allow more than one burst.
+    clock.now_s += 60
     assert await passing(pace, clock, 100 * BURST_S + 500) == 5

@@ -1,4 +1,4 @@
-"""Pods in columns are equal to the pods one by one."""
+"""Tests that the columnar encoding of pods is lossless and fits into a frame."""
 
 import msgspec
 from hypothesis import given
@@ -43,7 +43,7 @@ def test_values_shared_by_pods_are_written_once():
 
 def test_columns_are_full_before_they_exceed_a_frame():
     columns = PodColumns()
-    while not columns.full:
+    while not columns.is_full:
         uid = f"{len(columns):036d}"
         requests = {f"example.com/{each}-{uid}": 2**63 - 1 for each in range(9)}
         columns.add(
@@ -54,9 +54,9 @@ def test_columns_are_full_before_they_exceed_a_frame():
     assert FRAME_BYTES / 3 < len(msgspec.json.encode(columns.take())) < FRAME_BYTES * 0.6
 
 
-def test_columns_have_room_for_a_thousand_ordinary_pods():
+def test_one_event_holds_a_thousand_ordinary_pods():
     columns = PodColumns()
-    while not columns.full:
+    while not columns.is_full:
         uid = f"{len(columns):036d}"
         columns.add(PodObserved(uid=uid, namespace="n", name="service-7c9d8b6f5-abcde", node="m"))
     assert len(columns) == MAX_PODS

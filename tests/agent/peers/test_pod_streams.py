@@ -1,11 +1,11 @@
-"""A cluster reaches its own delegates only, and each connection leaves an event."""
+"""Tests that a source can stream only from its own delegates, and that this is logged."""
 
 from types import SimpleNamespace
 
 import msgspec
 import pytest
 
-from mcs.agent.peers.pod_streams import PodQuestion, PodStreams, TextAnswer
+from mcs.agent.peers.pod_streams import PodStreamRequest, PodStreamServer, TextResponse
 from mcs.errors import Unreachable
 from mcs.events.observations import DelegateConnected
 from mcs.kubernetes.kinds import Metadata, Pod
@@ -26,7 +26,7 @@ def delegate(source, proxy, attempt):
 
 
 class Target:
-    """A cluster with delegates of c1 and c3, its API server's answer, and what was published."""
+    """A fake target with delegates from c1 and c3, and a fixed API server response."""
 
     def __init__(self, answer):
         self.delegates = dict(
@@ -52,22 +52,22 @@ class Target:
 
     async def ask(self, source, proxy, subresource=Subresource.EXEC):
         request = PodRequest(subresource, "ns", "web", "main", (), "POST", (("cookie", "x"),))
-        question = msgspec.msgpack.encode(PodQuestion(proxy, request))
+        question = msgspec.msgpack.encode(PodStreamRequest(proxy, request))
         if self.streams is None:
             shared = dict.fromkeys(("cluster", "pods", "publisher", "clock"), self)
-            self.streams = PodStreams(SimpleNamespace(keys=KEYS, streams=None, **shared))
+            self.streams = PodStreamServer(SimpleNamespace(keys=KEYS, streams=None, **shared))
         exchange = await self.streams.open(source, question)
-        text = (await exchange.read()).decode() if isinstance(exchange, TextAnswer) else ""
+        text = (await exchange.read()).decode() if isinstance(exchange, TextResponse) else ""
         return exchange.response.status, text
 
 
-class Upgraded(TextAnswer):
+class Upgraded(TextResponse):
     def __init__(self):
         super().__init__(101, "")
         self.response = HttpResponse(101)
 
 
-async def test_the_newest_delegate_answers_and_the_log_knows():
+async def test_exec_reaches_the_newest_delegate_and_is_recorded_in_the_log():
     target = Target(Upgraded())
 
     assert await target.ask("c1", "u1") == (101, "")
@@ -77,14 +77,14 @@ async def test_the_newest_delegate_answers_and_the_log_knows():
     assert target.published == [("delegate.c1", event)]
 
 
-async def test_logs_leave_no_event():
-    target = Target(TextAnswer(200, "line"))
+async def test_reading_pod_logs_is_not_recorded_in_the_event_log():
+    target = Target(TextResponse(200, "line"))
 
     assert await target.ask("c1", "u1", Subresource.LOG) == (200, "line")
     assert target.published == []
 
 
-async def test_of_many_connections_to_ports_the_log_knows_one_a_minute():
+async def test_port_forwarding_is_recorded_once_a_minute_per_pod():
     target = Target(Upgraded())
 
     for now_s in 1.0, 30.0, 60.0, 61.0, 100.0:
@@ -108,7 +108,7 @@ async def test_no_cluster_reaches_the_pods_of_another(source, proxy):
 async def test_a_refusal_names_the_users_pod_and_the_remedy():
     user = 'User \\"system:serviceaccount:other:agent\\" cannot create resource \\"pods/exec\\"'
     status = f'{{"kind":"Status","message":"pods \\"c1-web-2\\" is forbidden: {user}","code":403}}'
-    target = Target(TextAnswer(403, status))
+    target = Target(TextResponse(403, status))
 
     code, text = await target.ask("c1", "u1")
 
@@ -119,10 +119,10 @@ async def test_a_refusal_names_the_users_pod_and_the_remedy():
     assert target.published == []
 
 
-async def test_a_dead_api_server_is_an_answer():
+async def test_an_unreachable_api_server_results_in_status_500():
     target = Target(Unreachable("connection refused"))
 
     assert await target.ask("c1", "u1") == (
         500,
-        "the API server of the pod's cluster does not answer: connection refused",
+        "cannot reach the API server of the pod's target: connection refused",
     )

@@ -1,4 +1,4 @@
-"""Results of delegates arrive beside their proxies, or the user sees why they do not."""
+"""Tests for fetching the results of finished delegates into their source."""
 
 import asyncio
 import contextlib
@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from mcs.agent.peers import results
-from mcs.agent.peers.results import BATCH, Found, ResultCollector, ResultReader
+from mcs.agent.peers.results import BATCH_SIZE, DelegateResults, ResultCollector, ResultResponder
 from mcs.decisions.proxy_reconciler import Results
 from mcs.errors import Forbidden, Invalid
 from mcs.events.decisions import ClusterLost
@@ -23,8 +23,8 @@ ANNOTATIONS = {NAMED_BY: "w-1"}
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
     monkeypatch.setattr(results, "RETRY_S", 0.01)
-    monkeypatch.setattr(results, "LATE_S", 0.0)
-    monkeypatch.setattr(results, "LOST_S", 0.0)
+    monkeypatch.setattr(results, "OVERDUE_WARNING_S", 0.0)
+    monkeypatch.setattr(results, "LOST_TARGET_TIMEOUT_S", 0.0)
 
 
 class Federation:
@@ -42,7 +42,7 @@ class Federation:
             changed=self.changed.append,
             late=lambda proxy, message: self.late.update({proxy.metadata.name: message}),
         )
-        self.reader = ResultReader(self.target.context())
+        self.reader = ResultResponder(self.target.context())
 
     @contextlib.asynccontextmanager
     async def running(self, *services):
@@ -54,7 +54,7 @@ class Federation:
             yield self
 
     async def step(self, name="a", **outputs):
-        """A proxy, its placement, and its delegate, which wrote ``outputs``."""
+        """Create a proxy and a delegate with `outputs`, and return the proxy and placement."""
         proxy = await self.source.create_proxy(name, **{NAMED_BY: f"w-{name}"})
         uid = proxy.metadata.uid
         made = msgspec.json.decode(manifest(name=name, uid=uid))
@@ -67,21 +67,21 @@ class Federation:
         return proxy, Placement(id=f"{uid}.1", uid=uid, attempt=1, target="c2")
 
     def written(self):
-        """Outputs of the results in the source, by name."""
+        """Return the outputs of the results in the source, by name."""
         found = self.source.cluster.objects(TASK_RESULTS)
         return {each["metadata"]["name"]: each.get("outputs") for each in found}
 
     async def settle(self, proxy, latest):
-        """The state of a proxy's results once it is known."""
-        self.collector.want(proxy, latest)
-        await eventually(lambda: not self.collector.results(proxy, latest).due)
-        return self.collector.results(proxy, latest)
+        """Request a proxy's results, and return their state once it is final."""
+        self.collector.request_results(proxy, latest)
+        await eventually(lambda: not self.collector.get_state(proxy, latest).due)
+        return self.collector.get_state(proxy, latest)
 
 
-async def test_a_result_stands_beside_the_proxy_before_it_counts_as_collected():
+async def test_a_result_is_stored_in_the_source_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
-        assert federation.collector.results(proxy, latest) == Results(due=True)
+        assert federation.collector.get_state(proxy, latest) == Results(due=True)
 
         assert await federation.settle(proxy, latest) == Results()
 
@@ -96,30 +96,32 @@ async def test_no_result_is_in_the_log_i10():
         assert all(b"hunter2" not in each.data for stream in streams for each in stream.messages)
 
 
-async def test_a_pod_that_wrote_nothing_is_not_waited_for():
+async def test_a_pod_that_wrote_no_result_is_not_waited_for():
     async with Federation().running() as federation:
         assert await federation.settle(*await federation.step()) == Results()
         assert federation.written() == {}
 
 
-async def test_pods_without_results_and_those_in_their_own_cluster_are_not_waited_for():
+async def test_local_pods_and_pods_without_results_are_not_waited_for():
     federation = Federation()
     plain = await federation.source.create_proxy("plain")
     step = await federation.source.create_proxy("step", **ANNOTATIONS)
     elsewhere = Placement(id="u.1", uid="u", attempt=1, target="c2")
     here = Placement(id="u.1", uid="u", attempt=1, target="c1")
 
-    assert federation.collector.results(plain, elsewhere) == Results()
-    assert federation.collector.results(step, here) == Results()
-    assert federation.collector.results(step, None) == Results()
-    assert federation.collector.results(step, elsewhere) == Results(due=True)
+    assert federation.collector.get_state(plain, elsewhere) == Results()
+    assert federation.collector.get_state(step, here) == Results()
+    assert federation.collector.get_state(step, None) == Results()
+    assert federation.collector.get_state(step, elsewhere) == Results(due=True)
 
 
-async def test_many_results_arrive():
+async def test_more_results_than_fit_in_one_batch_all_arrive():
     async with Federation().running() as federation:
-        steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH + 1)]
+        steps = [await federation.step(f"s{n}", result=str(n)) for n in range(2 * BATCH_SIZE + 1)]
         await asyncio.gather(*(federation.settle(*step) for step in steps))
-        assert federation.written() == {f"w-s{n}": {"result": str(n)} for n in range(2 * BATCH + 1)}
+        assert federation.written() == {
+            f"w-s{n}": {"result": str(n)} for n in range(2 * BATCH_SIZE + 1)
+        }
 
 
 async def test_a_restarted_source_writes_the_result_again():
@@ -148,14 +150,14 @@ async def test_the_result_of_another_pod_is_not_replaced(owners):
         assert federation.written() == {"w-a": {"result": 1}}
 
 
-async def test_results_wait_for_a_target_that_is_away_and_the_user_sees_why():
+async def test_results_from_an_unavailable_target_are_retried_with_a_warning():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
-        federation.collector.want(proxy, latest)
+        federation.collector.request_results(proxy, latest)
         await eventually(lambda: federation.late)
-        assert "ended in cluster c2; awaits its results" in federation.late["a"]
-        assert federation.collector.results(proxy, latest).due
+        assert "cannot fetch the results from cluster c2" in federation.late["a"]
+        assert federation.collector.get_state(proxy, latest).due
 
         async with running(federation.reader):
             await eventually(federation.written)
@@ -179,7 +181,7 @@ async def test_results_of_a_deleted_delegate_are_lost():
         assert "deleted" in (await federation.settle(proxy, latest)).lost
 
 
-async def test_another_clusters_delegates_are_not_handed_out():
+async def test_a_cluster_cannot_fetch_the_results_of_another_source():
     federation = Federation()
     thief = Member(federation.source.log, "c3")
     thief.join()
@@ -187,7 +189,9 @@ async def test_another_clusters_delegates_are_not_handed_out():
         _, latest = await federation.step(result="hunter2")
         question = msgspec.msgpack.encode([latest.id])
         answer = await thief.sealed.ask("c2", "results", question)
-        assert msgspec.msgpack.decode(answer, type=list[Found]) == [Found(gone=True)]
+        assert msgspec.msgpack.decode(answer, type=list[DelegateResults]) == [
+            DelegateResults(gone=True)
+        ]
 
 
 async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
@@ -202,7 +206,7 @@ async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
                 raise Forbidden("cannot create resource", code=403)
 
         federation.source.cluster.validators.append(validate)
-        federation.collector.want(*forbidden)
+        federation.collector.request_results(*forbidden)
 
         assert "must be of type string" in (await federation.settle(*bad)).lost
         assert await federation.settle(*good) == Results()
@@ -213,7 +217,7 @@ async def test_a_deleted_proxy_is_forgotten_while_its_results_are_fetched():
     federation = Federation()
     async with federation.source.running(federation.collector), federation.target.running():
         proxy, latest = await federation.step(result="42")
-        federation.collector.want(proxy, latest)
+        federation.collector.request_results(proxy, latest)
         await eventually(lambda: federation.late)
         federation.collector.forget(proxy.metadata.uid)
         async with running(federation.reader):
