@@ -24,4 +24,7 @@ Each package imports only the packages in the rows above it:
 __version__ = "0.1.0"
 
 IMAGE = f"mcs:{__version__}"
-"""The image of this version. It is published once this names a registry."""
+"""The default container image for this version.
+
+The release process publishes the image only if this name includes a registry.
+"""

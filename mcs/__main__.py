@@ -1,4 +1,4 @@
-"""``python -m mcs``."""
+"""Entry point for `python -m mcs`."""
 
 from mcs.cli import main
 

@@ -1,40 +1,40 @@
-"""The exceptions of mcs, and what their catcher does.
+"""Exceptions that mcs raises, and how callers should handle each of them.
 
 McsError
-  BadName                 a cluster or pod name that is not allowed: report it
-  BadQuantity             not a Kubernetes quantity: report it
-  BadSubject              not a subject of the log: skip the message
-  BadFrame                not a frame: skip the message
-  BadManifest             a saved pod or a YAML text that cannot be read: skip or report it
-  BadGroup                annotations that describe no group of pods: report it
-  BadSettings             a wrong option or file: report it
-  BadSeal                 a message that is not sealed to this process: ask again
-  NotReady                what was installed does not run: report it
-  NoSuchMoment            the log does not contain that moment: report it
-    BeforeLog             it is before the log begins: take the beginning, or report it
+  BadName                 Invalid cluster or pod name. Report it.
+  BadQuantity             Invalid Kubernetes quantity. Report it.
+  BadSubject              The subject does not belong to the log. Skip the message.
+  BadFrame                The message is not a valid frame. Skip it.
+  BadManifest             A saved pod or a YAML text cannot be parsed. Skip or report it.
+  BadGroup                Invalid pod group annotations. Report them.
+  BadSettings             Invalid option or file. Report it.
+  BadSeal                 This process cannot decrypt the message. Repeat the request.
+  NotReady                An installed component is not running. Report it.
+  NoSuchMoment            The point in time is outside the log. Report it.
+    BeforeLog             It is before the start of the log. Use the start, or report it.
   LogError
-    AppendRejected        another append came first: read on (scheduler: stand by)
-    Uncertain             no answer; the append may be stored: find out before anything else
-    Unavailable           nothing was stored: try again
-      LogFull             the server has no room: as above, and trim the log
-      NoResponders        no process subscribes to that subject now: ask again
-      Refused             the process that was asked answers that it failed: report it
-      NoAnswer            another cluster does not answer, though the log does: ask again
-    LogLost               the log lost messages, or is another one: stop
-      NoStream            the stream does not exist: at a start wait for it, later stop
-    TooLarge              the message exceeds the server's limit: split or reject it
-    BadSnapshot           a snapshot that cannot be used: take an older one, or the log
-      NewerFormat         a newer version of mcs wrote it: as above, or use that version
+    AppendRejected        Another writer appended first. Read on (a scheduler stands by).
+    Uncertain             An append got no response. First find out whether it was stored.
+    Unavailable           Nothing was stored. Retry.
+      LogFull             NATS is out of storage. Trim the log and retry.
+      NoResponders        No process subscribes to the subject. Retry.
+      Refused             The receiver of a request responded with an error. Report it.
+      NoAnswer            NATS is reachable, but another cluster does not respond. Retry.
+    LogLost               The log lost messages or was replaced. Stop.
+      NoStream            The stream does not exist. Wait for it at startup, otherwise stop.
+    TooLarge              The message exceeds the server's limit. Split or reject it.
+    BadSnapshot           The snapshot is unusable. Use an older one, or replay the log.
+      NewerFormat         A newer mcs wrote the snapshot. Do the same, or use that version.
   ClusterError
-    NotFound              404
-    AlreadyExists         409 on create
-    Conflict              409 on everything else: read again
-    Forbidden             403: permissions, quota or admission, in the API server's words
-    Invalid               400 or 422: the object is wrong, in the API server's words
-    Expired               410: list again
-    Busy                  429 or 503 with Retry-After: wait
-    Unreachable           no answer, or 5xx: the request may have taken effect
-  LeadershipLost          another agent leads this cluster: stop, and stand by
+    NotFound              HTTP 404.
+    AlreadyExists         HTTP 409 on create.
+    Conflict              HTTP 409 on any other request. Read the object again.
+    Forbidden             HTTP 403. RBAC, a quota or admission denied the request.
+    Invalid               HTTP 400 or 422. The object is invalid.
+    Expired               HTTP 410. List the objects again.
+    Busy                  HTTP 429, or 503 with Retry-After. Wait and retry.
+    Unreachable           No response, or HTTP 5xx. The request may have taken effect.
+  LeadershipLost          Another process is the leader. Stop and become a standby.
 """
 
 from __future__ import annotations
@@ -43,105 +43,114 @@ from typing import Final
 
 
 class McsError(Exception):
-    """Base of all exceptions that mcs raises on purpose."""
+    """Base class of all exceptions that mcs raises deliberately."""
 
 
 class BadName(McsError):
-    """A cluster, pod or namespace name that is not allowed."""
+    """An invalid name of a cluster, pod or namespace."""
 
 
 class BadQuantity(McsError):
-    """Not a Kubernetes quantity."""
+    """A string that is not a valid Kubernetes resource quantity."""
 
 
 class BadSubject(McsError):
-    """Not a subject of the log."""
+    """A NATS subject that does not belong to the event log."""
 
 
 class BadFrame(McsError):
-    """Bytes that are not a frame, or a frame on a wrong subject."""
+    """A message that cannot be decoded as a frame, or a frame on the wrong subject."""
 
 
 class BadManifest(McsError):
-    """A manifest that cannot be read: a YAML text, or a pod saved on a proxy or in a decision."""
+    """An unparsable YAML text, or an unparsable pod that was saved on a proxy or in a decision."""
 
 
 class BadGroup(McsError):
-    """Annotations of a pod that do not describe a group."""
+    """Invalid pod group annotations on a pod."""
 
 
 class BadSettings(McsError):
-    """A wrong option, environment variable or file."""
+    """An invalid option, environment variable or file."""
 
 
 class BadSeal(McsError):
-    """A sealed message that this process cannot open, or a key that cannot seal."""
+    """An encrypted message that this process cannot decrypt, or an invalid public key."""
 
 
 class NotReady(McsError):
-    """What was installed does not run; the message has the reason and the remedy."""
+    """An installed component is not running.
+
+    The error message gives the reason and the remedy.
+    """
 
 
 class NoSuchMoment(McsError):
-    """A moment before the log's head, beyond its end, or in the future."""
+    """A point in time that is before the start of the log, after its end, or in the future."""
 
 
 class BeforeLog(NoSuchMoment):
-    """A moment before the log's head."""
+    """A point in time that is before the start of the log."""
 
 
 class LogError(McsError):
-    """A failure of the event log."""
+    """Base class of errors of the event log."""
 
 
 class AppendRejected(LogError):
-    """The stream does not end at the expected sequence: another append came first."""
+    """A conditional append failed because the stream does not end at the expected sequence.
+
+    This usually means that another writer appended first.
+
+    Attributes:
+        expected: The last sequence that the writer expected.
+        actual: The last sequence of the stream, or None if the server did not report it.
+    """
 
     def __init__(self, expected: int, actual: int | None = None) -> None:
-        super().__init__(
-            f"append rejected: expected last sequence {expected}, the stream has {actual}"
-        )
+        super().__init__(f"append rejected: expected last sequence {expected}, but it is {actual}")
         self.expected = expected
         self.actual = actual
 
 
 class Uncertain(LogError):
-    """An append got no answer; the message may be stored."""
+    """An append got no response, so the message may or may not have been stored."""
 
 
 class Unavailable(LogError):
-    """The log cannot be reached; nothing was stored."""
+    """The log is unreachable, and nothing was stored."""
 
 
 class LogFull(Unavailable):
-    """The server has no room for the message; nothing was stored."""
+    """The NATS server is out of storage, and nothing was stored."""
 
 
 class Refused(Unavailable):
-    """The process that was asked answers, but only that it failed or refuses."""
+    """The receiver of a request responded that it failed or that it denies the request."""
 
 
 class NoResponders(Unavailable):
-    """No process subscribes to the subject of a request, so none received it."""
+    """No process subscribes to the subject of a request, so the request was not delivered."""
 
 
 class NoAnswer(Unavailable):
-    """Another cluster does not answer, though the log can be reached."""
+    """Another cluster does not respond to a request, although NATS is reachable."""
 
 
 REMEDY: Final = (
-    "see whether NATS runs with all its servers and its own disk (docs/operating.md, The log lost "
-    "events); restore a backup only if it does: that loses the newest events"
+    "check that all NATS servers are running with their original disks (docs/operating.md, The log "
+    "lost events), and only then restore a backup, because a restore loses the newest events"
 )
+"""Advice for operators, appended to every error about messages that the log has lost."""
 LOST: Final = f"the log lost acknowledged messages; {REMEDY}"
 
 
 class LogLost(LogError):
-    """The log lost messages that were read before, or is another log."""
+    """The log lost messages that it had acknowledged, or was replaced by a different log."""
 
 
 class NoStream(LogLost):
-    """The stream does not exist, not yet or not any more."""
+    """The stream has not been created yet, or has been deleted."""
 
 
 class TooLarge(LogError):
@@ -149,16 +158,21 @@ class TooLarge(LogError):
 
 
 class BadSnapshot(LogError):
-    """A snapshot that is damaged, of another version, or of another log."""
+    """A snapshot that is damaged, has an unsupported format, or belongs to a different log."""
 
 
 class NewerFormat(BadSnapshot):
-    """A snapshot that a newer version of mcs wrote."""
+    """A snapshot that was written by a newer version of mcs."""
 
 
 class ClusterError(McsError):
-    """A request to an API server failed. ``message`` is the server's, ``where`` the request
-    (``create pods/binding default/a at https://…``).
+    """A request to a Kubernetes API server failed.
+
+    Attributes:
+        message: The error message from the API server.
+        where: A description of the request, such as `create pods/binding default/a at https://…`.
+        code: The HTTP status code, or 0 if there is none.
+        reason: The `reason` field of the API server's Status response.
     """
 
     def __init__(self, message: str, *, code: int = 0, reason: str = "", where: str = "") -> None:
@@ -170,31 +184,35 @@ class ClusterError(McsError):
 
 
 class NotFound(ClusterError):
-    """404: there is no such object or kind."""
+    """The object or its kind does not exist (HTTP 404)."""
 
 
 class AlreadyExists(ClusterError):
-    """409 on create: an object of that name exists."""
+    """An object with the same name already exists (HTTP 409 on create)."""
 
 
 class Conflict(ClusterError):
-    """409: a precondition (uid, resourceVersion) failed, or the pod is already bound."""
+    """A uid or resourceVersion precondition failed, or the pod is already bound (HTTP 409)."""
 
 
 class Forbidden(ClusterError):
-    """403: missing permissions, a quota, or an admission plugin."""
+    """RBAC, a resource quota or an admission plugin denied the request (HTTP 403)."""
 
 
 class Invalid(ClusterError):
-    """400 or 422: the API server will never accept this object."""
+    """The API server rejected the object as invalid, so a retry is useless (HTTP 400 or 422)."""
 
 
 class Expired(ClusterError):
-    """410: the resourceVersion is too old; list again."""
+    """The resourceVersion is too old, so the objects must be listed again (HTTP 410)."""
 
 
 class Busy(ClusterError):
-    """429, or 503 with Retry-After: wait ``retry_after_s`` seconds."""
+    """The API server is overloaded (HTTP 429, or 503 with Retry-After).
+
+    Attributes:
+        retry_after_s: The number of seconds to wait before the next attempt.
+    """
 
     def __init__(
         self, message: str, *, code: int = 429, retry_after_s: float = 1.0, where: str = ""
@@ -204,8 +222,11 @@ class Busy(ClusterError):
 
 
 class Unreachable(ClusterError):
-    """No answer, or 5xx: a write may have taken effect."""
+    """The API server did not respond, or returned HTTP 5xx.
+
+    If the request was a write, it may have taken effect.
+    """
 
 
 class LeadershipLost(McsError):
-    """Another agent leads this cluster; this one must stop."""
+    """Another agent is the leader of this cluster, so this agent must stop."""

@@ -1,7 +1,8 @@
 """Names of clusters, pods, placements and delegates, and keys of annotations and labels.
 
-A cluster's name is part of subjects, node names and pod names, hence an RFC 1123 label of at most
-59 characters (``mcs-<name>`` must be a label of 63). Names that start with ``_`` are reserved.
+A cluster's name becomes part of NATS subjects, node names and pod names. It must therefore be an
+RFC 1123 label of at most 59 characters, so that `mcs-<name>` fits into the 63 characters of a
+label. Names that start with `_` are reserved.
 """
 
 from __future__ import annotations
@@ -20,39 +21,50 @@ PlacementId = NewType("PlacementId", str)
 
 MAX_CLUSTER_NAME: Final = 59
 MAX_POD_NAME: Final = 253
+# Reserved cluster names for observations that come from the scheduler's clock or an operator.
 CLOCK: Final = ClusterName("_clock")
 OPERATOR: Final = ClusterName("_operator")
-NO_CLUSTER: Final = ClusterName("_")  # in subjects of decisions without a target or source
+# The placeholder in the subject of a decision that has no target or no source.
+NO_CLUSTER: Final = ClusterName("_")
 
-SCHEDULER_NAME: Final = "mcs"  # spec.schedulerName of proxies: kube-scheduler ignores them
-EXEC_ROLE: Final = "mcs-agent-exec"  # it lets agents run commands in pods of a namespace
+# The `spec.schedulerName` of proxies, which makes kube-scheduler ignore them.
+SCHEDULER_NAME: Final = "mcs"
+# The RBAC role that allows agents to run commands in the pods of a namespace.
+EXEC_ROLE: Final = "mcs-agent-exec"
 GATE: Final = "multicluster-scheduler/placement"
-"""The scheduling gate of an elected pod that may run in its own cluster, until that is decided."""
+"""The scheduling gate that holds an elected pod that may run locally, until the pod is placed."""
 VIRTUAL_NODE_PREFIX: Final = "mcs-"
 PROSPECTIVE: Final = "+"
-"""Begins the names of nodes that an autoscaler may still add: no real node has such a name."""
-NAMESPACE_LABEL: Final = "multicluster-scheduler"  # on namespaces whose pods mcs may place
+"""The name prefix of nodes that an autoscaler may still add. Real node names cannot contain it."""
+# The label that enables mcs for the pods of a namespace.
+NAMESPACE_LABEL: Final = "multicluster-scheduler"
 NAMESPACE_ENABLED: Final = "enabled"
 SOURCE_LABELS: Final = "from.multicluster-scheduler/"
-"""In a target, ``from.multicluster-scheduler/c1=enabled`` on a Namespace, a ServiceAccount or a
-PersistentVolumeClaim opens it to the pods of cluster ``c1``."""
-ALL_SOURCES: Final = "ALL"  # no cluster has this name: it has capital letters
+"""The prefix of the labels with which a target admits pods from a source.
+
+For example, `from.multicluster-scheduler/c1=enabled` on a Namespace, a ServiceAccount or a
+PersistentVolumeClaim allows pods from cluster `c1` to use that object.
+"""
+# The wildcard for all sources. It cannot be a cluster's name, because it is in upper case.
+ALL_SOURCES: Final = "ALL"
 OPEN_NAMESPACE: Final = {
     NAMESPACE_LABEL: NAMESPACE_ENABLED,
     SOURCE_LABELS + ALL_SOURCES: NAMESPACE_ENABLED,
 }
-"""The labels of a namespace that is open to the pods of every cluster."""
+"""The labels of a namespace that accepts pods from every cluster."""
 VIRTUAL_NODE_TAINT: Final = "virtual-kubelet.io/provider"
 PROVIDER: Final = "mcs"
 DEFAULT_DOMAIN: Final = "multicluster.admiralty.io"
-PLACEMENT: Final = "placement"  # the annotation ``Keys.placement``, in any domain
+# The name of the annotation `Keys.placement`, without the domain.
+PLACEMENT: Final = "placement"
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?\Z")
-_ATTEMPT = re.compile(r"(0|[1-9][0-9]{0,8})\Z")  # one way to write each number
+# Leading zeros are rejected, so that each attempt has exactly one placement id.
+_ATTEMPT = re.compile(r"(0|[1-9][0-9]{0,8})\Z")
 
 
 class PodKey(msgspec.Struct, frozen=True, order=True):
-    """Namespace and name of a pod in one cluster."""
+    """The namespace and name of a pod in one cluster."""
 
     namespace: str
     name: str
@@ -62,199 +74,200 @@ class PodKey(msgspec.Struct, frozen=True, order=True):
 
 
 class Keys(msgspec.Struct, frozen=True):
-    """Annotation, label and finalizer keys under one domain (the domain is a setting)."""
+    """The annotation, label and finalizer keys of mcs, under a configurable domain."""
 
     domain: str = DEFAULT_DOMAIN
 
-    def key(self, word: str) -> str:
-        """``<domain>/<word>``."""
-        return f"{self.domain}/{word}"
+    def key(self, name: str) -> str:
+        """Return the key `<domain>/<name>`."""
+        return f"{self.domain}/{name}"
 
     @property
     def elect(self) -> str:
-        """On the user's pod: mcs chooses the cluster."""
+        """The pod annotation that lets mcs choose the pod's cluster."""
         return self.key("elect")
 
     @property
     def clustername(self) -> str:
-        """On the user's pod: run it in this cluster."""
+        """The pod annotation that pins the pod to one cluster."""
         return self.key("clustername")
 
     @property
     def prefer(self) -> str:
-        """On a Namespace: the clusters that its pods prefer, the first one most."""
+        """The Namespace annotation that lists its pods' preferred clusters, best first."""
         return self.key("prefer")
 
     @property
     def group(self) -> str:
-        """On the user's pod: the name of the group that is placed all or none."""
+        """The pod annotation that names the pod's group, which is placed all or nothing."""
         return self.key("group")
 
     @property
     def group_size(self) -> str:
-        """On the user's pod: how many of its group must be placed at once."""
+        """The pod annotation for the number of group members that must be placed together."""
         return self.key("group-size")
 
     @property
     def group_placement(self) -> str:
-        """On the user's pod: ``one-cluster`` (the default) or ``spread``."""
+        """The pod annotation that keeps a group in `one-cluster` (default) or lets it `spread`."""
         return self.key("group-placement")
 
     @property
     def set_aside(self) -> str:
-        """On the proxy: what its user stated and it must not show (JSON, as in a pod spec)."""
+        """The proxy annotation that saves the pod spec fields that the webhook removed (JSON)."""
         return self.key("set-aside")
 
     @property
     def creator(self) -> str:
-        """On proxy and delegate: the name of the user who created the pod."""
+        """The proxy and delegate annotation that names the user who created the pod."""
         return self.key("creator")
 
     @property
     def creator_groups(self) -> str:
-        """On proxy and delegate: the groups of that user, one a line."""
+        """The proxy and delegate annotation that lists the creator's groups, one per line."""
         return self.key("creator-groups")
 
     @property
     def placement(self) -> str:
-        """On an elected pod that runs in its own cluster: its placement."""
+        """The annotation that holds the placement id of an elected pod that runs locally."""
         return self.key(PLACEMENT)
 
     @property
     def force_local(self) -> str:
-        """Annotation on a gated pod: an administrator removes the gate of mcs on purpose."""
+        """The annotation with which an administrator deliberately removes the gate of mcs."""
         return self.key("force-local")
 
     @property
     def quota(self) -> str:
-        """On a ClusterQueue of Kueue: its share of the federation, such as ``50%``."""
+        """The annotation for a Kueue ClusterQueue's share of the federation, such as `50%`."""
         return self.key("quota")
 
     @property
     def finalizer(self) -> str:
-        """On the proxy, until its delegate is gone."""
+        """The finalizer that keeps a proxy until its delegate is gone."""
         return self.key("delegate")
 
     @property
     def proxy_uid(self) -> str:
-        """Label on the delegate: uid of its proxy."""
+        """The delegate label that holds the uid of its proxy."""
         return self.key("proxy-uid")
 
     @property
     def attempt(self) -> str:
-        """Label on the delegate: number of the placement."""
+        """The delegate label that holds the attempt number of its placement."""
         return self.key("attempt")
 
     @property
     def source(self) -> str:
-        """Label on the delegate: its source cluster."""
+        """The delegate label that names its source cluster."""
         return self.key("source")
 
     @property
     def proxy_namespace(self) -> str:
-        """Annotation on the delegate: namespace of its proxy."""
+        """The delegate annotation that holds the namespace of its proxy."""
         return self.key("proxypod-namespace")
 
     @property
     def proxy_name(self) -> str:
-        """Annotation on the delegate: name of its proxy."""
+        """The delegate annotation that holds the name of its proxy."""
         return self.key("proxypod-name")
 
     @property
     def delegate_name(self) -> str:
-        """In a ``fieldRef`` of the user's pod: the name of the pod that runs. Only those at home
-        have it: delegates read their own name instead.
+        """The annotation that a `fieldRef` can read to get the name of the pod that runs.
+
+        Only local pods have this annotation. Delegates read their own name instead.
         """
         return self.key("delegate-name")
 
     @property
     def proxy_labels(self) -> str:
-        """Annotation on the delegate: its proxy's labels as text, if a volume shows them."""
+        """The delegate annotation that holds its proxy's labels for a downward API volume."""
         return self.key("proxypod-labels")
 
     @property
     def mirrored(self) -> str:
-        """On proxy and delegate: digests of what mcs copied there from the other one."""
+        """The annotation with digests of what mcs copied between a proxy and its delegate."""
         return self.key("mirrored")
 
     @property
     def updated(self) -> str:
-        """On the delegate: the digest of the user's pod that it was last made equal to."""
+        """The delegate annotation with the digest of the user's pod at the last update."""
         return self.key("updated")
 
     def creators(self) -> tuple[str, str]:
-        """The annotations about the user who created the pod."""
+        """Return the keys of the annotations that identify the user who created the pod."""
         return self.creator, self.creator_groups
 
     @property
     def replicas(self) -> str:
-        """Annotation on some delegates: the replicas of its DelegateSet, when they changed."""
+        """The delegate annotation that records a change of its DelegateSet's replica count."""
         return self.key("replicas")
 
     @property
     def copies(self) -> str:
-        """Annotation on the delegate: the ConfigMaps and Secrets whose copies it uses (JSON)."""
+        """The delegate annotation that lists the ConfigMap and Secret copies it uses, as JSON."""
         return self.key("copies")
 
     @property
     def copy_of(self) -> str:
-        """Annotation on the copy of a ConfigMap or Secret: the original's name."""
+        """The annotation on a copied ConfigMap or Secret that names the original."""
         return self.key("copy-of")
 
     @property
     def own(self) -> str:
-        """Label on a ConfigMap or Secret that each cluster has for itself: no copy replaces it."""
+        """The label that marks a ConfigMap or Secret as per-cluster, so no copy replaces it."""
         return self.key("own")
 
     @property
     def target(self) -> str:
-        """Label on a virtual node: the target that it represents."""
+        """The virtual node label that names the target that the node represents."""
         return self.key("target")
 
     @property
     def local(self) -> str:
-        """Label on the virtual node that represents the source cluster itself."""
+        """The label that marks the virtual node that represents the source cluster itself."""
         return self.key("local")
 
     @property
     def cluster_labels(self) -> str:
-        """Annotation on the ``local`` virtual node: the cluster's labels, as ``a=1,b=2``."""
+        """The annotation on the local virtual node with the cluster's labels, as `a=1,b=2`."""
         return self.key("cluster-labels")
 
     @property
     def delegate_ips(self) -> str:
-        """Annotation on the proxy: the delegate's pod IPs, comma separated."""
+        """The proxy annotation that lists the delegate's pod IPs, separated by commas."""
         return self.key("delegate-pod-ips")
 
     def ours(self, key: str) -> bool:
-        """Whether mcs owns this annotation or label key."""
+        """Return whether an annotation or label key belongs to mcs."""
         return key.startswith(self.domain + "/")
 
 
 def cluster_name(text: str) -> ClusterName:
-    """``text`` as a cluster's name.
+    """Validate `text` as a cluster name, and return it.
 
     Raises:
-        BadName: it is not an RFC 1123 label of at most 59 characters.
+        BadName: `text` is not an RFC 1123 label of at most 59 characters.
     """
     if len(text) > MAX_CLUSTER_NAME or not _LABEL.match(text):
         raise BadName(
-            f"{text!r} cannot name a cluster: use lower-case letters, digits and '-', "
+            f"{text!r} is not a valid cluster name: use lower-case letters, digits and '-', "
             f"at most {MAX_CLUSTER_NAME} characters, starting and ending with a letter or digit"
         )
     return ClusterName(text)
 
 
 def placement_id(uid: str, attempt: int) -> PlacementId:
-    """Id of one attempt to run a proxy: ``<proxy uid>.<attempt>``."""
+    """Return the id of one attempt to run a proxy, `<proxy uid>.<attempt>`."""
     return PlacementId(f"{uid}.{attempt}")
 
 
 def split_placement(placement: str) -> tuple[ProxyUid, int]:
-    """Proxy uid and attempt of a placement id.
+    """Split a placement id into the proxy's uid and the attempt number.
 
     Raises:
-        BadName: not ``<uid>.<number>``.
+        BadName: The id does not have the form `<uid>.<number>`.
     """
     uid, _, attempt = placement.rpartition(".")
     if not uid or not _ATTEMPT.match(attempt):
@@ -263,31 +276,40 @@ def split_placement(placement: str) -> tuple[ProxyUid, int]:
 
 
 def is_virtual_name(node: str | None) -> bool:
-    """Whether only a virtual node has such a name."""
+    """Return whether a node name has the prefix that is reserved for virtual nodes."""
     return bool(node) and str(node).startswith(VIRTUAL_NODE_PREFIX)
 
 
 def virtual_node(target: str) -> str:
-    """Name of the virtual node that represents ``target`` in every source cluster."""
+    """Return the name of the virtual node that represents `target` in every source cluster."""
     return VIRTUAL_NODE_PREFIX + target
 
 
 def prospective_node(pool: str, number: int) -> str:
-    """Name of a node that an autoscaler may still add to ``pool``; numbers count from 1."""
+    """Return the name of a node that an autoscaler may still add to `pool`.
+
+    Numbers start at 1.
+    """
     return f"{PROSPECTIVE}{pool}/{number}"
 
 
 def pool_to_grow(node: str) -> str:
-    """The pool of such a node; empty for every other one."""
+    """Return the node pool of a prospective node, or an empty string for any other node name."""
     return node[1:].rpartition("/")[0] if node[:1] == PROSPECTIVE else ""
 
 
 def delegate_name(source: str, pod: PodKey, *, salt: str = "") -> str:
-    """Name of a delegate pod: ``<source>-<namespace>-<pod>``.
+    """Return the name of a delegate pod, which is normally `<source>-<namespace>-<pod>`.
 
-    With more than 253 characters, or with a ``salt`` (the proxy's uid, when another live placement
-    in that namespace has this name), it is cut and ends in ten hex digits of the SHA-256 of its
-    parts joined by ``/``, as Admiralty joins names.
+    If the name would exceed 253 characters, or if there is a salt, it is truncated as needed and
+    gets a hash suffix. As in Admiralty, the suffix is the first ten hex digits of the SHA-256 of
+    the
+    parts joined by `/`.
+
+    Args:
+        source: The source cluster.
+        pod: The namespace and name of the proxy.
+        salt: The proxy's uid, if another live placement in the namespace has the same name.
     """
     plain = f"{source}-{pod.namespace}-{pod.name}"
     if len(plain) <= MAX_POD_NAME and not salt:

@@ -1,8 +1,8 @@
-"""Ports: the protocols through which services reach NATS, API servers, snapshots and the clock.
+"""Ports: the protocols through which mcs accesses NATS, API servers, snapshots and the clock.
 
-Each has a real adapter and an in-memory one, and both pass the same contract suite
-(``tests/contracts``). An ``Archive`` is a folder, which needs no in-memory one. The modules that
-ports import are pure: no I/O, no clock.
+Each port has a real adapter and an in-memory adapter, and both pass the same contract tests
+(`tests/contracts`). The exception is `Archive`, which is a folder and needs no in-memory adapter.
+This module imports only pure modules, which do no I/O and do not read the clock.
 """
 
 from __future__ import annotations
@@ -19,23 +19,30 @@ from mcs.kubernetes.kinds import Kind, Object
 
 T = TypeVar("T", bound=Object)
 Manifest = Mapping[str, object]
-"""A Kubernetes object, or a part of one, as JSON-like data to be written."""
+"""JSON-like data for writing a Kubernetes object or a part of one."""
 
 
 class Stream(StrEnum):
-    """The two JetStream streams that make the log."""
+    """The two JetStream streams that make up the log."""
 
     OBSERVATIONS = "OBSERVATIONS"
     DECISIONS = "DECISIONS"
 
     @classmethod
     def of(cls, subject: str) -> Stream:
-        """The one that stores messages on a subject of the log."""
+        """Return the stream that stores the messages on a subject of the log."""
         return cls.DECISIONS if subject.startswith("mcs.dec.") else cls.OBSERVATIONS
 
 
 class Stored(msgspec.Struct, frozen=True, gc=False):
-    """One stored message; ``time_ns`` is by the server's clock (Unix, nanoseconds)."""
+    """A message that is stored in a stream.
+
+    Attributes:
+        sequence: The message's position in its stream, starting at 1.
+        subject: The NATS subject.
+        time_ns: When the server stored the message, in Unix nanoseconds by the server's clock.
+        data: The payload.
+    """
 
     sequence: int
     subject: str
@@ -44,8 +51,12 @@ class Stored(msgspec.Struct, frozen=True, gc=False):
 
 
 class StreamInfo(msgspec.Struct, frozen=True):
-    """A stream's sequences, ``first`` to ``last``, and the random ``identity`` that it was created
-    with. If it is empty, first == last + 1; if nothing was ever stored, they are 1 and 0.
+    """The sequence range and the identity of a stream.
+
+    Attributes:
+        first: The sequence of the oldest message. It is `last + 1` if the stream is empty.
+        last: The sequence of the newest message, or 0 if nothing was ever stored.
+        identity: A random id that was assigned when the stream was created.
     """
 
     first: int
@@ -54,122 +65,160 @@ class StreamInfo(msgspec.Struct, frozen=True):
 
 
 class Reader(Protocol):
-    """Reads a stream in order; it survives reconnects and leaves nothing out."""
+    """An ordered reader of one stream, which survives reconnects and skips no message."""
 
     @property
     def position(self) -> int:
-        """``next`` has returned every message up to this sequence. It may lag behind by a second
-        after messages on other subjects.
+        """The sequence up to which `next` has returned every matching message.
+
+        After messages on other subjects, the position may lag behind by a second.
         """
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """The next messages in order, at least one; empty only after ``timeout_s`` seconds.
+        """Wait for messages, and return up to `limit` of them in order.
+
+        The result is empty only if `timeout_s` seconds passed without a message.
 
         Raises:
-            LogLost: the stream ends before, or begins after, the reader's position.
-            Unavailable: only when the reader was closed.
+            LogLost: The stream ends before the reader's position, or begins after it.
+            Unavailable: The reader was closed. Connection failures do not raise this error.
         """
 
     async def close(self) -> None:
-        """Stop; pending ``next`` calls raise ``Unavailable``."""
+        """Stop reading, and make pending calls of `next` raise `Unavailable`."""
 
 
 class EventLog(Protocol):
-    """The event log: subjects ``mcs.obs.`` are in OBSERVATIONS, ``mcs.dec.`` in DECISIONS."""
+    """The event log, which consists of two streams.
+
+    OBSERVATIONS stores the subjects under `mcs.obs.`, and DECISIONS stores those under `mcs.dec.`.
+    """
 
     @property
     def disconnects(self) -> int:
-        """How often the connection broke so far. A server that lost messages was restarted, which
-        breaks it: so compare the log with what is known of it before the next append.
+        """The number of times that the connection has broken.
+
+        A server can only lose messages in a restart, which breaks the connection. So when this
+        number changes, check the log for lost messages before the next append.
         """
 
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """Append messages (subject, bytes) to one stream, all or none, with consecutive sequences.
+        """Append messages to one stream atomically, with consecutive sequences.
 
-        Returns: the sequence of the last one.
-        ``expected_last``: only if this is the stream's last sequence (optimistic concurrency).
+        Args:
+            messages: Pairs of subject and payload.
+            expected_last: If set, append only if the stream ends at this sequence (optimistic
+                concurrency control).
+
+        Returns:
+            The sequence of the last appended message.
 
         Raises:
-            AppendRejected: it is not; *this* call stored nothing.
-            Uncertain: no answer; the messages may have been stored.
-            Unavailable: nothing was sent.
-            TooLarge: the server does not accept messages of this size.
+            AppendRejected: The stream does not end at `expected_last`. This call stored nothing,
+                but an earlier attempt may have.
+            Uncertain: There was no response. The messages may have been stored.
+            Unavailable: Nothing was sent.
+            TooLarge: The server does not accept messages of this size.
         """
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> Reader:
-        """Read from the message after sequence ``after``, on ``subject`` (default: all)."""
+        """Open a reader for the messages after sequence `after`, optionally filtered by subject."""
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """What the stream holds now (read from the stream's leader).
+        """Return the current sequence range and identity of a stream, as its leader reports them.
 
         Raises:
-            Unavailable: no answer.
-            LogLost: there is no such stream.
+            Unavailable: There was no response.
+            LogLost: The stream does not exist.
         """
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """One message, or None if it is not there, or not on ``subject``. Agents have to name the
-        subject: they may not read a whole stream.
+        """Return the message at `sequence`, or None if it is missing or is not on `subject`.
+
+        Agents must pass the subject, because they are not permitted to read a whole stream.
         """
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """The last message on ``subject`` (wildcards allowed), or None."""
+        """Return the last message on `subject`, which may contain wildcards, or None."""
 
 
 class Storage(Protocol):
-    """The disk that the log uses. Only the active scheduler trims it."""
+    """The disk storage of the log, which only the active scheduler trims."""
 
     async def trim(self, stream: Stream, first: int) -> None:
-        """Remove the messages before sequence ``first``. Raises Unavailable."""
+        """Remove the messages before sequence `first`.
+
+        Raises:
+            Unavailable: There was no response.
+        """
 
     async def used(self, stream: Stream) -> int:
-        """The bytes of a stream's messages on disk. Raises LogLost, Unavailable."""
+        """Return the number of bytes that a stream's messages occupy on disk.
+
+        Raises:
+            LogLost: The stream does not exist.
+            Unavailable: There was no response.
+        """
 
 
 class Snapshots(Protocol):
-    """A store of scheduler snapshots by name: they shorten starts, and may be lost."""
+    """A store of named snapshots of the scheduler's state.
+
+    Snapshots shorten startup, and callers must expect that they can be lost.
+    """
 
     async def names(self) -> list[str]:
-        """All names, the newest (last saved) first.
+        """Return the names of all snapshots, the most recently saved first.
 
         Raises:
-            Unavailable: no answer, or there is no store.
+            Unavailable: There was no response, or the store does not exist.
         """
 
     async def load(self, name: str) -> bytes:
-        """One snapshot.
+        """Return the content of a snapshot.
 
         Raises:
-            BadSnapshot: there is none of that name, or it is incomplete.
-            Unavailable: no answer.
+            BadSnapshot: The snapshot does not exist or is incomplete.
+            Unavailable: There was no response.
         """
 
     async def save(self, name: str, data: bytes) -> None:
-        """Save or replace a snapshot; others never see a part of it.
+        """Save or replace a snapshot, without ever exposing a partial one to readers.
 
         Raises:
-            Unavailable: no answer, or no room; the old one may be gone.
+            Unavailable: There was no response, or the store is full. A previous snapshot with this
+                name may have been deleted.
         """
 
     async def delete(self, name: str) -> None:
-        """Delete a snapshot, if there is one. Raises Unavailable."""
+        """Delete a snapshot if it exists.
+
+        Raises:
+            Unavailable: There was no response.
+        """
 
 
 class Fork(Protocol):
-    """Runs work on a copy of this process's memory (``os.fork``), while the original changes."""
+    """A runner that calls a function on a copy of this process's memory, as `os.fork` creates it.
+
+    The parent process can keep changing its state while the function runs.
+    """
 
     def start(self, work: Callable[[], bytes]) -> Awaitable[bytes]:
-        """Start ``work``; await its result. It has no other effect on this process.
+        """Start `work` in a forked process, and return an awaitable for its result.
 
-        Raises (when awaited):
-            Unavailable: it ended without a result.
+        Side effects of `work` on memory do not reach this process.
+
+        Raises:
+            Unavailable: The forked process ended without a result. This is raised when the result
+                is awaited.
         """
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """Identifies a message; ``digest`` is that of its subject and bytes."""
+    """A fingerprint of a stored message: its sequence, time, and digest of subject and payload."""
 
     sequence: int
     time_ns: int
@@ -177,83 +226,109 @@ class Mark(msgspec.Struct, frozen=True):
 
 
 class Archived(msgspec.Struct, frozen=True):
-    """What an archive holds of a stream; ``marks``: some of its messages, with the last one."""
+    """A summary of the part of a stream that an archive contains.
+
+    Attributes:
+        info: The archived sequence range and the identity of the stream.
+        marks: Fingerprints of some archived messages, always including the last one.
+    """
 
     info: StreamInfo
     marks: tuple[Mark, ...] = ()
 
 
 class Archive(Protocol):
-    """Copies of both streams outside of NATS, which only grow (``mcs export``). After a crash it is
-    complete up to some message.
+    """An append-only copy of both streams outside of NATS, as `mcs export` writes it.
+
+    After a crash, the archive is complete up to some message.
     """
 
     @property
     def place(self) -> str:
-        """Its name, for messages."""
+        """The location of the archive, for use in messages."""
 
     @property
     def base(self) -> str:
-        """The name of the snapshot with which its streams begin; empty if it has none."""
+        """The name of the snapshot at which the archived streams begin, or an empty string."""
 
     def archived(self, stream: Stream) -> Archived | None:
-        """What it holds of a stream; None before ``begin``."""
+        """Return a summary of the archived part of a stream, or None before `begin` is called."""
 
     async def begin(self, streams: Mapping[Stream, StreamInfo]) -> None:
-        """Prepare the streams that it lacks, each from its ``first``, and note where they end: an
-        archive that does not reach that far was interrupted.
+        """Start an export, and record where each stream currently ends.
+
+        A stream that is not in the archive yet starts at its `first` sequence. If the archive does
+        not reach the recorded end, the export was interrupted.
         """
 
     async def add_base(self, name: str, data: bytes) -> None:
-        """Add the snapshot with which its streams begin. Raises BadSettings."""
-
-    async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
-        """Add the messages that follow those it has.
+        """Add the snapshot at which the archived streams begin.
 
         Raises:
-            BadSettings: they cannot be written.
-            LogLost: what it holds is damaged.
+            BadSettings: The snapshot cannot be written.
+        """
+
+    async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
+        """Append messages that directly follow the archived ones.
+
+        Raises:
+            BadSettings: The messages cannot be written.
+            LogLost: The archive is damaged.
         """
 
     async def finish(self, stream: Stream) -> None:
-        """Make durable what was added; before that, a crash may lose it."""
+        """Flush the added messages to disk, so that a crash cannot lose them."""
 
 
 class Requests(Protocol):
-    """Requests between processes, not stored: subjects ``mcs.ctl.<to>.<from>.<what>``."""
+    """Request-reply messaging between processes, which is not stored in the log.
+
+    Subjects have the form `mcs.ctl.<to>.<from>.<topic>`.
+    """
 
     async def ask(self, subject: str, data: bytes = b"", *, timeout_s: float = 2.0) -> bytes:
-        """The answer.
+        """Send a request, and return the response.
 
         Raises:
-            Refused: it is that the other process failed.
-            NoResponders: no process subscribes to ``subject`` now.
-            Unavailable: there was no answer in time.
+            Refused: The receiver responded that it failed.
+            NoResponders: No process subscribes to `subject`.
+            Unavailable: There was no response within `timeout_s`.
         """
 
     async def answer(
         self, subject: str, reply: Callable[[str, bytes], Awaitable[bytes]]
     ) -> Callable[[], Awaitable[None]]:
-        """Answer requests on ``subject`` (wildcards) by ``reply(subject, data)``; the returned
-        coroutine function stops that.
+        """Respond to requests on `subject` with the result of `reply(subject, data)`.
+
+        The subject may contain wildcards.
+
+        Returns:
+            A coroutine function that ends the subscription.
         """
 
 
 class HttpRequest(msgspec.Struct, frozen=True, array_like=True):
-    """The head of an HTTP request; ``target`` is its path with the query."""
+    """The request line and headers of an HTTP request.
+
+    Attributes:
+        method: The HTTP method.
+        target: The path, including the query string.
+        headers: Pairs of lower-case name and value.
+    """
 
     method: str
     target: str
     headers: tuple[tuple[str, str], ...] = ()
 
     def header(self, name: str) -> str:
-        """The first value of a header, by its lower-case name; empty if there is none."""
+        """Return the first value of the header with this lower-case name, or an empty string."""
         return next((value for key, value in self.headers if key == name), "")
 
 
 class HttpResponse(msgspec.Struct, frozen=True, array_like=True):
-    """The head of an HTTP response. With status 101 the connection is an upgraded one: bytes in
-    both directions.
+    """The status and headers of an HTTP response.
+
+    Status 101 means that the connection was upgraded and carries raw bytes in both directions.
     """
 
     status: int
@@ -261,25 +336,27 @@ class HttpResponse(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def upgraded(self) -> bool:
-        """Whether the server speaks another protocol from now on."""
+        """Whether the server switched to another protocol (status 101)."""
         return self.status == 101
 
 
 class Connection(Protocol):
-    """A connection on which bytes arrive."""
+    """A bidirectional byte stream."""
 
     async def read(self) -> bytes:
-        """The next bytes; empty at the end. May be cancelled without loss.
+        """Return the next bytes, or empty bytes at the end of the stream.
+
+        Cancelling the call loses no data.
 
         Raises:
-            Unavailable: the connection broke.
+            Unavailable: The connection broke.
         """
 
     async def write(self, data: bytes) -> None:
-        """Send bytes; returns when there is room for more.
+        """Send bytes, and wait until the send buffer can accept more.
 
         Raises:
-            Unavailable: the connection broke.
+            Unavailable: The connection broke.
         """
 
     async def close(self) -> None:
@@ -287,16 +364,19 @@ class Connection(Protocol):
 
 
 class Exchange(Connection, Protocol):
-    """A request that was answered, and the connection on which its body arrives. Bytes can be sent
-    if that is an upgraded one.
+    """An HTTP response, together with the connection from which its body is read.
+
+    Writing is possible only if the connection was upgraded.
     """
 
     response: HttpResponse
 
 
 class NodeServers(Protocol):
-    """HTTPS servers for virtual nodes, and plain ones, all at the same ``address`` of this
-    process.
+    """A factory of HTTPS servers for virtual nodes and of plain TCP servers.
+
+    Attributes:
+        address: The address of this process, at which all of the servers are reachable.
     """
 
     address: str
@@ -307,10 +387,17 @@ class NodeServers(Protocol):
         answer: Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[Exchange]],
         client_ca: str,
     ) -> AbstractAsyncContextManager[int]:
-        """Serve the API of a virtual node's kubelet while the context is open; gives the port.
+        """Return a context manager that serves a virtual node's kubelet API and yields the port.
 
-        ``answer`` gets the node, a request and the client's certificate (as ``ssl`` describes it),
-        if one of ``client_ca`` (PEM) has signed it. Raises BadSettings.
+        Args:
+            node: The name of the virtual node.
+            answer: The request handler. It receives the node's name, the request, and the client
+                certificate in the format of the `ssl` module. The certificate is None unless a CA
+                in `client_ca` signed it.
+            client_ca: The PEM bundle of the CAs that sign client certificates.
+
+        Raises:
+            BadSettings: The server cannot be started.
         """
 
     def listen(
@@ -319,40 +406,50 @@ class NodeServers(Protocol):
         *,
         avoid: AbstractSet[int] = frozenset(),
     ) -> AbstractAsyncContextManager[int]:
-        """Accept plain connections while the context is open; gives the port: if
-        possible none of ``avoid``, nor one that was just closed.
+        """Return a context manager that accepts plain TCP connections and yields the port.
 
-        ``accept`` gets each with the client's address; the connection is closed when it returns.
-        Raises BadSettings.
+        Args:
+            accept: The connection handler, which also receives the client's address. The connection
+                is closed when the handler returns.
+            avoid: Ports that should not be chosen if possible. Recently closed ports are avoided
+                too.
+
+        Raises:
+            BadSettings: The server cannot be started.
         """
 
 
 class Sealing(Protocol):
-    """Public-key encryption between agents. Each agent has one key pair at a time, and its private
-    key never leaves the process.
+    """Public-key encryption between agents.
+
+    Each agent has one key pair at a time, and its private key never leaves the process.
     """
 
     def renew(self) -> str:
-        """Replace the key pair; returns the new public key."""
+        """Replace the key pair, and return the new public key."""
 
     def seal(self, data: bytes, key: str, context: bytes) -> bytes:
-        """Encrypt ``data``, so that only the owner of public key ``key`` can open it, and only with
-        the same ``context``.
+        """Encrypt `data` for the owner of the public key `key`.
+
+        Decryption succeeds only with the same `context`.
 
         Raises:
-            BadSeal: ``key`` is no public key.
+            BadSeal: `key` is not a valid public key.
         """
 
     def open(self, sealed: bytes, context: bytes) -> bytes:
-        """Decrypt what was sealed to the present key pair.
+        """Decrypt a message that was encrypted for the current key pair.
 
         Raises:
-            BadSeal: it was sealed to another key or with another context, or was changed.
+            BadSeal: The message was encrypted for another key or context, or was modified.
         """
 
 
 class Change(StrEnum):
-    """The type of a watch event; BOOKMARK carries only a resourceVersion."""
+    """The type of a Kubernetes watch event.
+
+    A BOOKMARK event carries only a resourceVersion.
+    """
 
     ADDED = "ADDED"
     MODIFIED = "MODIFIED"
@@ -361,22 +458,24 @@ class Change(StrEnum):
 
 
 class Watched(msgspec.Struct, Generic[T], frozen=True):
-    """One event of a watch."""
+    """One event of a Kubernetes watch."""
 
     change: Change
     object: T
 
 
 class Listed(msgspec.Struct, Generic[T], frozen=True):
-    """A whole list, and the resourceVersion to watch from."""
+    """The complete result of a list request, with the resourceVersion at which to start a watch."""
 
     items: list[T]
     resource_version: str
 
 
 class Patch(Enum):
-    """Content type of a patch. APPLY (server-side apply) also creates the object; only a real API
-    server knows it.
+    """The content type of a Kubernetes patch.
+
+    APPLY (server-side apply) also creates a missing object. The in-memory API server does not
+    support it.
     """
 
     APPLY = "application/apply-patch+yaml"
@@ -386,16 +485,21 @@ class Patch(Enum):
 
 
 class Cluster(Protocol):
-    """One Kubernetes API server. Every method raises the ``ClusterError`` that the answer means."""
+    """A client for one Kubernetes API server.
+
+    When a request fails, every method raises the `ClusterError` subclass for the response status.
+    """
 
     async def version(self) -> str:
-        """The API server's ``gitVersion``."""
+        """Return the API server's `gitVersion`."""
 
     async def list(
         self, kind: Kind[T], *, namespace: str = "", labels: str = "", fields: str = ""
     ) -> Listed[T]:
-        """All objects of a kind, or what it keeps of them, read in pages; ``labels`` and ``fields``
-        are selectors.
+        """List all objects of a kind that match the `labels` and `fields` selectors.
+
+        The objects are read in pages. If the kind has a transform (see `Kind.keeping`), the result
+        contains the transformed objects.
         """
 
     def watch(
@@ -407,18 +511,28 @@ class Cluster(Protocol):
         labels: str = "",
         fields: str = "",
     ) -> AbstractAsyncContextManager[AsyncIterator[Watched[T]]]:
-        """Changes after resourceVersion ``since``. The iterator ends when the server closes it.
+        """Watch for changes after the resourceVersion `since`.
+
+        The iterator ends when the server closes the watch.
 
         Raises:
-            Expired: ``since`` is too old (when opened, or while it runs).
-            Unreachable: the connection broke.
+            Expired: `since` is too old. This can happen on opening or during iteration.
+            Unreachable: The connection broke.
         """
 
     async def get(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
-        """One object. Raises NotFound."""
+        """Return an object as a typed struct.
+
+        Raises:
+            NotFound: The object does not exist.
+        """
 
     async def read(self, kind: Kind[T], name: str, *, namespace: str = "") -> dict[str, object]:
-        """One object whole, as JSON-like data. Raises NotFound."""
+        """Return an object with all of its fields, as JSON-like data.
+
+        Raises:
+            NotFound: The object does not exist.
+        """
 
     async def create(
         self,
@@ -430,13 +544,17 @@ class Cluster(Protocol):
         subresource: str = "",
         dry_run: bool = False,
     ) -> T:
-        """Create an object, or (with ``name`` and ``subresource``) post to a subresource, such as
-        ``binding`` (which needs metadata.name); the latter gives an empty object. ``dry_run``:
-        admit it, webhooks included, and store nothing.
+        """Create an object, or post to a subresource of an existing object.
+
+        To post to a subresource such as `binding`, pass `name` and `subresource`. A binding also
+        needs `metadata.name` in the manifest. The result is then an empty object.
+
+        With `dry_run`, the request goes through admission, including webhooks, but nothing is
+        stored.
 
         Raises:
-            AlreadyExists: an object of that name is there.
-            NotFound: the namespace is not.
+            AlreadyExists: An object with this name exists.
+            NotFound: The namespace does not exist.
         """
 
     async def patch(
@@ -449,8 +567,12 @@ class Cluster(Protocol):
         subresource: str = "",
         type: Patch = Patch.MERGE,
     ) -> T:
-        """Patch an object or its ``subresource``; put metadata.uid or metadata.resourceVersion into
-        the patch as preconditions, which raise Conflict when they fail.
+        """Patch an object or its `subresource`, and return the result.
+
+        To set a precondition, include `metadata.uid` or `metadata.resourceVersion` in the patch.
+
+        Raises:
+            Conflict: A precondition failed.
         """
 
     async def delete(
@@ -463,22 +585,34 @@ class Cluster(Protocol):
         resource_version: str = "",
         grace_s: int | None = None,
     ) -> None:
-        """Ask for deletion, with preconditions. Raises NotFound, Conflict."""
+        """Request the deletion of an object, with `uid` and `resource_version` as preconditions.
+
+        Raises:
+            NotFound: The object does not exist.
+            Conflict: A precondition failed.
+        """
 
     async def exchange(self, request: HttpRequest) -> Exchange:
-        """Send a request whose response is long or is an upgrade, such as ``pods/log`` and
-        ``pods/exec``; the status is not judged. Raises Unreachable.
+        """Send a streaming or upgrade request, such as `pods/log` or `pods/exec`.
+
+        An error status is returned to the caller and does not raise an exception.
+
+        Raises:
+            Unreachable: There was no response.
         """
 
 
 class Clock(Protocol):
-    """The process's clock. The pure core never reads it: its time comes from the log."""
+    """The clock of a process.
+
+    The pure core never reads this clock, because it takes the time from the log.
+    """
 
     def now(self) -> float:
-        """Unix time in seconds, for people and Lease objects."""
+        """Return the Unix time in seconds, for display and for Lease objects."""
 
     def monotonic(self) -> float:
-        """Seconds that never jump."""
+        """Return the seconds of a monotonic clock, for measuring intervals."""
 
     async def sleep(self, seconds: float) -> None:
-        """Wait."""
+        """Wait for the given number of seconds."""

@@ -1,7 +1,8 @@
-"""Amounts of resources as integers, parsed from Kubernetes quantities.
+"""Parsing and formatting of Kubernetes resource quantities as integers.
 
-CPU is in thousandths of a core, everything else in its own unit (bytes, devices, pods). Fractions
-round up, as in ``resource.Quantity`` (k8s.io/apimachinery/pkg/api/resource, MilliValue and Value).
+CPU is counted in millicores. Every other resource is counted in its own unit, such as bytes,
+devices or pods. Fractions are rounded up, as `MilliValue` and `Value` of `resource.Quantity` do
+(k8s.io/apimachinery/pkg/api/resource).
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ from typing import Final
 from mcs.errors import BadQuantity
 
 Resources = dict[str, int]
-"""Amount by resource name: ``cpu`` in thousandths of a core, the rest in units."""
+"""Amounts by resource name. `cpu` is in millicores, and all other resources are in whole units."""
 
 MAX_AMOUNT: Final = 2**63 - 1
-"""The largest amount: Kubernetes caps every quantity there (k8s.io/apimachinery, Quantity)."""
+"""The largest amount. Kubernetes caps every quantity at this value (k8s.io/apimachinery)."""
 
 CPU: Final = "cpu"
 MEMORY: Final = "memory"
@@ -32,54 +33,62 @@ _MAX_EXPONENT: Final = 30
 
 @lru_cache(maxsize=4096)
 def parse(resource: str, text: str) -> int:
-    """The amount of ``resource`` in ``text``, rounded up.
+    """Parse a Kubernetes quantity of `resource` into an integer amount, rounded up.
 
     Raises:
-        BadQuantity: it is not a Kubernetes quantity.
+        BadQuantity: `text` is not a valid quantity, or its exponent is out of range.
     """
-    found = _QUANTITY.match(text)
-    if found is None:
-        raise BadQuantity(f"{text!r} is not a quantity of {resource}")
-    sign, digits, exponent, suffix = found.groups()
-    whole, _, fraction = digits.partition(".")
-    numerator, ten = int(whole + fraction or "0"), -len(fraction)
-    two = 0
+    match = _QUANTITY.match(text)
+    if match is None:
+        raise BadQuantity(f"{text!r} is not a valid quantity of {resource}")
+    sign, digits, exponent, suffix = match.groups()
+    integer_part, _, fraction = digits.partition(".")
+    numerator, power_of_10 = int(integer_part + fraction or "0"), -len(fraction)
+    power_of_2 = 0
     if exponent:
-        ten += int(exponent[1:])
+        power_of_10 += int(exponent[1:])
     elif suffix in _SCALE_10:
-        ten += _SCALE_10[suffix]
+        power_of_10 += _SCALE_10[suffix]
     elif suffix in _SCALE_2:
-        two = _SCALE_2[suffix]
+        power_of_2 = _SCALE_2[suffix]
     elif suffix:
-        raise BadQuantity(f"{text!r} is not a quantity of {resource}")
-    if abs(ten) > _MAX_EXPONENT + len(digits):
+        raise BadQuantity(f"{text!r} is not a valid quantity of {resource}")
+    if abs(power_of_10) > _MAX_EXPONENT + len(digits):
         raise BadQuantity(f"{text!r} is out of range for {resource}")
     if resource == CPU:
-        ten += 3
-    numerator <<= two
-    amount: int = numerator * 10**ten if ten >= 0 else -(-numerator // 10**-ten)
+        power_of_10 += 3
+    numerator <<= power_of_2
+    # Negating twice turns floor division into ceiling division, without any float rounding.
+    amount: int = (
+        numerator * 10**power_of_10 if power_of_10 >= 0 else -(-numerator // 10**-power_of_10)
+    )
     return -amount if sign == "-" else amount
 
 
 def parse_all(amounts: Mapping[str, str]) -> Resources:
-    """The amounts of a Kubernetes resource list, ordered by name."""
+    """Parse a Kubernetes resource list into integer amounts, sorted by resource name."""
     return bounded({name: parse(name, text) for name, text in amounts.items()})
 
 
 def bounded(amounts: Mapping[str, int]) -> Resources:
-    """Amounts limited to 0 … ``MAX_AMOUNT``, as events can hold them, ordered by name. Users may
-    request any number, and sums may exceed the limit.
+    """Clamp amounts to the range from 0 to `MAX_AMOUNT`, and sort them by resource name.
+
+    Events can only store amounts in this range. Users may request any number, and sums may exceed
+    the limit.
     """
     return {name: min(max(0, amounts[name]), MAX_AMOUNT) for name in sorted(amounts)}
 
 
 def interned(amounts: Mapping[str, int]) -> Resources:
-    """The same dictionary for equal amounts, to save memory; do not change it."""
-    return _shared(tuple(amounts.items()))
+    """Return a shared dictionary that is equal to `amounts`, to save memory.
+
+    Callers must not modify the result.
+    """
+    return _intern(tuple(amounts.items()))
 
 
 def add(left: Mapping[str, int], right: Mapping[str, int]) -> Resources:
-    """Sum by resource."""
+    """Add two sets of amounts, resource by resource."""
     total = dict(left)
     for name, amount in right.items():
         total[name] = total.get(name, 0) + amount
@@ -87,12 +96,12 @@ def add(left: Mapping[str, int], right: Mapping[str, int]) -> Resources:
 
 
 def gpus(amounts: Mapping[str, int]) -> int:
-    """The sum of all resources with ``gpu`` in their name."""
+    """Return the total amount of all resources that have `gpu` in their name."""
     return sum(amount for name, amount in amounts.items() if "gpu" in name)
 
 
 def maximum(parts: Iterable[Mapping[str, int]]) -> Resources:
-    """Largest amount by resource."""
+    """Return the largest amount of each resource across all `parts`."""
     total: Resources = {}
     for part in parts:
         for name, amount in part.items():
@@ -102,7 +111,7 @@ def maximum(parts: Iterable[Mapping[str, int]]) -> Resources:
 
 
 def render(resource: str, amount: int) -> str:
-    """An amount as Kubernetes writes it: ``940m``, ``15Gi``, ``3``."""
+    """Format an amount as a Kubernetes quantity, such as `940m`, `15Gi` or `3`."""
     if resource == CPU:
         return str(amount // 1000) if amount % 1000 == 0 else f"{amount}m"
     if resource in {MEMORY, EPHEMERAL_STORAGE} or resource.startswith("hugepages-"):
@@ -113,5 +122,5 @@ def render(resource: str, amount: int) -> str:
 
 
 @lru_cache(maxsize=4096)
-def _shared(amounts: tuple[tuple[str, int], ...]) -> Resources:
+def _intern(amounts: tuple[tuple[str, int], ...]) -> Resources:
     return dict(amounts)

@@ -1,7 +1,8 @@
-"""Settings of the processes: frozen structs that the command line fills. Units are in the names.
+"""Settings of the agent and scheduler processes, as frozen structs that the command line fills.
 
-Rules of placement are not here but in the policy, which the log records (``events.decisions``).
-``docs/configuration.md`` explains each setting.
+The suffix of a field's name gives its unit. Placement rules are not settings. They belong to the
+policy, which is recorded in the log (see `mcs.events.decisions`). `docs/configuration.md` explains
+each setting.
 """
 
 from __future__ import annotations
@@ -20,8 +21,10 @@ TARGET: Final = "target"
 
 
 class LeaseSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Leader election among a cluster's agents. The times are client-go's defaults: a leader that
-    cannot renew stops (``renew_s``) before another takes the Lease (``duration_s``).
+    """Settings for leader election among the agents of one cluster.
+
+    The durations are the defaults of client-go. A leader that cannot renew the Lease stops after
+    `renew_s`, before another agent can take the Lease after `duration_s`.
     """
 
     name: str = "mcs-agent"
@@ -32,42 +35,80 @@ class LeaseSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Settings of one agent process."""
+    """Settings of one agent process.
+
+    Attributes:
+        cluster: The name of the agent's cluster.
+        roles: Whether the cluster is a source, a target or both.
+        domain: The prefix of the annotations and labels of mcs.
+        lease: The settings for leader election.
+        labels: The labels by which pods can select the cluster, in addition to its name.
+        joined_networks: Name patterns of the targets whose pod IPs are reachable from this cluster.
+        pools: The node pools that can scale up. Their node counts are not set.
+        heartbeat_s: The interval between heartbeats. By default, a cluster is considered lost after
+            40 s, so seven heartbeats may be missing.
+        resync_every_s: The minimum interval between full resyncs, which publish all pods again.
+        backlog_bytes: The size of the buffer for observations while NATS is unreachable.
+        leave_s: The time allowed for appending the last events at shutdown. The kubelet's grace
+            period is 30 s.
+        retry_s: The initial delay before a failed agent restarts.
+        retry_max_s: The maximum delay before a failed agent restarts.
+    """
 
     cluster: str
     roles: tuple[str, ...] = (SOURCE, TARGET)
     domain: str = DEFAULT_DOMAIN
     lease: LeaseSettings = LeaseSettings()
-    labels: dict[str, str] = {}  # of the cluster, by which pods choose it, beside its name
-    joined_networks: tuple[str, ...] = ()  # patterns for targets whose pods can be reached here
-    pools: tuple[NodePoolObserved, ...] = ()  # those that can grow, without their nodes
-    heartbeat_s: float = 5.0  # a cluster is lost after 40 s, so seven may be missing
-    resync_every_s: float = 10.0  # a full resync publishes all pods
-    backlog_bytes: int = 64 * 1024 * 1024  # observations kept while NATS does not answer
-    leave_s: float = 3.0  # to append the last events when stopped; kubelets allow 30 s
-    retry_s: float = 1.0  # first wait before a failed agent starts again
+    labels: dict[str, str] = {}
+    joined_networks: tuple[str, ...] = ()
+    pools: tuple[NodePoolObserved, ...] = ()
+    heartbeat_s: float = 5.0
+    resync_every_s: float = 10.0
+    backlog_bytes: int = 64 * 1024 * 1024
+    leave_s: float = 3.0
+    retry_s: float = 1.0
     retry_max_s: float = 30.0
 
     @property
     def all_labels(self) -> dict[str, str]:
-        """The labels of the cluster, with its name."""
+        """The labels of the cluster, including the label that holds its name."""
         return {**self.labels, CLUSTER_LABEL: self.cluster}
 
 
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Settings of one scheduler process."""
+    """Settings of one scheduler process.
+
+    Attributes:
+        policy: The scheduling policy that this scheduler activates when it becomes active.
+        silence_s: A standby takes over if an expected decision is missing for this long.
+        mark_s: The maximum interval between two appends of the active scheduler.
+        rest_s: The same interval while only heartbeats arrive. The policy's `max_gap_s` caps it.
+        slice_messages: The maximum number of messages folded between two cycles (about 50 ms).
+        compare_s: The interval between checks that the log has lost no messages. A check takes six
+            small requests.
+        resync_ask_s: The minimum interval between resync requests for the same channel.
+        retry_s: The delay before an append that got no response is retried.
+        snapshot_every_s: The interval between snapshots. 0 disables snapshots.
+        snapshot_messages: The number of messages after which a snapshot is taken early.
+        snapshots_kept: The number of snapshots to keep. One may be damaged, and another may be
+            newer than a log that lost its last messages.
+        keep_s: Events are retained for this long, and then until the next compaction.
+        log_limit_bytes: The size limit of the log, or 0 for no limit. Above 80 % of the limit,
+            events are retained for less than `keep_s`.
+        trim_every_s: The interval between checks whether the log can be trimmed.
+    """
 
     policy: Policy = Policy()
-    silence_s: float = 2.0  # a standby takes over when a decision is missing for so long
-    mark_s: float = 1.0  # the active scheduler appends at least so often
-    rest_s: float = 5.0  # ... and so often while only heartbeats arrive; at most ``max_gap_s``
-    slice_messages: int = 512  # processed between two cycles: some 50 ms
-    compare_s: float = 5.0  # between checks that both streams are complete: six small requests
-    resync_ask_s: float = 30.0  # between requests for a resync of the same channel
-    retry_s: float = 0.5  # before an append without an answer is repeated
-    snapshot_every_s: float = 300.0  # 0: no snapshots
-    snapshot_messages: int = 100_000  # a snapshot after so many, if sooner
-    snapshots_kept: int = 3  # one may be damaged, one newer than a log that lost its end
-    keep_s: float = 2 * 86_400.0  # events are kept for so long, and until the next compaction
-    log_limit_bytes: int = 0  # beyond 80 % of it, events are kept for less than ``keep_s``; 0: none
-    trim_every_s: float = 300.0  # between looks whether the log can be trimmed
+    silence_s: float = 2.0
+    mark_s: float = 1.0
+    rest_s: float = 5.0
+    slice_messages: int = 512
+    compare_s: float = 5.0
+    resync_ask_s: float = 30.0
+    retry_s: float = 0.5
+    snapshot_every_s: float = 300.0
+    snapshot_messages: int = 100_000
+    snapshots_kept: int = 3
+    keep_s: float = 2 * 86_400.0
+    log_limit_bytes: int = 0
+    trim_every_s: float = 300.0

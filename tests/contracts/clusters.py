@@ -11,7 +11,8 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.testing.api_server.cluster import MemoryCluster
 
-PATIENCE_S = 90  # Kubernetes checks a namespace that had a pod only every quarter of a minute
+# Kubernetes rechecks a terminating namespace that contained a pod only every 15 seconds.
+PATIENCE_S = 90
 _numbers = count()
 
 
@@ -85,7 +86,7 @@ async def bind(world, name, **metadata):
 
 
 async def take(events, number):
-    """The next ``number`` events without bookmarks, as (change, name)."""
+    """Return the next `number` events as (change, name) pairs, skipping bookmarks."""
     found = []
     async with asyncio.timeout(PATIENCE_S):
         async for event in events:

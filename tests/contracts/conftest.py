@@ -30,7 +30,8 @@ def nats_url(tmp_path_factory):
 @pytest.fixture(scope="module")
 def container_url():
     """The official image, with host networking, since some engines have no bridge."""
-    os.environ.setdefault("TESTCONTAINERS_RYUK_DISABLED", "true")  # it needs another image
+    # The Ryuk cleanup container would need another image.
+    os.environ.setdefault("TESTCONTAINERS_RYUK_DISABLED", "true")
     from testcontainers.core.container import DockerContainer
 
     lease = reserve_port()
@@ -65,7 +66,7 @@ def world(request):
 
 @pytest.fixture(params=[*LOGS, "folder"])
 def stored_world(request):
-    """A log of which the test only reads what is stored; an exported one, too."""
+    """A log for tests that only read stored messages, which can also be an exported log."""
     return world_of(request)
 
 

@@ -21,7 +21,8 @@ from mcs.testing.snapshots import MemorySnapshots
 from simulator.nats.server import MemoryNats
 from tools.polling import eventually, retry
 
-SOON_S = 60.0  # a server that takes longer is broken
+# A server that takes longer than this is considered broken.
+SOON_S = 60.0
 
 
 class MemoryWorld:
@@ -157,15 +158,14 @@ class NatsWorld:
         self._logs: list[JetStream] = []
         self._admin = await self.connect()
         for stream in Stream:
-            await self._api(f"STREAM.DELETE.{stream}")  # fails the first time, when there is none
+            # This fails harmlessly in the first test, when the stream does not exist yet.
+            await self._api(f"STREAM.DELETE.{stream}")
         await self._api(f"STREAM.DELETE.{STREAM}")
         await self._make()
         return self
 
     async def _make(self) -> None:
-        """Create the streams. Shortly after deleting streams of these names, a server may fail
-        until their files are deleted.
-        """
+        """Create the streams, retrying while the server still deletes the files of earlier ones."""
         await retry(
             lambda: apply_streams(self._admin),
             ignoring=lambda error: (
@@ -194,7 +194,7 @@ class NatsWorld:
         assert (await self._api(f"STREAM.PURGE.{stream}", {"seq": first})).error is None
 
     async def shorten(self, stream: Stream, last: int) -> None:
-        """Remove the messages after ``last``, as a lost end of a disk does; the identity stays."""
+        """Remove the messages after `last` but keep the identity, as a disk failure does."""
         await self.rewrite(stream, last, [])
 
     async def rewrite(self, stream: Stream, last: int, messages: list[tuple[str, bytes]]) -> None:
@@ -207,9 +207,7 @@ class NatsWorld:
             await self._admin.append([each])
 
     async def damage(self, stream: Stream, last: int) -> None:
-        """Remove the messages after ``last`` from the store but not from the server's count, as
-        after truncated files.
-        """
+        """Remove the messages after `last` but keep their sequences, as truncated files do."""
         end = (await self._admin.info(stream)).last
         kept = await self._first(stream, end)
         await self._made_again(stream, deny_delete=False)
@@ -220,7 +218,7 @@ class NatsWorld:
             assert answer.error is None
 
     async def _first(self, stream: Stream, count: int) -> list[Stored]:
-        """The first messages; reads until there are ``count``."""
+        """Return the first `count` messages of a stream."""
         reader = await self._admin.read(stream)
         found: list[Stored] = []
         while len(found) < count:
@@ -248,7 +246,8 @@ class NatsWorld:
 
     async def break_connections(self) -> None:
         for log in self._logs:
-            log.connection.client._transport.close()  # as when the server ends
+            # Close the socket abruptly, as if the server had exited.
+            log.connection.client._transport.close()
 
     async def _api(self, what: str, request: object = None) -> ApiResponse:
         return await call_api(self._admin.connection, what, ApiResponse, request)

@@ -20,7 +20,7 @@ async def test_a_cluster_reports_its_version(api):
         assert (await api.cluster.version()).startswith("v1.")
 
 
-async def test_a_new_object_gets_an_identity(api):
+async def test_a_new_object_gets_a_uid_and_a_resource_version(api):
     async with api:
         made = await api.cluster.create(LEASES, lease(), namespace=api.namespace)
 
@@ -32,7 +32,7 @@ async def test_a_new_object_gets_an_identity(api):
         assert made.spec.holder_identity == "me"
 
 
-async def test_names_are_generated(api):
+async def test_generate_name_creates_unique_names(api):
     async with api:
         manifest = {"metadata": {"generateName": "job-"}, "spec": {}}
         names = {
@@ -66,7 +66,7 @@ async def test_a_dry_run_is_admitted_and_not_stored(api):
             await api.cluster.create(PODS, pod("Upper"), **options)
 
 
-async def test_a_namespace_must_exist(api):
+async def test_creating_an_object_in_a_missing_namespace_fails(api):
     async with api:
         with pytest.raises(NotFound, match='namespaces "nowhere" not found'):
             await api.cluster.create(LEASES, lease(), namespace="nowhere")
@@ -141,7 +141,7 @@ async def test_lists_are_filtered_by_selectors(api):
         assert await names(fields=f"metadata.namespace={api.namespace},metadata.name=a") == ["a"]
 
 
-async def test_a_typed_list_has_the_fields_of_its_type(api):
+async def test_a_list_applies_the_transform_of_its_kind(api):
     async with api:
         for name in "ab":
             await api.cluster.create(LEASES, lease(name), namespace=api.namespace)
@@ -188,7 +188,7 @@ async def test_pods_are_selected_by_node_and_phase(api):
         assert await names("spec.hostNetwork=true") == []
 
 
-async def test_a_merge_patch_sets_and_removes(api):
+async def test_a_merge_patch_sets_and_removes_fields(api):
     async with api:
         await api.cluster.create(
             LEASES, lease(labels={"a": "1", "b": "2"}), namespace=api.namespace
@@ -264,7 +264,7 @@ async def test_a_patch_that_changes_nothing_writes_nothing(api):
 
 
 @pytest.mark.parametrize("wrong", [{"resourceVersion": "1"}, {"uid": "other"}])
-async def test_preconditions_of_a_patch_are_kept(api, wrong):
+async def test_a_patch_enforces_its_preconditions(api, wrong):
     async with api:
         made = await api.cluster.create(LEASES, lease(), namespace=api.namespace)
         right = {
@@ -306,7 +306,7 @@ async def test_an_object_cannot_be_renamed(api):
             )
 
 
-async def test_deletion_removes_at_once(api):
+async def test_an_object_without_finalizers_is_deleted_immediately(api):
     async with api:
         made = await api.cluster.create(LEASES, lease(), namespace=api.namespace)
         for wrong in ({"uid": "other"}, {"resource_version": "1"}):
@@ -324,7 +324,7 @@ async def test_deletion_removes_at_once(api):
             await api.cluster.get(LEASES, "a", namespace=api.namespace)
 
 
-async def test_a_finalizer_keeps_an_object(api):
+async def test_a_finalizer_delays_deletion(api):
     async with api:
         await api.cluster.create(LEASES, lease(finalizers=["mcs.test/x"]), namespace=api.namespace)
         for _ in range(2):

@@ -48,7 +48,7 @@ async def test_an_update_replaces_all_content(api, kind):
         assert await read(api, kind, made) == {"immutable": True, **typed}
 
 
-async def test_binary_data_is_replaced_too(api):
+async def test_an_update_replaces_binary_data(api):
     async with api:
         made = await create(api, "ConfigMap", data={"a": "text"}, binaryData={"b": ONE, "c": ONE})
 
@@ -57,7 +57,7 @@ async def test_binary_data_is_replaced_too(api):
         assert await read(api, "ConfigMap", made) == {"binaryData": {"a": TWO}}
 
 
-async def test_the_same_content_is_no_change(api):
+async def test_an_update_with_the_same_content_writes_nothing(api):
     async with api:
         made = await create(api, "Secret", data={"a": ONE}, type="Opaque")
 
@@ -77,14 +77,14 @@ async def test_the_same_content_is_no_change(api):
     ],
     ids=["a ConfigMap", "a Secret", "no longer immutable", "another type", "a claim template"],
 )
-async def test_what_is_immutable_cannot_change(api, kind, before, after):
+async def test_immutable_content_cannot_be_changed(api, kind, before, after):
     async with api:
         made = await create(api, kind, **before)
         with pytest.raises(Invalid):
             await update(api, kind, made, **after)
 
 
-async def test_an_update_of_another_object_fails(api):
+async def test_an_update_fails_if_the_object_was_recreated(api):
     async with api:
         made = await create(api, "Secret", data={"a": ONE})
         await api.cluster.delete(KINDS["Secret"], made.name, namespace=api.namespace, uid=made.uid)
@@ -101,7 +101,7 @@ async def test_an_update_fails_if_the_copy_has_changed_since_it_was_read(api):
             await update(api, "Secret", made, data={"b": ONE})
 
 
-async def test_lists_have_the_metadata(api):
+async def test_a_list_includes_the_metadata_of_each_copy(api):
     async with api:
         made = [await create(api, "Secret", name, data={"a": ONE}) for name in ("a", "b")]
 

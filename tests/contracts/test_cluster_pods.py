@@ -129,7 +129,7 @@ async def test_a_large_manifest_is_accepted(api):
         assert (await get(api)).metadata.uid
 
 
-async def test_a_pod_with_a_scheduling_gate_has_the_condition(api):
+async def test_a_gated_pod_has_the_scheduling_gated_condition(api):
     async with api:
         made = await create(api, pod(schedulingGates=GATES))
 
@@ -217,7 +217,7 @@ async def test_one_status_patch_writes_status_annotations_and_finalizers(api):
         assert made.metadata.finalizers == ("mcs.test/y",)
 
 
-async def test_a_status_patch_keeps_its_preconditions(api):
+async def test_a_status_patch_enforces_its_preconditions(api):
     async with api:
         made = await create(api, pod())
         with pytest.raises(Conflict):
@@ -290,7 +290,7 @@ async def test_invalid_statuses_are_rejected(api, status):
     ],
     ids=["phase back", "generation", "stranger", "addresses differ"],
 )
-async def test_other_wrong_statuses_are_accepted(api, status):
+async def test_inconsistent_statuses_that_kubernetes_does_not_validate_are_accepted(api, status):
     async with api:
         await create(api, pod())
         await patch_status(api, {"phase": "Succeeded"})
@@ -336,7 +336,7 @@ async def test_a_pod_can_be_bound_only_once(api):
             await bind(api, "a")
 
 
-async def test_a_binding_keeps_its_precondition(api):
+async def test_a_binding_enforces_its_uid_precondition(api):
     async with api:
         made = await create(api, pod())
         with pytest.raises(Conflict):
@@ -345,7 +345,7 @@ async def test_a_binding_keeps_its_precondition(api):
         await bind(api, "a", uid=made.metadata.uid)
 
 
-async def test_some_pods_cannot_be_bound(api):
+async def test_gated_deleted_and_missing_pods_cannot_be_bound(api):
     async with api:
         await create(api, pod(schedulingGates=GATES))
         with pytest.raises(Conflict, match="non-empty"):
@@ -439,7 +439,7 @@ async def test_a_finished_pod_is_deleted_at_once(api, phase):
         assert await gone(api)
 
 
-async def test_deletion_keeps_its_preconditions(api):
+async def test_deletion_enforces_its_preconditions(api):
     async with api:
         made = await create(api, pod())
         for wrong in ({"uid": "another"}, {"resource_version": "1"}):

@@ -126,7 +126,7 @@ async def test_a_forced_deletion_sets_a_deletion_timestamp_first(api):
             assert await take(events, 2) == [("MODIFIED", "a"), ("DELETED", "a")]
 
 
-async def test_a_large_object_is_complete(api):
+async def test_a_watch_delivers_large_objects_completely(api):
     async with api:
         since = await position(api)
         for name in ("a", "b"):

@@ -1,5 +1,6 @@
-"""The contract of an ``EventLog``, for the in-memory log and the one on NATS. Tests that only read
-(``stored_world``) run on an exported log too.
+"""The contract of `EventLog`, tested in memory and on NATS.
+
+Tests that only read use the `stored_world` fixture and also run on an exported log.
 """
 
 import asyncio
@@ -13,7 +14,8 @@ from mcs.ports import Stored, Stream, StreamInfo
 from tools.polling import retry
 
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
-SOON_S = 30.0  # a limit for what happens at once, on a machine that may stall
+# The timeout for operations that should be immediate. It is long because the machine may stall.
+SOON_S = 30.0
 FILTERED = pytest.mark.parametrize(
     ("subject", "sequences"),
     [
@@ -83,7 +85,7 @@ async def test_a_batch_is_appended_atomically_and_in_order(stored_world):
         assert [m.sequence for m in found] == [1, 2, 3, 4, 5]
 
 
-async def test_a_thousand_messages_are_one_append(world):
+async def test_one_append_holds_at_most_a_thousand_messages(world):
     async with world:
         log = await world.connect()
         assert await log.append(decisions(1000), expected_last=0) == 1000
@@ -93,7 +95,7 @@ async def test_a_thousand_messages_are_one_append(world):
 
 
 @pytest.mark.parametrize("count", [1, 2, 5])
-async def test_an_append_after_the_last_message_succeeds(world, count):
+async def test_an_append_with_the_correct_expected_sequence_succeeds(world, count):
     async with world:
         log = await world.connect()
         assert await log.append(decisions(count), expected_last=0) == count
@@ -102,7 +104,7 @@ async def test_an_append_after_the_last_message_succeeds(world, count):
 
 @pytest.mark.parametrize("count", [1, 2, 5])
 @pytest.mark.parametrize("expected", [0, 2, 4, 99])
-async def test_an_append_after_an_outdated_message_is_rejected(world, count, expected):
+async def test_an_append_with_a_wrong_expected_sequence_is_rejected(world, count, expected):
     async with world:
         log = await world.connect()
         await log.append(decisions(3))
@@ -114,7 +116,7 @@ async def test_an_append_after_an_outdated_message_is_rejected(world, count, exp
 
 
 @pytest.mark.parametrize("count", [1, 3])
-async def test_of_two_appends_after_the_same_message_one_succeeds(world, count):
+async def test_only_one_of_two_concurrent_conditional_appends_succeeds(world, count):
     async with world:
         logs = [await world.connect(), await world.connect()]
         last = 0
@@ -131,7 +133,7 @@ async def test_of_two_appends_after_the_same_message_one_succeeds(world, count):
         assert (await logs[0].info(DEC)).last == last
 
 
-async def test_appends_of_observations_can_be_fenced_too(world):
+async def test_appends_of_observations_can_also_be_conditional(world):
     async with world:
         log = await world.connect()
         await observe(log, b"1")
@@ -139,7 +141,7 @@ async def test_appends_of_observations_can_be_fenced_too(world):
             await log.append([("mcs.obs._clock", b"")], expected_last=0)
 
 
-async def test_a_too_large_message_is_rejected_before_it_is_sent(world):
+async def test_an_oversized_message_is_rejected_before_it_is_sent(world):
     async with world:
         log = await world.connect()
         most = MAX_PAYLOAD - HEADER_RESERVE
@@ -205,7 +207,7 @@ async def test_a_waiting_reader_is_woken_by_an_append_of_another_connection(worl
             assert [m.data for m in await waiting] == [b"1"]
 
 
-async def test_a_reader_gives_no_more_than_its_limit(stored_world):
+async def test_a_reader_returns_no_more_than_its_limit(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await log.append(decisions(10))
@@ -368,7 +370,7 @@ async def test_a_reader_fails_when_its_position_was_trimmed(stored_world):
                 await (await log.read(OBS, after=1, subject=subject)).next(timeout_s=SOON_S)
 
 
-async def test_a_log_that_ends_before_the_readers_position_is_lost(stored_world):
+async def test_a_reader_beyond_the_end_of_the_stream_raises_log_lost(stored_world):
     async with stored_world as world:
         log = await world.connect()
         await observe(log, b"1")
@@ -376,7 +378,7 @@ async def test_a_log_that_ends_before_the_readers_position_is_lost(stored_world)
             await (await log.read(OBS, after=2)).next(timeout_s=SOON_S)
 
 
-async def test_trimming_read_or_unrelated_messages_is_no_loss(world):
+async def test_trimming_read_or_unrelated_messages_does_not_affect_a_reader(world):
     async with world:
         log = await world.connect()
         reader = await log.read(OBS)
@@ -391,7 +393,7 @@ async def test_trimming_read_or_unrelated_messages_is_no_loss(world):
         assert [m.sequence for m in await read_all(filtered, 1)] == [4]
 
 
-async def test_a_replaced_stream_is_a_lost_log(world):
+async def test_a_replaced_stream_raises_log_lost(world):
     async with world:
         log = await world.connect()
         await observe(log, b"1")
@@ -405,7 +407,7 @@ async def test_a_replaced_stream_is_a_lost_log(world):
             await reader.next(timeout_s=SOON_S)
 
 
-async def test_a_truncated_stream_is_a_lost_log(world):
+async def test_a_truncated_stream_raises_log_lost(world):
     async with world:
         log = await world.connect()
         await observe(log, b"1", b"2", b"3")
@@ -417,7 +419,7 @@ async def test_a_truncated_stream_is_a_lost_log(world):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs.*.cluster"])
-async def test_a_truncated_stream_with_new_messages_is_a_lost_log(world, subject):
+async def test_a_truncated_stream_with_new_messages_raises_log_lost(world, subject):
     async with world:
         log = await world.connect()
         await observe(log, b"1", b"2", b"3")
@@ -428,7 +430,7 @@ async def test_a_truncated_stream_with_new_messages_is_a_lost_log(world, subject
         await lost(reader)
 
 
-async def test_a_stream_with_missing_messages_is_a_lost_log(world):
+async def test_a_stream_with_missing_messages_raises_log_lost(world):
     async with world:
         log = await world.connect()
         await observe(log, b"1", b"2", b"3")
@@ -442,7 +444,7 @@ async def test_a_stream_with_missing_messages_is_a_lost_log(world):
             await lost(each)
 
 
-async def test_a_deleted_stream_is_a_lost_log(world):
+async def test_a_deleted_stream_raises_log_lost(world):
     async with world:
         log = await world.connect()
         await observe(log, b"1")

@@ -1,4 +1,4 @@
-"""The contract of ``Fork``: work on the state of one moment, while the state changes."""
+"""The contract of `Fork`, which runs work on a copy of the memory while the original changes."""
 
 import asyncio
 import contextlib
@@ -16,7 +16,7 @@ both = pytest.mark.parametrize("branch", [ProcessFork(), InlineFork()], ids=["fo
 
 
 @both
-async def test_a_fork_sees_the_state_of_its_start(branch):
+async def test_a_fork_sees_the_memory_as_it_was_when_the_fork_started(branch):
     things = [1]
     result = branch.start(lambda: str(things).encode())
     things.append(2)
@@ -37,7 +37,7 @@ async def test_several_forks_run_in_parallel(branch):
 
 
 @both
-async def test_failed_work_has_no_result(branch, capfd):
+async def test_an_exception_in_a_fork_raises_unavailable(branch, capfd):
     def fail():
         raise ValueError
 
@@ -45,16 +45,17 @@ async def test_failed_work_has_no_result(branch, capfd):
         await branch.start(fail)
 
 
-async def test_a_killed_fork_has_no_result():
+async def test_a_killed_fork_raises_unavailable():
     with pytest.raises(Unavailable, match="SIGKILL"):
         await ProcessFork().start(lambda: os.kill(os.getpid(), 9) or b"")
 
 
 def pipes():
-    """The pipes that this process has open."""
+    """Count the open file descriptors of this process for each pipe."""
     found = Counter()
     for opened in Path("/proc/self/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):  # the descriptor of this listing
+        # The descriptor that was used to list the directory is already closed.
+        with contextlib.suppress(FileNotFoundError):
             found[str(opened.readlink())] += 1
     return Counter({name: count for name, count in found.items() if name.startswith("pipe:")})
 
@@ -72,7 +73,8 @@ async def test_a_fork_whose_result_is_dropped_is_killed(steps):
     assert pipes() == before
 
 
-async def test_a_fork_ends_with_its_parent():
+async def test_a_fork_holds_only_one_end_of_its_result_pipe():
+    """Without a read end in the child, its write fails when the parent dies, and it exits."""
     before = pipes()
 
     assert await ProcessFork().start(lambda: b"%d" % (pipes() - before).total()) == b"1"

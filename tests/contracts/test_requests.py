@@ -42,7 +42,7 @@ async def test_a_request_without_a_responder_fails_at_once(world, subject):
                 await log.ask(subject, timeout_s=100 * SOON_S)
 
 
-async def test_a_request_without_an_answer_in_time_fails(world):
+async def test_a_request_fails_if_the_response_times_out(world):
     async with world:
         log = await world.connect()
 

@@ -13,7 +13,7 @@ def sealing(request):
 
 
 @pytest.mark.parametrize("data", [b"", b"\0", b"hunter2" * 400_000])
-def test_only_the_owner_of_the_key_opens_what_is_sealed_to_it(sealing, data):
+def test_only_the_owner_of_the_key_can_decrypt_a_message(sealing, data):
     sender, owner, other = sealing("a"), sealing("b"), sealing("c")
     key = owner.renew()
     other.renew()
@@ -25,12 +25,12 @@ def test_only_the_owner_of_the_key_opens_what_is_sealed_to_it(sealing, data):
         other.open(sealed, b"context")
 
 
-def test_sealed_data_shows_nothing_of_its_content(sealing):
+def test_encrypted_data_does_not_contain_the_plaintext(sealing):
     owner = sealing("a")
     assert b"hunter2" not in owner.seal(b"password=hunter2" * 9, owner.renew(), b"")
 
 
-def test_an_earlier_key_opens_nothing(sealing):
+def test_a_message_for_an_earlier_key_cannot_be_decrypted(sealing):
     owner = sealing("a")
     old = owner.renew()
     sealed = owner.seal(b"data", old, b"")
@@ -40,7 +40,7 @@ def test_an_earlier_key_opens_nothing(sealing):
         owner.open(sealed, b"")
 
 
-def test_changed_data_and_another_context_are_refused(sealing):
+def test_modified_data_and_a_wrong_context_are_rejected(sealing):
     owner = sealing("a")
     sealed = owner.seal(b"data", owner.renew(), b"one")
 
@@ -55,6 +55,6 @@ def test_changed_data_and_another_context_are_refused(sealing):
 
 
 @pytest.mark.parametrize("key", ["", "ü", "AAAA", "not a key"])
-def test_nothing_is_sealed_to_what_is_no_key(sealing, key):
+def test_encrypting_for_an_invalid_key_fails(sealing, key):
     with pytest.raises(BadSeal):
         sealing("a").seal(b"data", key, b"")

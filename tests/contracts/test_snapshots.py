@@ -33,7 +33,7 @@ async def test_snapshot_names_are_sorted_newest_first(world):
         assert await subject.names() == ["b", "c", "a"]
 
 
-async def test_a_name_saved_again_holds_the_new_state(world):
+async def test_saving_under_an_existing_name_replaces_the_snapshot(world):
     async with world:
         subject = await world.snapshots()
         await subject.save("a", LARGE)
