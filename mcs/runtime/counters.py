@@ -1,7 +1,7 @@
-"""Counters of what controllers do, skip and drop, for metrics: one set for the whole process.
+"""Process-wide counters of the work that controllers do, retry, skip and drop.
 
-Plain numbers and no Prometheus client: commands that read the log use these services too. An agent
-shows the counters at ``/metrics`` (``mcs.adapters.process.metrics``, which describes each).
+The counters are plain integers, because CLI commands use the same code and do not need a Prometheus
+client. An agent exposes them at `/metrics`. `mcs.adapters.process.metrics` describes each counter.
 """
 
 from __future__ import annotations
@@ -20,4 +20,4 @@ Name = Literal[
 ]
 
 COUNTERS: Final[Counter[tuple[Name, str]]] = Counter()
-"""By name and the value of its one label: ``COUNTERS["workqueue_retries", "executor"] += 1``."""
+"""The counts by counter name and label value, as in `COUNTERS["workqueue_retries", "executor"]`."""

@@ -9,32 +9,36 @@ from typing import Any
 
 
 class EndlessTasks(asyncio.TaskGroup):
-    """A task group in which a task that ends by itself is an error, which ends all.
+    """A task group that fails, and cancels all of its tasks, as soon as any task finishes.
 
-    ``asyncio.TaskGroup`` does not notice a loop that returns, or that something ended by cancelling
-    what it awaits: the process would live on without it, and look healthy.
+    `asyncio.TaskGroup` ignores a loop that returns, or that ends because a future that it awaits
+    was cancelled. The process would keep running without that loop and would still look healthy.
     """
 
     def create_task(
         self,
-        coro: Coroutine[Any, Any, object],  # type: ignore[override]  # no generators
+        coro: Coroutine[Any, Any, object],  # type: ignore[override]  # generators are unsupported
         *,
         name: str | None = None,
         context: Context | None = None,
     ) -> asyncio.Task[Any]:
-        """See ``asyncio.TaskGroup.create_task``."""
-        task = super().create_task(_run(coro), name=name, context=context)
-        task.add_done_callback(lambda _: coro.close())  # cancelled before its first step
+        """Start a task that raises `RuntimeError` if it ends without being cancelled."""
+        task = super().create_task(_run_forever(coro), name=name, context=context)
+        # If the task is cancelled before it starts, `coro` is never awaited. Closing it avoids a
+        # RuntimeWarning.
+        task.add_done_callback(lambda _: coro.close())
         return task
 
 
-async def _run(work: Coroutine[Any, Any, object]) -> None:
+async def _run_forever(work: Coroutine[Any, Any, object]) -> None:
     task = asyncio.current_task()
     assert task is not None
     try:
         await work
     except asyncio.CancelledError:
+        # Propagate only a cancellation of this task. If only an awaited future was cancelled, the
+        # loop ended unexpectedly.
         if task.cancelling():
             raise
     name = getattr(work, "__qualname__", "a task")
-    raise RuntimeError(f"{name} ended, though it should run until it is cancelled")
+    raise RuntimeError(f"{name} ended, but it should run until it is cancelled")

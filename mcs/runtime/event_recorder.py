@@ -1,12 +1,13 @@
-"""An event recorder, as client-go's: writes Kubernetes Events about proxies.
+"""A recorder that writes Kubernetes Events about proxies, modeled on the one in client-go.
 
-An Event's name is derived from its time in the log and its content, so recording it twice (after a
-restart, or by two processes around a change of leader) gives one Event, and ``kubectl describe``
-lists them in order. A notice that is repeated updates its first Event.
+An Event's name is derived from its time in the log and from its content. So recording an Event
+twice, after a restart or a change of leader, creates only one object, and `kubectl describe` lists
+Events in order. A repeated notice updates its first Event.
 
-Events must not take an API server's capacity from bindings: normal ones are written after a delay,
-and slowly while other work waits, unless they are obsolete by then. Warnings are written at once.
-When too many wait, the oldest are dropped and counted.
+Events must not compete with pod bindings for API server capacity. Normal Events are written after a
+delay, at a lower rate while other writes are pending, and not at all if they have become obsolete.
+Warnings are written without the delay. When a queue is full, its oldest Event is dropped and
+counted.
 """
 
 from __future__ import annotations
@@ -29,17 +30,27 @@ from mcs.runtime.pod_writes import key_of
 from mcs.runtime.timestamps import meta_time
 
 MAX_QUEUED: Final = 2_000
-PER_SECOND: Final = 50.0  # kube-scheduler's own limit for all its requests
-DELAY_S: Final = 1.0  # of normal Events: a pod that finds a node at once is running by then
-BUSY_FACTOR: Final = 10  # how much slower Events are written while other work waits
-MAX_NAMES: Final = 10_000  # of Events that may be repeated
-_MAX_NAME: Final = 220  # of the pod's name in the Event's, which has 249 at most
+# The maximum write rate. kube-scheduler uses the same limit for all of its requests.
+PER_SECOND: Final = 50.0
+# Normal Events are delayed by this long. A pod that is placed immediately is running by then.
+DELAY_S: Final = 1.0
+# Events are written this many times more slowly while more important writes are pending.
+BUSY_FACTOR: Final = 10
+# The number of Event names that are cached, so that a repeated notice updates its first Event.
+MAX_NAMES: Final = 10_000
+# The pod's name is truncated to this length, which limits the Event's name to 249 characters.
+_MAX_POD_NAME_LENGTH: Final = 220
 
 _logger = logging.getLogger(__name__)
 
 
 class RecordedEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """A notice about one pod, at a Unix time; ``due_s``: when to write it (monotonic)."""
+    """A queued Kubernetes Event about one pod.
+
+    Attributes:
+        at_s: When the event happened, in Unix seconds.
+        due_s: When the Event should be written, by the monotonic clock.
+    """
 
     pod: PodKey
     uid: str
@@ -49,8 +60,11 @@ class RecordedEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EventRecorder:
-    """Writes Events into ``cluster``. Set ``busy`` to what tells whether more important writes
-    wait, and ``obsolete`` to what tells whether a normal Event means nothing any more.
+    """A rate-limited writer of Kubernetes Events for one cluster.
+
+    Attributes:
+        busy: A callback that returns whether more important writes are pending.
+        obsolete: A callback that returns whether a normal Event has become irrelevant.
     """
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
@@ -58,12 +72,13 @@ class EventRecorder:
         self._clock = clock
         self.busy: Callable[[], bool] = lambda: False
         self.obsolete: Callable[[RecordedEvent], bool] = lambda _: False
-        self._names: dict[str, str] = {}  # by digest of the content
+        # Event names by content digest, oldest first.
+        self._names: dict[str, str] = {}
         self._warnings = asyncio.Queue[RecordedEvent](MAX_QUEUED)
         self._normal = asyncio.Queue[RecordedEvent](MAX_QUEUED)
 
     def record(self, pod: PodKey, uid: str, notice: Notice, *, at_s: float) -> None:
-        """Queue an Event. ``at_s``: when it happened (Unix seconds)."""
+        """Queue an Event about something that happened at the Unix time `at_s`."""
         queue = self._warnings if notice.type == "Warning" else self._normal
         if queue.full():
             COUNTERS["events_dropped", "queue full"] += 1
@@ -73,17 +88,17 @@ class EventRecorder:
         queue.put_nowait(event)
 
     def warn(self, pod: Pod, reason: str, message: str) -> None:
-        """Queue a Warning about a pod, of now."""
+        """Queue a Warning Event about a pod, with the current time."""
         notice = Notice(type="Warning", reason=reason, message=message[:MAX_MESSAGE])
         self.record(key_of(pod), pod.metadata.uid, notice, at_s=self._clock.now())
 
     async def run(self) -> None:
-        """Write Events, until cancelled. No ClusterError stops it."""
+        """Write queued Events until cancelled, dropping those that the API server rejects."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._work(self._warnings))
-            tasks.create_task(self._work(self._normal))
+            tasks.create_task(self._drain(self._warnings))
+            tasks.create_task(self._drain(self._normal))
 
-    async def _work(self, queue: asyncio.Queue[RecordedEvent]) -> None:
+    async def _drain(self, queue: asyncio.Queue[RecordedEvent]) -> None:
         while True:
             event = await queue.get()
             await self._clock.sleep(max(0.0, event.due_s - self._clock.monotonic()))
@@ -102,39 +117,40 @@ class EventRecorder:
             try:
                 await self._cluster.create(EVENTS, manifest, namespace=event.pod.namespace)
             except AlreadyExists:
-                await self._repeat(event, name, manifest)
+                await self._update_count(event, name, manifest)
         except ClusterError as error:
             COUNTERS["events_dropped", type(error).__name__] += 1
             _log(logging.INFO, "dropped", event, f": {error}")
         else:
             _log(logging.DEBUG, "created", event)
 
-    async def _repeat(self, event: RecordedEvent, name: str, manifest: Manifest) -> None:
-        """Update the number of an Event that was recorded before, if it happened again."""
+    async def _update_count(self, event: RecordedEvent, name: str, manifest: Manifest) -> None:
+        """Update the count and timestamp of an existing Event if its notice has occurred again."""
         if event.notice.count > 1:
             change = {key: manifest[key] for key in ("count", "lastTimestamp")}
             await self._cluster.patch(EVENTS, name, change, namespace=event.pod.namespace)
 
 
-def _log(level: int, did: str, event: RecordedEvent, why: str = "") -> None:
+def _log(level: int, action: str, event: RecordedEvent, suffix: str = "") -> None:
     text, fields = "%s Event %s for %s%s", {"pod": str(event.pod)}
-    _logger.log(level, text, did, event.notice.reason, event.pod, why, extra=fields)
+    _logger.log(level, text, action, event.notice.reason, event.pod, suffix, extra=fields)
 
 
 def content_digest(event: RecordedEvent) -> str:
-    """Identifies a notice, however often it is repeated."""
+    """Return a digest that is the same for all repetitions of a notice."""
     notice = event.notice
     content = f"{event.uid}\n{notice.reason}\n{notice.about}\n{notice.message}"
     return hashlib.blake2b(content.encode(), digest_size=8).hexdigest()
 
 
 def event_name(event: RecordedEvent, digest: str) -> str:
-    """The Event's name, which sorts by time."""
-    return f"{event.pod.name[:_MAX_NAME].rstrip('-.')}.{int(event.at_s * 1000):012x}{digest}"
+    """Return a name for the Event object that sorts a pod's Events by time."""
+    pod_name = event.pod.name[:_MAX_POD_NAME_LENGTH].rstrip("-.")
+    return f"{pod_name}.{int(event.at_s * 1000):012x}{digest}"
 
 
 def event_manifest(event: RecordedEvent, name: str) -> Manifest:
-    """The Event object (``v1``)."""
+    """Build the manifest of a `v1` Event."""
     notice, at = event.notice, meta_time(event.at_s)
     return {
         "apiVersion": "v1",

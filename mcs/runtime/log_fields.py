@@ -1,9 +1,11 @@
-"""Fields of log lines about an elected pod, for ``extra``. ``--log-format json`` shows them, so one
-search finds a pod's way through all clusters and processes.
+"""Structured logging fields that identify an elected pod, for the `extra` argument of loggers.
 
-    pod         namespace and name, as its users know it
-    uid         its uid, also that of its trace: a later pod may have the same name
-    placement   the attempt to run it, if the line concerns one
+`--log-format json` prints these fields, so a single search can follow a pod through all clusters
+and processes:
+
+    pod         The namespace and name of the pod in its source cluster.
+    uid         The pod's uid, which also identifies its trace. A later pod may reuse the name.
+    placement   The id of the placement, if the log line is about one.
 """
 
 from __future__ import annotations
@@ -17,12 +19,12 @@ Fields = dict[str, str]
 
 
 def proxy_fields(proxy: Pod) -> Fields:
-    """The fields of a line about a pod in its own cluster."""
+    """Return the logging fields for a pod in its source cluster."""
     return {"pod": str(key_of(proxy)), "uid": proxy.metadata.uid}
 
 
 def placement_fields(placement: Placement | None) -> Fields:
-    """The fields of a line about a placement, or its delegate."""
+    """Return the logging fields for a placement or its delegate."""
     if placement is None:
         return {}
     pod = f"{placement.namespace}/{placement.name}"
@@ -30,7 +32,7 @@ def placement_fields(placement: Placement | None) -> Fields:
 
 
 def decision_fields(event: Decision) -> Fields:
-    """The fields of a line about a decision; none if it concerns no pod."""
+    """Return the logging fields for a decision, which are empty unless it is about a pod."""
     if not isinstance(event, PlacementDecision | ProxyDecision):
         return {}
     fields = {"pod": f"{event.namespace}/{event.name}", "uid": event.uid}

@@ -1,4 +1,4 @@
-"""Writes to one pod, as several controllers do them."""
+"""Helpers for the pod updates that several controllers perform."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ from mcs.ports import Cluster, Patch
 
 
 def key_of(pod: Pod) -> PodKey:
-    """Namespace and name, also for log messages."""
+    """Return the namespace and name of a pod, which print as `namespace/name`."""
     return PodKey(pod.metadata.namespace, pod.metadata.name)
 
 
 async def patch_pod(cluster: Cluster, pod: Pod, patch: Json, subresource: str = "") -> Pod:
-    """The pod after a strategic merge patch. Raises ClusterError."""
+    """Apply a strategic merge patch to a pod, and return the patched pod.
+
+    Raises:
+        ClusterError: The request failed.
+    """
     name, namespace = pod.metadata.name, pod.metadata.namespace
     return await cluster.patch(
         PODS, name, patch, namespace=namespace, subresource=subresource, type=Patch.STRATEGIC
@@ -22,6 +26,10 @@ async def patch_pod(cluster: Cluster, pod: Pod, patch: Json, subresource: str = 
 
 
 async def post_to_pod(cluster: Cluster, pod: Pod, subresource: str, manifest: Json) -> None:
-    """Create a ``binding`` or an ``eviction`` of the pod. Raises ClusterError."""
+    """Post a manifest to a pod's subresource, such as `binding` or `eviction`.
+
+    Raises:
+        ClusterError: The request failed.
+    """
     name, namespace = pod.metadata.name, pod.metadata.namespace
     await cluster.create(PODS, manifest, namespace=namespace, name=name, subresource=subresource)

@@ -1,7 +1,8 @@
-"""Retries with back-off: tenacity on the ``Clock`` port, with one way to wait and to log.
+"""Retries with exponential back-off, using tenacity with the `Clock` port and uniform logging.
 
-For plain retries only. Loops in which a failure changes what is sent next (settling an append, the
-publisher, leader election, reflectors, the work queue) have their own loops.
+Use this module only to repeat an identical operation. Code in which a failure changes the next
+request has its own loop. Examples are appends without a response, the publisher, leader election,
+reflectors and the work queue.
 """
 
 from __future__ import annotations
@@ -28,25 +29,33 @@ async def retry(
     wait_s: float,
     max_wait_s: float = 0.0,
 ) -> T:
-    """Await ``work()`` until it succeeds, and return its result; there is no limit of attempts.
+    """Await `work()` repeatedly until it succeeds, and return its result.
 
-    The wait after a failure is ``wait_s`` seconds, doubled each time up to ``max_wait_s``. There is
-    no jitter: it would draw from the global random generator, and the simulator replays runs.
-    ``what`` names the work in the log: a new error is a warning, the same one again a debug line.
+    The number of attempts is unlimited. The delays have no jitter, because jitter would use the
+    global random generator, and simulator runs must be reproducible. A new error is logged as a
+    warning, and a repetition of the same error at debug level.
 
-    Raises: what ``work`` raises, but for ``on``.
+    Args:
+        work: The operation to attempt.
+        clock: The clock to sleep on.
+        on: The exceptions that cause a retry. All other exceptions propagate.
+        what: A description of the operation, for log lines.
+        wait_s: The delay after the first failure. It doubles after each further failure.
+        max_wait_s: The maximum delay. By default, the delay stays at `wait_s`.
     """
-    logged = ""
+    last_error = ""
 
-    async def attempt() -> T:  # tenacity does not await what a lambda returns
+    # tenacity awaits only coroutine functions, and `work` may be a lambda that returns an
+    # awaitable.
+    async def attempt() -> T:
         return await work()
 
     def log(state: RetryCallState) -> None:
-        nonlocal logged
+        nonlocal last_error
         error = str(state.outcome.exception() if state.outcome else "")
-        level = logging.DEBUG if error == logged else logging.WARNING
+        level = logging.DEBUG if error == last_error else logging.WARNING
         _logger.log(level, "%s: %s; retrying in %.3g s", what, error, state.upcoming_sleep)
-        logged = error
+        last_error = error
 
     attempts = AsyncRetrying(
         sleep=clock.sleep,

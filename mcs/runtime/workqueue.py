@@ -1,9 +1,9 @@
-"""A work queue of keys, as client-go's: each key is reconciled by one worker at a time.
+"""A work queue modeled on client-go's, in which one worker at a time reconciles each key.
 
-It is level-triggered: a key means that something may have changed, not what. A key that is added
-twice before its turn is processed once; one that is added while it is processed, once more
-afterwards. Keys are processed in the order they came. A key that fails is retried with exponential
-back-off and does not delay the others.
+The queue is level-triggered: a key signals that something may have changed, but not what changed.
+A key that is added twice before its turn is processed once. A key that is added while it is being
+processed is processed again afterwards. Keys are processed in the order in which they were added.
+A key that fails is retried with exponential back-off and does not delay other keys.
 """
 
 from __future__ import annotations
@@ -21,22 +21,29 @@ from mcs.runtime.log_fields import Fields
 
 K = TypeVar("K", bound=Hashable)
 
-BACKOFF_S: Final = 0.1  # after a first failure: short errors of an API server are over by then
-MAX_BACKOFF_S: Final = 10.0  # the longest delay after an API server's return
+# The delay after the first failure. Transient API server errors are usually over by then.
+BACKOFF_S: Final = 0.1
+# The maximum delay, which limits how long a key waits after the API server has recovered.
+MAX_BACKOFF_S: Final = 10.0
 
 QUEUES: Final[dict[str, WorkQueue[Any]]] = {}
-"""Those that run in this process, by name, for its metrics and ``/debug/placements``."""
+"""The running queues of this process by name, for metrics and `/debug/placements`."""
 
 _logger = logging.getLogger(__name__)
 
 
 class WorkQueue(Generic[K]):
-    """Calls ``reconcile(key)`` for each key added, with at most ``workers`` calls at once.
+    """A queue that calls `reconcile(key)` for each added key, with limited concurrency.
 
-    ``reconcile`` returns the seconds after which the key is processed again, or None. A key whose
-    call raises ``ClusterError`` or an unexpected exception is retried; any other ``McsError`` (a
-    lost log, a stopped publisher) ends ``run``. ``name`` is the queue's in metrics; ``describe``
-    gives a key's text for log messages, and the fields of their lines.
+    If `reconcile` raises `ClusterError` or an unexpected exception, the key is retried. Any other
+    `McsError`, such as a lost log or a stopped publisher, ends `run`.
+
+    Args:
+        reconcile: Processes a key. Returns the seconds until the key is due again, or None.
+        clock: The clock for delays.
+        name: The name of the queue in metrics.
+        workers: The maximum number of concurrent calls of `reconcile`.
+        describe: Returns a key's description and structured fields for log lines.
     """
 
     def __init__(
@@ -53,11 +60,14 @@ class WorkQueue(Generic[K]):
         self._name = name
         self._workers = workers
         self._describe = describe
-        self._dirty: dict[K, float] = {}  # to be processed, with the time of their add (monotonic)
-        self._ready: asyncio.Queue[K] = asyncio.Queue()  # of these, what is not processed now
+        # The keys that need processing, with the monotonic time at which each was added.
+        self._dirty: dict[K, float] = {}
+        # The dirty keys that no worker is currently processing.
+        self._ready: asyncio.Queue[K] = asyncio.Queue()
         self._processing: set[K] = set()
         self._failures: dict[K, int] = {}
-        self._timers: dict[K, tuple[float, asyncio.Task[None]]] = {}  # due time (monotonic), task
+        # The monotonic due time and the timer task of each delayed key.
+        self._timers: dict[K, tuple[float, asyncio.Task[None]]] = {}
         self._running = False
 
     def __len__(self) -> int:
@@ -65,40 +75,42 @@ class WorkQueue(Generic[K]):
 
     @property
     def depth(self) -> int:
-        """How many keys wait for their turn, as client-go counts: without those being processed,
-        unless they were added again, and without retries that are not due.
+        """The number of keys that are waiting to be processed, counted as in client-go.
+
+        Keys in progress are excluded unless they were added again. Retries that are not due yet are
+        also excluded.
         """
         return len(self._dirty)
 
     @property
     def oldest(self) -> tuple[str, float] | None:
-        """The key that waits longest, as ``describe`` calls it, and for how many seconds."""
+        """The description and waiting time in seconds of the oldest key, or None if none waits."""
         if not self._dirty:
             return None
         key, added_s = next(iter(self._dirty.items()))
         return self._describe(key)[0], self._clock.monotonic() - added_s
 
     def add(self, key: K) -> None:
-        """Process ``key`` soon; once more if it is being processed now."""
+        """Queue `key` for processing, even if it is currently being processed."""
         if key not in self._dirty:
             self._dirty[key] = self._clock.monotonic()
             if key not in self._processing:
                 self._ready.put_nowait(key)
 
     def add_after(self, key: K, delay_s: float) -> None:
-        """Add ``key`` in ``delay_s`` seconds; of several delays, the one that ends first counts."""
+        """Add `key` after `delay_s` seconds, unless it is already due to be added sooner."""
         if not self._running:
             self.add(key)
             return
         due_s = self._clock.monotonic() + delay_s
-        if known := self._timers.get(key):
-            if known[0] <= due_s:
+        if timer := self._timers.get(key):
+            if timer[0] <= due_s:
                 return
-            known[1].cancel()
+            timer[1].cancel()
         self._timers[key] = due_s, asyncio.create_task(self._add_later(key, delay_s))
 
     async def run(self) -> None:
-        """Process keys, until cancelled."""
+        """Process keys until cancelled."""
         self._running = True
         QUEUES[self._name] = self
         try:
@@ -125,7 +137,8 @@ class WorkQueue(Generic[K]):
                 delay_s = self._back_off(key, error)
             except McsError:
                 raise
-            except Exception as error:  # one bad key delays no other (I8)
+            except Exception as error:
+                # A bug that affects one key must not delay the other keys (invariant I8).
                 text, fields = self._describe(key)
                 _logger.exception("%s: unexpected error, a bug in mcs", text, extra=fields)
                 delay_s = self._back_off(key, error)
@@ -135,12 +148,14 @@ class WorkQueue(Generic[K]):
                 if key not in self._failures:
                     self._ready.put_nowait(key)
                     continue
-                del self._dirty[key]  # the retry does it
+                # The key was added again during a failed attempt. The retry covers that change, and
+                # processing it now would bypass the back-off.
+                del self._dirty[key]
             if delay_s is not None:
                 self.add_after(key, delay_s)
 
     def _back_off(self, key: K, error: Exception) -> float:
-        """Seconds until a failed key is retried."""
+        """Record a failure of `key`, and return the seconds until its retry."""
         failures = self._failures[key] = self._failures.get(key, 0) + 1
         delay_s = min(BACKOFF_S * 2.0 ** min(failures - 1, 20), MAX_BACKOFF_S)
         if isinstance(error, Busy):

@@ -1,4 +1,4 @@
-"""A loop that ends by itself ends its group."""
+"""Tests of the task group that fails when one of its tasks ends."""
 
 import asyncio
 
@@ -22,14 +22,14 @@ async def loses_what_it_awaits():
 
 
 @pytest.mark.parametrize("broken", [returns, loses_what_it_awaits])
-async def test_a_loop_that_ends_by_itself_ends_the_others(broken):
+async def test_a_task_that_ends_by_itself_fails_the_whole_group(broken):
     with pytest.RaisesGroup(pytest.RaisesExc(RuntimeError, match=f"{broken.__name__} ended")):
         async with EndlessTasks() as tasks:
             tasks.create_task(forever())
             tasks.create_task(broken())
 
 
-async def test_cancelled_loops_are_no_error():
+async def test_cancelling_a_task_is_not_an_error():
     async with EndlessTasks() as tasks:
         begun, not_begun = tasks.create_task(forever()), None
         await asyncio.sleep(0)

@@ -27,7 +27,7 @@ PLACED = Notice(type="Normal", reason="Placed", message="to run in cluster c2", 
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
-    """Events are not delayed."""
+    """Remove the delay and the rate limit for Events."""
     monkeypatch.setattr(event_recorder, "DELAY_S", 0.0)
     monkeypatch.setattr(event_recorder, "PER_SECOND", 10_000)
 
@@ -46,7 +46,7 @@ class World:
         return (await self.cluster.list(EVENTS)).items
 
 
-def test_an_event_names_its_pod_and_mcs_as_its_source():
+def test_an_event_refers_to_its_pod_and_has_mcs_as_its_source():
     event = RecordedEvent(pod=POD, uid="u", notice=PLACED, at_s=1_700_000_000.5)
     made = event_manifest(event, "a.1")
 
@@ -69,7 +69,7 @@ def test_an_event_of_a_pod_with_a_long_name_has_a_valid_name():
     assert len(event_name(event, content_digest(event))) <= 253
 
 
-def test_events_are_named_in_the_order_of_their_times():
+def test_event_names_sort_by_time():
     names = [
         event_name(event, content_digest(event))
         for at_s in (1_700_000_000.0, 1_700_000_000.001, 1_700_000_000.002, 1_800_000_000.0)
@@ -91,7 +91,7 @@ async def test_an_event_recorded_twice_is_written_once():
         assert not COUNTERS
 
 
-async def test_an_event_that_happens_again_gets_the_new_count():
+async def test_a_repeated_event_updates_the_count():
     world = World()
     failed = Notice(type="Warning", reason="BackOff", message="m")
     async with running(world.recorder):

@@ -1,4 +1,4 @@
-"""Log lines about a pod have the same fields in its cluster, in its target and at schedulers."""
+"""Log lines about a pod have the same fields in its source, its target and the scheduler."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def world():
     return world
 
 
-def test_a_proxy_a_placement_and_its_decision_have_the_same_fields(world):
+def test_a_proxy_its_placement_and_its_decision_have_the_same_log_fields(world):
     (placed,) = world.cycle()
     metadata = Metadata(name="pod-u1", namespace="default", uid="u1")
 
@@ -27,5 +27,5 @@ def test_a_proxy_a_placement_and_its_decision_have_the_same_fields(world):
     assert placement_fields(world.state.ledger.placements["u1.1"]) == decision_fields(placed)
 
 
-def test_a_decision_about_a_cluster_has_none():
+def test_a_decision_about_a_cluster_has_no_log_fields():
     assert decision_fields(ClusterLost(cluster="c1")) == {}

@@ -10,7 +10,7 @@ from tests.support.clocks import LeapingClock
 
 
 class Work:
-    """Raises its errors one after another, then succeeds."""
+    """An operation that raises the given errors one after another and then succeeds."""
 
     def __init__(self, *errors):
         self.errors = list(errors)
@@ -21,7 +21,7 @@ class Work:
         return "done"
 
 
-async def test_a_success_at_once_neither_waits_nor_logs(caplog):
+async def test_an_immediate_success_neither_waits_nor_logs(caplog):
     clock = LeapingClock()
 
     assert await retry(Work(), clock, on=Unavailable, what="work", wait_s=1) == "done"
@@ -53,14 +53,14 @@ async def test_the_delay_doubles_up_to_the_maximum():
     assert clock.slept == [1, 2, 4, 5, 5]
 
 
-async def test_other_errors_are_raised():
+async def test_errors_that_are_not_retryable_are_raised():
     work = Work(Unreachable("away"), Forbidden("no rights"))
 
     with pytest.raises(Forbidden, match="no rights"):
         await retry(work, LeapingClock(), on=(Unreachable, Unavailable), what="work", wait_s=1)
 
 
-async def test_the_same_error_again_is_no_second_warning(caplog):
+async def test_a_repeated_error_is_logged_at_debug_level(caplog):
     caplog.set_level("DEBUG", "mcs.runtime.retry")
     work = Work(Unavailable("away"), Unavailable("away"), Unavailable("full"))
 

@@ -1,4 +1,4 @@
-"""Kubernetes' two forms of timestamps."""
+"""Tests of the two Kubernetes timestamp formats."""
 
 from mcs.runtime.timestamps import meta_time, timestamp
 
@@ -7,7 +7,7 @@ def test_a_timestamp_has_the_format_of_micro_time():
     assert timestamp(1_750_000_000.25) == "2025-06-15T15:06:40.250000Z"
 
 
-def test_a_whole_second_has_six_digits_too():
+def test_a_micro_time_has_six_decimals_even_for_a_whole_second():
     assert timestamp(0) == "1970-01-01T00:00:00.000000Z"
 
 

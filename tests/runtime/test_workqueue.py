@@ -15,7 +15,7 @@ from tools.polling import eventually
 
 
 class Worker:
-    """Records the keys that are processed; each waits for ``gate``."""
+    """A reconciler that records its keys and blocks until `gate` is set."""
 
     def __init__(self, workers=2, outcomes=()):
         self.seen, self.at_once, self.most = [], 0, 0
@@ -79,7 +79,7 @@ async def test_the_number_of_workers_is_limited():
     assert worker.most == 3
 
 
-async def test_a_queue_says_what_waits_as_client_go_counts_it():
+async def test_queue_depth_is_counted_as_in_client_go():
     worker = Worker(workers=1, outcomes=[60.0])
     worker.gate.clear()
     assert "test" not in QUEUES
@@ -88,7 +88,8 @@ async def test_a_queue_says_what_waits_as_client_go_counts_it():
             worker.queue.add(key)
         await eventually(lambda: worker.seen == ["a"])
         queue = QUEUES["test"]
-        assert queue.depth == 2  # "a" is processed now
+        # Key "a" is being processed, so it does not count.
+        assert queue.depth == 2
         worker.queue.add("a")
         worker.queue.add("b")
         assert queue.depth == 3
@@ -104,7 +105,7 @@ async def test_a_queue_says_what_waits_as_client_go_counts_it():
     assert "test" not in QUEUES
 
 
-async def test_a_key_waits_since_it_was_first_added():
+async def test_waiting_time_is_measured_from_the_first_add():
     clock = HandClock()
     queue = WorkQueue(None, clock, name="test", workers=1)
     for key in "aba":
@@ -124,7 +125,7 @@ async def test_a_key_is_processed_again_after_the_returned_delay():
     assert worker.seen == ["a", "a"]
 
 
-async def test_the_shortest_of_several_delays_counts():
+async def test_the_shortest_of_several_delays_wins():
     worker = Worker()
     async with running(worker.queue):
         await settled()
@@ -139,7 +140,7 @@ async def test_the_shortest_of_several_delays_counts():
     "error",
     [Unreachable("away"), Busy("later", retry_after_s=0.01), ZeroDivisionError("our fault")],
 )
-async def test_a_failed_key_is_retried_and_delays_no_other(error, monkeypatch):
+async def test_a_failed_key_is_retried_without_delaying_other_keys(error, monkeypatch):
     monkeypatch.setattr(workqueue, "BACKOFF_S", 0.01)
     COUNTERS.clear()
     worker = Worker(outcomes=[error, None])
@@ -151,7 +152,7 @@ async def test_a_failed_key_is_retried_and_delays_no_other(error, monkeypatch):
     assert COUNTERS == {("workqueue_retries", "test"): 1}
 
 
-async def test_a_lost_log_ends_the_queue():
+async def test_a_log_lost_error_stops_the_queue():
     worker = Worker(outcomes=[LogLost("another log")])
     worker.queue.add("a")
 

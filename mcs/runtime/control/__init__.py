@@ -1,1 +1,1 @@
-"""Control requests from the scheduler to agents, with the code for both ends."""
+"""Control requests from the scheduler to agents, with the sending and the receiving side."""

@@ -1,7 +1,7 @@
-"""The scheduler sends each source the forecasts for its waiting pods.
+"""Delivery of start time forecasts for waiting pods from the scheduler to each source cluster.
 
-Nothing depends on it but what users read, so it is not in the log, and a lost message is not sent
-again: the next one comes soon.
+Forecasts are only shown to users, so they are not stored in the log. A lost message is not resent,
+because the next one follows soon.
 """
 
 from __future__ import annotations
@@ -21,33 +21,40 @@ from mcs.runtime.control.responder import answer
 FORECASTS: Final = "forecasts"
 
 Forecasts = dict[str, Forecast]
-"""By the pods' uids."""
+"""Forecasts by pod uid."""
 
 decoded: Final = msgspec.json.Decoder(Forecasts).decode
 _logger = logging.getLogger(__name__)
 
 
 async def send_forecasts(requests: Requests, cluster: str, forecasts: Forecasts) -> None:
-    """Tell a source. An agent of an earlier version does not listen."""
+    """Send forecasts to the agent of a source cluster, ignoring delivery failures.
+
+    Agents of older versions do not subscribe to forecasts.
+    """
     subject = subjects.control(cluster, subjects.SCHEDULER, FORECASTS)
     try:
         await requests.ask(subject, msgspec.json.encode(forecasts))
     except Unavailable as error:
-        _logger.debug("forecasts for %s: %s", cluster, error)
+        _logger.debug("cannot send forecasts to cluster %s: %s", cluster, error)
 
 
 async def receive_forecasts(
-    requests: Requests, cluster: str, take: Callable[[Forecasts], None]
+    requests: Requests, cluster: str, on_forecasts: Callable[[Forecasts], None]
 ) -> None:
-    """Pass on what schedulers send, until cancelled. Raises Unavailable: there is no connection."""
+    """Pass the forecasts that a scheduler sends to `on_forecasts`, until cancelled.
 
-    async def reply(asker: str, data: bytes) -> bytes:
-        if asker != subjects.SCHEDULER:
+    Raises:
+        Unavailable: There is no connection to NATS.
+    """
+
+    async def reply(sender: str, data: bytes) -> bytes:
+        if sender != subjects.SCHEDULER:
             return b"refused"
         try:
-            take(decoded(data))
+            on_forecasts(decoded(data))
         except msgspec.DecodeError as error:
-            _logger.warning("forecasts that cannot be read: %s", error)
+            _logger.warning("cannot decode the forecasts from the scheduler: %s", error)
         return b"taken"
 
     await answer(requests, cluster, FORECASTS, reply)

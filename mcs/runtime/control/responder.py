@@ -1,4 +1,4 @@
-"""Answers requests of other members, about one topic."""
+"""A server for the control requests that other agents and schedulers send on one topic."""
 
 from __future__ import annotations
 
@@ -9,14 +9,17 @@ from mcs.events import subjects
 from mcs.ports import Requests
 
 Reply = Callable[[str, bytes], Awaitable[bytes]]
-"""Returns the answer for a member and its question. Hand out only what concerns that member."""
+"""A request handler that takes the sender's name and the payload, and returns the response.
+
+The handler must return only data that the sender is allowed to see.
+"""
 
 
 async def answer(requests: Requests, cluster: str, topic: str, reply: Reply) -> None:
-    """Answer by ``reply`` what all members ask ``cluster``, until cancelled.
+    """Respond with `reply` to all requests to `cluster` on `topic`, until cancelled.
 
     Raises:
-        Unavailable: there is no connection.
+        Unavailable: There is no connection to NATS.
     """
 
     async def respond(subject: str, data: bytes) -> bytes:
@@ -24,6 +27,7 @@ async def answer(requests: Requests, cluster: str, topic: str, reply: Reply) -> 
 
     stop = await requests.answer(subjects.control(cluster, "*", topic), respond)
     try:
+        # This future never completes, so the subscription stays open until the task is cancelled.
         await asyncio.get_running_loop().create_future()
     finally:
         await stop()

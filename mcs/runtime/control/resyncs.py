@@ -1,4 +1,4 @@
-"""The scheduler asks agents to publish a channel again, of which the log lacks an observation."""
+"""Resync requests, which the scheduler sends to an agent whose channel has a gap in the log."""
 
 from __future__ import annotations
 
@@ -17,24 +17,38 @@ _logger = logging.getLogger(__name__)
 
 
 async def ask_for_resync(requests: Requests, cluster: str, channel: str) -> None:
-    """Ask for a full resync. The agent may not take it; then ask again later."""
+    """Request a full resync of a channel from a cluster's agent.
+
+    The agent may decline, so the caller must repeat the request if the gap remains.
+    """
     try:
         await requests.ask(subjects.control(cluster, subjects.SCHEDULER, RESYNC), channel.encode())
     except Unavailable as error:
-        _logger.warning("resync of %s %s: %s", cluster, channel, error)
+        _logger.warning(
+            "cannot request a resync from cluster %s for channel %s: %s", cluster, channel, error
+        )
 
 
-async def answer_resyncs(requests: Requests, cluster: str, ask: Callable[[str], bool]) -> None:
-    """Answer requests for a full resync of a channel (empty: of all), until cancelled. The answer
-    is ``accepted``, or ``later`` when ``ask`` does not take it, or for anyone but a scheduler: a
-    resync publishes a whole cluster.
+async def answer_resyncs(
+    requests: Requests, cluster: str, start_resync: Callable[[str], bool]
+) -> None:
+    """Respond to requests for a full resync, until cancelled.
+
+    The response is `accepted` or `later`. Only a scheduler's requests are accepted, because a
+    resync can publish the state of the whole cluster.
+
+    Args:
+        requests: The request-reply transport.
+        cluster: The name of this agent's cluster.
+        start_resync: Receives the channel, or an empty string for all channels. Returns whether it
+            accepts the request.
 
     Raises:
-        Unavailable: there is no connection.
+        Unavailable: There is no connection to NATS.
     """
 
-    async def reply(asker: str, data: bytes) -> bytes:
-        taken = asker == subjects.SCHEDULER and ask(data.decode(errors="replace"))
-        return b"accepted" if taken else b"later"
+    async def reply(sender: str, data: bytes) -> bytes:
+        accepted = sender == subjects.SCHEDULER and start_resync(data.decode(errors="replace"))
+        return b"accepted" if accepted else b"later"
 
     await answer(requests, cluster, RESYNC, reply)

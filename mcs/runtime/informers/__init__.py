@@ -1,1 +1,1 @@
-"""Informers, as client-go's: list and watch a cluster's objects once for all controllers."""
+"""Informers modeled on client-go's, which list and watch objects once for all controllers."""

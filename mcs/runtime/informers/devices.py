@@ -1,4 +1,4 @@
-"""Informer of devices: counts what nodes offer and pods have, where Kubernetes allocates them."""
+"""An informer that counts the Dynamic Resource Allocation (DRA) devices of nodes and pods."""
 
 from __future__ import annotations
 
@@ -29,9 +29,11 @@ from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.pods import PodInformer
 
-ABSENT_S: Final = 60.0  # until the next look whether there is such an API, and a right to read it
+# The delay before the next probe if the device API is missing or the agent may not read it.
+ABSENT_S: Final = 60.0
 RETRY_S: Final = 1.0
-PAUSE_S: Final = 0.5  # between two counts: each is of all devices
+# The minimum interval between two counts, because each count processes all devices.
+PAUSE_S: Final = 0.5
 
 T = TypeVar("T", bound=Object)
 V = TypeVar("V")
@@ -39,8 +41,12 @@ _logger = logging.getLogger(__name__)
 
 
 class DeviceInformer:
-    """Sets the devices of ``nodes`` and ``pods``. ``synced`` is set once they are counted, or
-    cannot be. Without any DeviceClass, nothing else is read.
+    """An informer that passes DRA device counts to the node informer and the pod informer.
+
+    As long as the cluster has no DeviceClass, ResourceSlices and ResourceClaims are not watched.
+
+    Attributes:
+        synced: Set once the devices have been counted, or the DRA API has proved unavailable.
     """
 
     def __init__(
@@ -52,14 +58,15 @@ class DeviceInformer:
         self._nodes = nodes
         self._pods = pods
         self._changed = asyncio.Event()
-        self._offers: Mapping[DeviceId, Offer] | None = None  # None: to be computed anew
-        self._classes = self._informer(DEVICE_CLASSES, selection, self._renew)
-        self._slices = self._informer(RESOURCE_SLICES, devices, self._renew)
-        self._claims = self._informer(RESOURCE_CLAIMS, use, self._changed.set)
+        # The cached device offers. None means that they must be recomputed.
+        self._offers: Mapping[DeviceId, Offer] | None = None
+        self._classes = self._create_informer(DEVICE_CLASSES, selection, self._invalidate_offers)
+        self._slices = self._create_informer(RESOURCE_SLICES, devices, self._invalidate_offers)
+        self._claims = self._create_informer(RESOURCE_CLAIMS, use, self._changed.set)
 
     async def run(self) -> None:
-        """Count, until cancelled."""
-        while pause_s := await self._look():
+        """Keep the device counts up to date until cancelled."""
+        while pause_s := await self._probe_api():
             await self._clock.sleep(pause_s)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._classes.run())
@@ -79,31 +86,32 @@ class DeviceInformer:
                 await self._changed.wait()
                 await self._clock.sleep(PAUSE_S)
 
-    async def _look(self) -> float:
-        """Seconds until the next look whether devices can be counted; 0: they can."""
+    async def _probe_api(self) -> float:
+        """Return 0 if the DRA API is readable, and otherwise the seconds until the next probe."""
         try:
             for kind in DEVICE_KINDS:
                 await self._cluster.list(kind, fields="metadata.name=none")
-        except (NotFound, Forbidden):  # an older Kubernetes, or an administrator withheld the right
+        except (NotFound, Forbidden):
+            # Kubernetes is too old, or an administrator has not granted the RBAC permission.
             self.synced.set()
             return ABSENT_S
         except ClusterError as error:
-            _logger.warning("devices are not counted yet: %s", error)
+            _logger.warning("cannot count DRA devices yet: %s", error)
             return RETRY_S
         return 0.0
 
     def _count(self) -> None:
         if self._offers is None:
-            found = current(_values(self._slices))
-            self._offers = offers(found, [*_values(self._classes)])
+            current_devices = current(_values(self._slices))
+            self._offers = offers(current_devices, [*_values(self._classes)])
             self._nodes.set_devices(of_nodes(self._offers))
         self._pods.set_devices(of_pods(self._offers, _values(self._claims)))
 
-    def _renew(self) -> None:
+    def _invalidate_offers(self) -> None:
         self._offers = None
         self._changed.set()
 
-    def _informer(
+    def _create_informer(
         self, kind: Kind[T], keep: Callable[[T], V | None], changed: Callable[[], None]
     ) -> Informer[T, V]:
         return Informer(
@@ -112,5 +120,5 @@ class DeviceInformer:
 
 
 def _values(informer: Informer[T, V]) -> Iterator[V]:
-    for named in informer.objects.values():
-        yield from named.values()
+    for by_name in informer.objects.values():
+        yield from by_name.values()

@@ -1,4 +1,4 @@
-"""An informer, as client-go's: keeps what controllers need of all objects of one kind."""
+"""A generic informer modeled on client-go's, which caches all objects of one kind."""
 
 from __future__ import annotations
 
@@ -14,10 +14,21 @@ V = TypeVar("V")
 
 
 class Informer(Generic[T, V]):
-    """What ``keep`` returns of each object, by namespace and name; None: nothing is kept of it.
+    """A cache of all objects of one kind, reduced to the data that controllers need.
 
-    ``on_change`` is called before (None: created) and after (None: deleted) each change, and must
-    neither block nor raise. ``synced`` is set after the first list.
+    Args:
+        cluster: The API server to watch.
+        kind: The kind of the objects.
+        clock: The clock for back-off.
+        keep: Returns the value to cache for an object, or None to ignore the object.
+        on_change: Receives the old value (None if created) and the new value (None if deleted) of
+            each change. It must not block or raise.
+        labels: A label selector.
+        fields: A field selector.
+
+    Attributes:
+        objects: The cached values by namespace and name.
+        synced: Set after the first list.
     """
 
     def __init__(
@@ -35,39 +46,41 @@ class Informer(Generic[T, V]):
         self._keep = keep
         self._on_change = on_change
         self._reflector = Reflector(
-            cluster, kind.keeping(self._named), clock, self, labels=labels, fields=fields
+            cluster, kind.keeping(self._to_entry), clock, self, labels=labels, fields=fields
         )
         self.synced = self._reflector.synced
 
     async def run(self) -> None:
-        """List and watch, until cancelled."""
+        """List and watch the objects until cancelled."""
         await self._reflector.run()
 
     def replace(self, items: Sequence[Any]) -> None:
-        """See ``Store.replace``; ``items`` are what ``_named`` returned."""
+        """Replace the cache with a full list, whose items `_to_entry` has already transformed."""
         listed = dict(items)
-        known = [(namespace, name) for namespace, named in self.objects.items() for name in named]
-        for key in [*(key for key in known if key not in listed), *listed]:
+        cached = [
+            (namespace, name) for namespace, by_name in self.objects.items() for name in by_name
+        ]
+        for key in [*(key for key in cached if key not in listed), *listed]:
             self._set(key, listed.get(key))
 
     def update(self, item: T) -> None:
-        """See ``Store.update``."""
-        self._set(*self._named(item))
+        """Cache an object that was created or modified."""
+        self._set(*self._to_entry(item))
 
     def delete(self, item: T) -> None:
-        """See ``Store.delete``."""
+        """Remove a deleted object from the cache."""
         self._set((item.metadata.namespace, item.metadata.name), None)
 
-    def _named(self, item: T) -> tuple[tuple[str, str], V | None]:
+    def _to_entry(self, item: T) -> tuple[tuple[str, str], V | None]:
         return (item.metadata.namespace, item.metadata.name), self._keep(item)
 
     def _set(self, key: tuple[str, str], after: V | None) -> None:
         namespace, name = key
-        named = self.objects.setdefault(namespace, {})
-        before = named.pop(name, None)
+        by_name = self.objects.setdefault(namespace, {})
+        before = by_name.pop(name, None)
         if after is not None:
-            named[name] = after
-        if not named:
+            by_name[name] = after
+        if not by_name:
             del self.objects[namespace]
         if before != after:
             self._on_change(before, after)

@@ -1,4 +1,4 @@
-"""Keeps one object that a controller cannot handle from stopping an informer, and so the agent."""
+"""Error isolation, so that one object that causes an exception cannot stop the agent."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ _logger: Final = logging.getLogger(__name__)
 
 @contextlib.contextmanager
 def isolated(kind: Kind[Any], item: Metadata) -> Iterator[None]:
-    """Skip the object, log the error and count it, if the block raises any."""
+    """Suppress, log and count any exception that the block raises while it handles an object."""
     try:
         yield
-    except Exception:  # whatever users write into an object must not end an agent (I8)
+    except Exception:
+        # Users control the content of objects, so no content may crash the agent (invariant I8).
         COUNTERS["objects_skipped", kind.plural] += 1
         name = f"{item.namespace}/{item.name}".lstrip("/")
         _logger.exception("%s %s is skipped: unexpected error, a bug in mcs", kind.name, name)

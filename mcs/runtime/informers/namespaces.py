@@ -1,4 +1,4 @@
-"""Namespace informer: the executor looks up whether a namespace takes delegates."""
+"""A namespace informer, with which the executor checks whether a namespace accepts delegates."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from mcs.runtime.informers.informer import Informer
 
 
 class NamespaceInformer(Informer[Namespace, Namespace]):
-    """The namespaces by name."""
+    """A cache of the cluster's namespaces."""
 
     def __init__(
         self,
@@ -24,11 +24,13 @@ class NamespaceInformer(Informer[Namespace, Namespace]):
         )
 
     def get(self, name: str) -> Namespace | None:
-        """The namespace as last seen, or None."""
+        """Return the cached namespace with this name, or None."""
         return self.objects.get("", {}).get(name)
 
     def enabled(self) -> list[str]:
-        """Names of the namespaces that take delegates."""
+        """Return the sorted names of the namespaces that accept delegates."""
         return sorted(
-            name for name, each in self.objects.get("", {}).items() if takes_delegates(each)
+            name
+            for name, namespace in self.objects.get("", {}).items()
+            if takes_delegates(namespace)
         )

@@ -1,7 +1,8 @@
-"""Node informer: this cluster's nodes, listed and watched once for all controllers.
+"""A node informer, which lists and watches the cluster's nodes once for all controllers.
 
-Virtual nodes are stored whole, real nodes as the ``NodeObserved`` that the observer publishes: a
-cluster may have thousands. Their devices count among what they have.
+Virtual nodes are cached in full. A cluster may have thousands of real nodes, so each is cached only
+as the `NodeObserved` event that the observer publishes. A node's DRA devices are added to its
+allocatable resources.
 """
 
 from __future__ import annotations
@@ -23,23 +24,29 @@ from mcs.quantities import Resources, add, interned
 from mcs.runtime.informers.informer import Informer
 
 VirtualNodeHandler = Callable[[Node | None, Node | None], None]
-"""Called with a virtual node before (None: created) and after (None: deleted) each change. It must
-neither block nor raise.
+"""A callback for changes of a virtual node, which must not block or raise.
+
+It receives the old node (None if created) and the new node (None if deleted).
 """
 
 RealNodeHandler = Callable[[NodeObserved | None, NodeObserved | None], None]
-"""The same for real nodes."""
+"""A callback for changes of a real node, with the same contract as `VirtualNodeHandler`."""
 
-Stored = Node | NodeObserved
+CachedNode = Node | NodeObserved
 
 _logger = logging.getLogger(__name__)
 
 
-class NodeInformer(Informer[Node, Stored]):
-    """The nodes by name, ``real`` and ``virtual``."""
+class NodeInformer(Informer[Node, CachedNode]):
+    """A cache of the cluster's nodes.
+
+    Attributes:
+        real: The real nodes by name.
+        virtual: The virtual nodes by name.
+    """
 
     def __init__(self, cluster: Cluster, keys: Keys, clock: Clock) -> None:
-        super().__init__(cluster, NODES, clock, keep=self._stored, on_change=self._notify)
+        super().__init__(cluster, NODES, clock, keep=self._transform, on_change=self._notify)
         self.real: dict[str, NodeObserved] = {}
         self.virtual: dict[str, Node] = {}
         self._keys = keys
@@ -48,21 +55,24 @@ class NodeInformer(Informer[Node, Stored]):
         self._real_handlers: list[RealNodeHandler] = []
 
     def add_event_handler(self, handler: VirtualNodeHandler) -> None:
-        """Call ``handler`` for every later change of a virtual node."""
+        """Call `handler` for every future change of a virtual node."""
         self._handlers.append(handler)
 
     def add_real_node_handler(self, handler: RealNodeHandler) -> None:
-        """Call ``handler`` for every later change of a real node."""
+        """Call `handler` for every future change of a real node."""
         self._real_handlers.append(handler)
 
     def set_devices(self, devices: Mapping[str, Resources]) -> None:
-        """Take the devices of each node; under an empty name, those that all can reach."""
+        """Set the DRA device counts by node name, and notify handlers of the resulting changes.
+
+        The entry with the empty name holds the devices that are available to all nodes.
+        """
         self._devices = devices
         for node in list(self.real):
             self._notify(self.objects[""][node], self.objects[""][node])
 
-    def _stored(self, node: Node) -> Stored | None:
-        """What is stored of a node; None if its quantities cannot be parsed."""
+    def _transform(self, node: Node) -> CachedNode | None:
+        """Return the value to cache for a node, or None if its quantities cannot be parsed."""
         try:
             observed = node_observed(node, self._keys)
         except BadQuantity as error:
@@ -70,9 +80,10 @@ class NodeInformer(Informer[Node, Stored]):
             return None
         return node if observed is None else _compact(observed)
 
-    def _notify(self, before: Stored | None, after: Stored | None) -> None:
+    def _notify(self, before: CachedNode | None, after: CachedNode | None) -> None:
         if before is not None and after is not None and type(before) is not type(after):
-            self._notify(before, None)  # it has become virtual, or real
+            # The node changed from real to virtual or back. Report a deletion and then a creation.
+            self._notify(before, None)
             before = None
         node = after or before
         assert node is not None, "a change is about a node"
@@ -83,29 +94,31 @@ class NodeInformer(Informer[Node, Stored]):
             if before == after:
                 return
         if after is None:
-            del table[_name(node)]
+            del table[_node_name(node)]
         else:
-            table[_name(node)] = after
+            table[_node_name(node)] = after
         handlers: list[Any] = self._real_handlers if is_real else self._handlers
         for handler in handlers:
             handler(before, after)
 
     def _with_devices(self, node: NodeObserved) -> NodeObserved:
-        """A node with its devices. A resource that its kubelet has is not theirs."""
-        found = add(self._devices.get("", {}), self._devices.get(node.name, {}))
-        more = {name: count for name, count in found.items() if not node.allocatable.get(name)}
-        if not more:
+        """Add DRA devices to a node, except for resources that its kubelet already reports."""
+        devices = add(self._devices.get("", {}), self._devices.get(node.name, {}))
+        additional = {
+            name: count for name, count in devices.items() if not node.allocatable.get(name)
+        }
+        if not additional:
             return node
-        amounts = dict(sorted({**node.allocatable, **more}.items()))
+        amounts = dict(sorted({**node.allocatable, **additional}.items()))
         return msgspec.structs.replace(node, allocatable=interned(amounts))
 
 
-def _name(node: Stored) -> str:
+def _node_name(node: CachedNode) -> str:
     return node.name if isinstance(node, NodeObserved) else node.metadata.name
 
 
 def _compact(node: NodeObserved) -> NodeObserved:
-    """The same node, sharing equal strings and amounts with other nodes."""
+    """Return an equal node whose strings and amounts are interned, to save memory."""
     intern = sys.intern
     return msgspec.structs.replace(
         node,

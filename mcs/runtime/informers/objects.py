@@ -1,5 +1,7 @@
-"""Informer of the objects that delegates may refer to: namespaces, ServiceAccounts, classes and
-shared claims. Of each only its ``ObjectObserved`` is stored; of most claims nothing.
+"""An informer for the objects that delegates can depend on.
+
+These are namespaces, ServiceAccounts, classes and shared PersistentVolumeClaims. Each object is
+cached only as its `ObjectObserved` event, and most claims are not cached at all.
 """
 
 from __future__ import annotations
@@ -18,16 +20,19 @@ from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 
 ObjectHandler = Callable[[ObjectObserved | None, ObjectObserved | None], None]
-"""Called with an object before (None: created) and after (None: deleted) each change. It must
-neither block nor raise.
+"""A callback for changes of an object, which must not block or raise.
+
+It receives the old object (None if created) and the new object (None if deleted).
 """
 
 _OPTED_IN: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
 
 class ObjectInformer:
-    """The objects of one cluster, in all namespaces, so that one that opts in later has its own at
-    once.
+    """A cache of the objects that delegates can depend on, such as ServiceAccounts and claims.
+
+    All namespaces are watched, so that the objects of a namespace are already cached when mcs is
+    enabled for it.
     """
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
@@ -47,28 +52,28 @@ class ObjectInformer:
 
     def __iter__(self) -> Iterator[ObjectObserved]:
         for informer in self._informers:
-            for named in informer.objects.values():
-                yield from named.values()
+            for by_name in informer.objects.values():
+                yield from by_name.values()
 
     def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
-        """Return the reported values of a cluster-scoped kind by name, or None before its list."""
+        """Return the values of a cluster-scoped kind by name, or None until it has been listed."""
         informer = self._informers[REPORTED.index(kind)]
         if not informer.synced.is_set():
             return None
         return {name: item.value for name, item in informer.objects.get("", {}).items()}
 
     def add_event_handler(self, handler: ObjectHandler) -> None:
-        """Call ``handler`` for every later change."""
+        """Call `handler` for every future change of an object."""
         self._handlers.append(handler)
 
     async def run(self) -> None:
-        """List and watch, until cancelled."""
+        """List and watch all kinds until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             for informer in self._informers:
                 tasks.create_task(informer.run())
 
     async def synced(self) -> None:
-        """Wait until every kind was listed."""
+        """Wait until every kind has been listed once."""
         for informer in self._informers:
             await informer.synced.wait()
 

@@ -1,11 +1,11 @@
-"""Pod informer: this cluster's pods, listed and watched once for all controllers.
+"""A pod informer, which lists and watches the cluster's pods once for all controllers.
 
-Proxies, delegates and foreign pods are stored whole. Of all other pods only the use of capacity
-matters: each is stored as one ``PodObserved`` that shares strings and requests with others, so that
-twenty thousand pods fit into little memory (``bench.agent`` measures it).
+Proxies, delegates and foreign pods are cached in full. For all other pods, only the resource usage
+matters. Each of them is cached as a `PodObserved` event with interned strings and requests, so
+20,000 pods need little memory (`bench.agent` measures this).
 
-A pod's identity is its uid. A pod that is deleted and created again under its name while no watch
-runs counts as two pods, and handlers are called for the end of the first.
+Pods are identified by uid. If a pod is deleted and recreated with the same name between two
+watches, it counts as two pods, and handlers are notified of the deletion of the first one.
 """
 
 from __future__ import annotations
@@ -34,39 +34,50 @@ from mcs.runtime.pod_writes import key_of
 
 
 class PodEvent(NamedTuple):
-    """A change of a proxy, a delegate or a foreign pod. ``owner``: a delegate's source and
-    placement. A pod that runs at home is a delegate; its ``before`` may be the proxy that it was.
+    """A change of a proxy, a delegate or a foreign pod.
+
+    A local pod counts as a delegate. When it is placed, `before` is its last state as a proxy.
+
+    Attributes:
+        role: The role of the pod.
+        owner: The source cluster and placement of a delegate, and None for other pods.
+        before: The old state, or None if the pod was created.
+        after: The new state, or None if the pod was deleted.
     """
 
     role: Role
     owner: Owner | None
-    before: Pod | None  # None: created
-    after: Pod | None  # None: deleted
+    before: Pod | None
+    after: Pod | None
 
     @property
     def pod(self) -> Pod:
-        """The pod as last seen."""
+        """The most recent state of the pod."""
         pod = self.after or self.before
         assert pod is not None, "an event is about a pod"
         return pod
 
 
 PodEventHandler = Callable[[PodEvent], None]
-"""Called for each change, and for each pod of each full list. It must neither block nor raise."""
+"""A callback for each change and for each pod of a full list. It must not block or raise."""
 
 UsageHandler = Callable[[PodObserved | None, PodObserved | None], None]
-"""Called with what another pod uses, before (None: nothing) and after (None: nothing) a change."""
+"""A callback with the old and new resource usage of an ordinary pod. None means no usage."""
 
 UnelectedHandler = Callable[[Pod], None]
-"""Called with each pod that asks for a cluster and is no proxy, when it is listed or changes."""
+"""A callback for a pod that requests a cluster but was not turned into a proxy.
 
-_UNSEEN_DELETION: Final = "unseen"  # stands for the time of a deletion that no watch showed
+It is called whenever such a pod is listed or modified.
+"""
+
+# The placeholder for the deletionTimestamp of a pod that was deleted without ever showing one.
+_UNSEEN_DELETION: Final = "unseen"
 
 _logger = logging.getLogger(__name__)
 
 
 class ClassifiedPod(NamedTuple):
-    """A pod that mcs deals with, its labels parsed once."""
+    """A proxy, delegate or foreign pod, with the role and owner parsed from its metadata."""
 
     role: Role
     owner: Owner | None
@@ -74,17 +85,24 @@ class ClassifiedPod(NamedTuple):
 
     @property
     def key(self) -> str:
-        """Its key in the table of its role."""
+        """The pod's key in its table: the placement id for a delegate, and otherwise the uid."""
         return self.owner.placement if self.owner else self.pod.metadata.uid
 
 
 class PodInformer:
-    """The pods by role. ``synced`` is set after the first list.
+    """A cache of the cluster's pods, grouped by role (see `Role`).
 
-    ``proxies``, ``foreign`` (see ``Role``) and ``others`` (what all remaining pods use) are keyed
-    by uid, ``delegates`` by placement id. ``home`` is this cluster. ``virtual_nodes`` is a live set
-    of the names of its virtual nodes: call ``reclassify`` when it changes. ``devices``: what pods
-    have of these, by uid; None: this cluster's are not counted.
+    `virtual_nodes` must be a live view of the names of the cluster's virtual nodes. Call
+    `reclassify` whenever it changes.
+
+    Attributes:
+        proxies: The proxies by uid.
+        delegates: The delegates and local pods by placement id.
+        foreign: The foreign pods by uid.
+        others: The resource usage of all remaining pods by uid.
+        devices: The allocated DRA devices by pod uid, or None if devices are not counted.
+        synced: Set after the first list.
+        home: The name of this cluster.
     """
 
     def __init__(
@@ -111,91 +129,100 @@ class PodInformer:
             Role.HOME: self.delegates,
             Role.FOREIGN: self.foreign,
         }
-        self._known: dict[str, ClassifiedPod] = {}  # what is in these tables, by uid
+        # An index of all pods in these tables by uid.
+        self._by_uid: dict[str, ClassifiedPod] = {}
         self._handlers: list[PodEventHandler] = []
         self._usage_handlers: list[UsageHandler] = []
         self._unelected_handlers: list[UnelectedHandler] = []
-        self._reflector = Reflector(cluster, PODS.keeping(self._keep), clock, self)
+        self._reflector = Reflector(cluster, PODS.keeping(self._transform_or_skip), clock, self)
 
     def add_event_handler(self, handler: PodEventHandler) -> None:
-        """Call ``handler`` for every later change of a proxy, a delegate or a foreign pod."""
+        """Call `handler` for every future change of a proxy, a delegate or a foreign pod."""
         self._handlers.append(handler)
 
     def add_usage_handler(self, handler: UsageHandler) -> None:
-        """Call ``handler`` for every later change of what other pods use."""
+        """Call `handler` for every future change in the resource usage of an ordinary pod."""
         self._usage_handlers.append(handler)
 
     def add_unelected_handler(self, handler: UnelectedHandler) -> None:
-        """Call ``handler`` for pods that ask for a cluster and are no proxies."""
+        """Call `handler` for pods that request a cluster but were not turned into proxies."""
         self._unelected_handlers.append(handler)
 
     async def run(self) -> None:
-        """List and watch, until cancelled."""
+        """List and watch the pods until cancelled."""
         await self._reflector.run()
 
     def get(self, uid: str) -> Pod | None:
-        """The proxy, delegate or foreign pod with this uid."""
-        known = self._known.get(uid)
-        return known.pod if known else None
+        """Return the proxy, delegate or foreign pod with this uid, or None."""
+        cached = self._by_uid.get(uid)
+        return cached.pod if cached else None
 
     def owner_of(self, uid: str) -> Owner | None:
-        """The owner of the pod with this uid, if it is a delegate."""
-        known = self._known.get(uid)
-        return known.owner if known else None
+        """Return the source and placement of the delegate with this uid, or None."""
+        cached = self._by_uid.get(uid)
+        return cached.owner if cached else None
 
     def events(self) -> list[PodEvent]:
-        """All proxies, delegates and foreign pods, as events that change nothing."""
-        return [PodEvent(role, owner, pod, pod) for role, owner, pod in self._known.values()]
+        """Return an event with equal old and new state for each proxy, delegate and foreign pod."""
+        return [PodEvent(role, owner, pod, pod) for role, owner, pod in self._by_uid.values()]
 
     def delegates_of(self, source: str) -> list[PodEvent]:
-        """The delegates of a source cluster, as such events."""
-        return [each for each in self.events() if each.owner and each.owner.source == source]
+        """Return an event with equal old and new state for each delegate from cluster `source`."""
+        return [event for event in self.events() if event.owner and event.owner.source == source]
 
-    def _keep(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
+    def _transform_or_skip(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
         with isolated(PODS, pod.metadata):
             return self.transform(pod)
         return None
 
     def transform(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
-        """What is stored of a pod; None if that is nothing."""
-        owned = owner(pod, self._keys)
-        if owned is not None:
-            return ClassifiedPod(Role.DELEGATE, owned, pod)
-        found = role(pod, self._keys, virtual_nodes=self._virtual_nodes)
-        if found is Role.OTHER and asks(pod, self._keys):
+        """Return the value to cache for a pod, or None if the pod is irrelevant."""
+        pod_owner = owner(pod, self._keys)
+        if pod_owner is not None:
+            return ClassifiedPod(Role.DELEGATE, pod_owner, pod)
+        pod_role = role(pod, self._keys, virtual_nodes=self._virtual_nodes)
+        if pod_role is Role.OTHER and asks(pod, self._keys):
             for handler in self._unelected_handlers:
                 handler(pod)
-        if found is Role.HOME and (placement := home_placement(pod, self._keys)):
-            owned = Owner(self.home, placement)
-        return _usage(pod) if found is Role.OTHER else ClassifiedPod(found, owned, pod)
+        if pod_role is Role.HOME and (placement := home_placement(pod, self._keys)):
+            pod_owner = Owner(self.home, placement)
+        return (
+            _compute_usage(pod)
+            if pod_role is Role.OTHER
+            else ClassifiedPod(pod_role, pod_owner, pod)
+        )
 
     def replace(self, items: Sequence[Any]) -> None:
-        """See ``Store.replace``; ``items`` are what ``transform`` returned."""
+        """Replace the cache with a full list, whose items `transform` has already converted."""
         pods: list[ClassifiedPod | PodObserved] = [pod for pod in items if pod is not None]
         listed = {_uid(pod) for pod in pods}
-        for uid in [*self._known, *self.others]:
+        for uid in [*self._by_uid, *self.others]:
             if uid not in listed:
                 self._remove(uid)
         for pod in pods:
-            named = pod if isinstance(pod, PodObserved) else pod.pod.metadata
-            with isolated(PODS, Metadata(name=named.name, namespace=named.namespace)):
+            identity = pod if isinstance(pod, PodObserved) else pod.pod.metadata
+            with isolated(PODS, Metadata(name=identity.name, namespace=identity.namespace)):
                 self._set(pod)
         self.synced.set()
 
     def update(self, pod: Pod) -> None:
-        """See ``Store.update``."""
-        kept = self.transform(pod)
-        if kept is None:
+        """Cache a pod that was created or modified."""
+        entry = self.transform(pod)
+        if entry is None:
             self._remove(pod.metadata.uid)
         else:
-            self._set(kept)
+            self._set(entry)
 
     def delete(self, pod: Pod) -> None:
-        """See ``Store.delete``. Handlers get the last state first: it may be news."""
+        """Remove a deleted pod from the cache.
+
+        Handlers first receive the pod's final state, because they may not have seen it yet.
+        """
         uid = pod.metadata.uid
-        if uid in self._known:
+        if uid in self._by_uid:
             if pod.metadata.deletion_timestamp is None:
-                # With grace 0 the API server deletes a pod without showing the request.
+                # With a grace period of 0, the API server removes the pod without setting
+                # deletionTimestamp. Handlers still need to see that it was deleted.
                 metadata = msgspec.structs.replace(
                     pod.metadata, deletion_timestamp=_UNSEEN_DELETION
                 )
@@ -204,8 +231,12 @@ class PodInformer:
         self._remove(uid)
 
     def reclassify(self) -> None:
-        """Find foreign pods anew, after a virtual node was created or deleted."""
-        moved = [_as_pod(used) for used in self.others.values() if used.node in self._virtual_nodes]
+        """Recompute which pods are foreign, after a virtual node was created or deleted."""
+        moved = [
+            _to_minimal_pod(usage)
+            for usage in self.others.values()
+            if usage.node in self._virtual_nodes
+        ]
         moved += [
             pod for pod in self.foreign.values() if pod.spec.node_name not in self._virtual_nodes
         ]
@@ -213,61 +244,67 @@ class PodInformer:
             self.update(pod)
 
     def set_devices(self, devices: Mapping[str, Resources]) -> None:
-        """Take the devices that pods have."""
+        """Set the allocated DRA devices by pod uid, and notify handlers of the affected pods."""
         before, self.devices = self.devices or {}, devices
         for uid in sorted({*before, *devices}):
             if before.get(uid) == devices.get(uid):
                 continue
-            if known := self._known.get(uid):
-                self._notify(PodEvent(known.role, known.owner, known.pod, known.pod))
-            elif used := self.others.get(uid):
-                had = before.get(uid, {})
-                own = {name: count for name, count in used.requests.items() if name not in had}
-                self._set_usage(uid, msgspec.structs.replace(used, requests=interned(own)))
+            if cached := self._by_uid.get(uid):
+                self._notify(PodEvent(cached.role, cached.owner, cached.pod, cached.pod))
+            elif usage := self.others.get(uid):
+                old_devices = before.get(uid, {})
+                other_requests = {
+                    name: count for name, count in usage.requests.items() if name not in old_devices
+                }
+                self._set_usage(
+                    uid, msgspec.structs.replace(usage, requests=interned(other_requests))
+                )
 
-    def _set(self, kept: ClassifiedPod | PodObserved) -> None:
-        uid = _uid(kept)
-        if isinstance(kept, PodObserved):
-            self._set_usage(uid, kept)
-        elif self._is_copy(kept):
-            self._set_usage(uid, _usage(kept.pod))
+    def _set(self, entry: ClassifiedPod | PodObserved) -> None:
+        uid = _uid(entry)
+        if isinstance(entry, PodObserved):
+            self._set_usage(uid, entry)
+        elif self._is_duplicate_delegate(entry):
+            self._set_usage(uid, _compute_usage(entry.pod))
         else:
-            self._set_pod(uid, kept)
+            self._set_pod(uid, entry)
 
-    def _is_copy(self, kept: ClassifiedPod) -> bool:
-        """Whether this pod only has a copy of a delegate's labels."""
-        if kept.owner is None:
+    def _is_duplicate_delegate(self, entry: ClassifiedPod) -> bool:
+        """Return whether another pod is already the delegate of this pod's placement."""
+        if entry.owner is None:
             return False
-        first = self.delegates.get(kept.owner.placement)
-        if first is None or first.metadata.uid == kept.pod.metadata.uid:
+        first = self.delegates.get(entry.owner.placement)
+        if first is None or first.metadata.uid == entry.pod.metadata.uid:
             return False
         _logger.warning(
-            "pod %s is ignored: its placement labels are a copy of those of pod %s",
-            key_of(kept.pod),
+            "pod %s is ignored: its placement labels duplicate those of pod %s",
+            key_of(entry.pod),
             first.metadata.name,
         )
         return True
 
-    def _set_pod(self, uid: str, kept: ClassifiedPod) -> None:
+    def _set_pod(self, uid: str, entry: ClassifiedPod) -> None:
         if uid in self.others:
             self._remove(uid)
-        known = self._known.get(uid, kept)
-        table, left = self._tables[kept.role], None
-        before = table.get(kept.key)
-        if known.role is Role.PROXY and kept.role is Role.HOME:
+        cached = self._by_uid.get(uid, entry)
+        table, former_delegate = self._tables[entry.role], None
+        before = table.get(entry.key)
+        if cached.role is Role.PROXY and entry.role is Role.HOME:
+            # The pod was placed locally and becomes its own delegate. This is not a deletion.
             before = self.proxies.pop(uid)
-        elif known.role is Role.HOME and kept.role is Role.PROXY:  # it leaves for another cluster
-            before = left = self.delegates.pop(known.key)
-        elif (known.role, known.key) != (kept.role, kept.key):
+        elif cached.role is Role.HOME and entry.role is Role.PROXY:
+            # The pod was placed locally, but is now moving to another cluster.
+            before = former_delegate = self.delegates.pop(cached.key)
+        elif (cached.role, cached.key) != (entry.role, entry.key):
             self._remove(uid)
-        table[kept.key] = kept.pod
-        self._known[uid] = kept
-        self._notify(PodEvent(kept.role, kept.owner, before, kept.pod))
-        if left is not None:
-            self._notify(PodEvent(Role.DELEGATE, known.owner, left, None))
+        table[entry.key] = entry.pod
+        self._by_uid[uid] = entry
+        self._notify(PodEvent(entry.role, entry.owner, before, entry.pod))
+        if former_delegate is not None:
+            self._notify(PodEvent(Role.DELEGATE, cached.owner, former_delegate, None))
 
     def _set_usage(self, uid: str, after: PodObserved | None) -> None:
-        if uid in self._known:
+        if uid in self._by_uid:
             self._remove(uid)
         before = self.others.get(uid)
         if after is not None:
@@ -283,24 +320,27 @@ class PodInformer:
             handler(before, after)
 
     def _remove(self, uid: str) -> None:
-        known = self._known.pop(uid, None)
-        if known is None:
+        cached = self._by_uid.pop(uid, None)
+        if cached is None:
             self._set_usage(uid, None)
             return
-        del self._tables[known.role][known.key]
-        self._notify(PodEvent(known.role, known.owner, known.pod, None))
+        del self._tables[cached.role][cached.key]
+        self._notify(PodEvent(cached.role, cached.owner, cached.pod, None))
 
     def _notify(self, event: PodEvent) -> None:
         for handler in self._handlers:
             handler(event)
 
 
-def _uid(kept: ClassifiedPod | PodObserved) -> str:
-    return kept.uid if isinstance(kept, PodObserved) else kept.pod.metadata.uid
+def _uid(entry: ClassifiedPod | PodObserved) -> str:
+    return entry.uid if isinstance(entry, PodObserved) else entry.pod.metadata.uid
 
 
-def _usage(pod: Pod) -> PodObserved | None:
-    """What another pod uses. Thousands share a few namespaces, nodes and requests."""
+def _compute_usage(pod: Pod) -> PodObserved | None:
+    """Return the resource usage of an ordinary pod, or None if it uses no node capacity.
+
+    The values are interned, because thousands of pods share a few namespaces, nodes and requests.
+    """
     try:
         observed = pod_observed(pod)
     except BadQuantity as error:
@@ -316,9 +356,9 @@ def _usage(pod: Pod) -> PodObserved | None:
     )
 
 
-def _as_pod(used: PodObserved) -> Pod:
-    """What is known of a pod that turned out to be foreign."""
+def _to_minimal_pod(usage: PodObserved) -> Pod:
+    """Rebuild a minimal pod from its cached usage, for a pod that turned out to be foreign."""
     return Pod(
-        metadata=Metadata(name=used.name, namespace=used.namespace, uid=used.uid),
-        spec=PodSpec(node_name=used.node),
+        metadata=Metadata(name=usage.name, namespace=usage.namespace, uid=usage.uid),
+        spec=PodSpec(node_name=usage.node),
     )

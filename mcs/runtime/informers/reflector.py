@@ -1,11 +1,11 @@
-"""A reflector, as client-go's: lists and watches one kind of object, and keeps a store up to date.
+"""A reflector modeled on client-go's, which lists and watches one kind to keep a store current.
 
-It lists all objects once, then watches for changes. When a watch ends or breaks, the next one
-starts at the last resourceVersion seen (bookmarks advance it while nothing changes). If that has
-expired, or if a watch fails repeatedly, all objects are listed again, so no change is missed. No
-error ends the loop.
+The reflector lists all objects once and then watches for changes. When a watch ends or breaks, the
+next one starts at the last resourceVersion seen. Bookmarks advance that version while nothing
+changes. If the version has expired, or if the watch fails repeatedly, all objects are listed again,
+so no change is missed. API errors never end the loop.
 
-The store's methods are synchronous: between two calls its content is consistent.
+The store's methods are synchronous, so its content is consistent between any two calls.
 """
 
 from __future__ import annotations
@@ -26,35 +26,40 @@ T_contra = TypeVar("T_contra", bound=Object, contravariant=True)
 
 BACKOFF_S: Final = 0.1
 MAX_BACKOFF_S: Final = 10.0
-MAX_RETRY_AFTER_S: Final = 60.0  # the longest wait, even if the server asks for more
-MAX_WATCH_FAILURES: Final = 3  # in a row, before all objects are listed again
-SHORT_WATCH_S: Final = 1.0  # a watch that ends sooner without any event counts as failed
+# The maximum delay, even if the server's Retry-After header requests a longer one.
+MAX_RETRY_AFTER_S: Final = 60.0
+# After this many consecutive watch failures, all objects are listed again.
+MAX_WATCH_FAILURES: Final = 3
+# A watch that ends sooner than this without any event counts as a failure.
+SHORT_WATCH_S: Final = 1.0
 
-_NOTHING: Final = {"namespace": "default", "fields": "metadata.name=none"}
-"""Selects no object. The API server reads one key for it, and answers with the resourceVersion."""
+_MATCH_NOTHING: Final = {"namespace": "default", "fields": "metadata.name=none"}
+"""List options that match no object, to get the current resourceVersion by reading a single key."""
 
 _logger = logging.getLogger(__name__)
 
 
-class Store(Protocol[T_contra]):
-    """Where a reflector puts objects. Its methods must neither block nor raise."""
+class ReflectorStore(Protocol[T_contra]):
+    """The cache that a reflector updates, whose methods must not block or raise."""
 
     def replace(self, items: Sequence[T_contra], /) -> None:
-        """Take a full list: objects that are not in it were deleted."""
+        """Replace the content with a full list, treating objects that are not in it as deleted."""
 
     def update(self, item: T_contra, /) -> None:
-        """Take an object that was created or changed."""
+        """Store an object that was created or modified."""
 
     def delete(self, item: T_contra, /) -> None:
-        """Take the last state of an object that was deleted."""
+        """Remove a deleted object, given its final state."""
 
 
 class Reflector(Generic[T]):
-    """Keeps ``store`` up to date with one kind in one cluster, narrowed by selectors.
+    """A list-and-watch loop that keeps `store` up to date with one kind in one cluster.
 
-    ``synced`` is set after the first full list. With ``only_new``, nothing is listed: the store
-    gets an empty list, then what changes. The jitter of its waits is seeded with the kind's name:
-    runs can be repeated.
+    With `only_new`, existing objects are not listed. The store receives an empty list, followed by
+    the changes. The back-off jitter is seeded with the kind's name, so that runs are reproducible.
+
+    Attributes:
+        synced: Set after the first full list.
     """
 
     def __init__(
@@ -62,7 +67,7 @@ class Reflector(Generic[T]):
         cluster: Cluster,
         kind: Kind[T],
         clock: Clock,
-        store: Store[T],
+        store: ReflectorStore[T],
         *,
         namespace: str = "",
         labels: str = "",
@@ -77,25 +82,26 @@ class Reflector(Generic[T]):
         self._namespace = namespace
         self._labels = labels
         self._fields = fields
-        self._selected = {"namespace": namespace, "labels": labels, "fields": fields}
+        self._list_options = {"namespace": namespace, "labels": labels, "fields": fields}
         if only_new:
-            self._selected = _NOTHING
+            self._list_options = _MATCH_NOTHING
         self._random = Random(kind.name)  # noqa: S311 - jitter, not security
         self._backoff_s = BACKOFF_S
-        self._resource_version = ""  # of the last list or event
+        # The resourceVersion of the last list or watch event.
+        self._resource_version = ""
 
     async def run(self) -> None:
-        """List and watch, until cancelled."""
+        """List and watch the objects until cancelled."""
         while True:
             if await self._list():
                 await self._watch()
 
     async def _list(self) -> bool:
-        """List all objects into the store; False after an error and its wait."""
+        """List all objects into the store, or back off and return False if the request fails."""
         try:
-            listed = await self._cluster.list(self._kind, **self._selected)
+            listed = await self._cluster.list(self._kind, **self._list_options)
         except ClusterError as error:
-            await self._wait(error)
+            await self._back_off(error)
             return False
         self._backoff_s = BACKOFF_S
         self._resource_version = listed.resource_version
@@ -105,29 +111,29 @@ class Reflector(Generic[T]):
         return True
 
     async def _watch(self) -> None:
-        """Watch, again and again; return when all objects must be listed again."""
+        """Run one watch after another, and return when all objects must be listed again."""
         failures = 0
         while failures < MAX_WATCH_FAILURES:
-            begin, begin_s = self._resource_version, self._clock.monotonic()
+            start_version, started_s = self._resource_version, self._clock.monotonic()
             error: ClusterError | None = None
             try:
                 await self._watch_once()
             except Expired:
                 expired = self._resource_version
                 _logger.info(
-                    "%s: resourceVersion %s expired: list again", self._kind.plural, expired
+                    "%s: resourceVersion %s expired, listing again", self._kind.plural, expired
                 )
                 return
             except ClusterError as caught:
                 error = caught
-            progress = self._resource_version != begin
+            progress = self._resource_version != start_version
             if progress:
                 failures = 0
                 self._backoff_s = BACKOFF_S
-            short = self._clock.monotonic() - begin_s < SHORT_WATCH_S
+            short = self._clock.monotonic() - started_s < SHORT_WATCH_S
             if error is not None or (short and not progress):
                 failures += 1
-                await self._wait(error)
+                await self._back_off(error)
 
     async def _watch_once(self) -> None:
         async with self._cluster.watch(
@@ -145,8 +151,8 @@ class Reflector(Generic[T]):
                         self._store.update(event.object)
                 self._resource_version = event.object.metadata.resource_version
 
-    async def _wait(self, error: ClusterError | None) -> None:
-        """Back off, with jitter, before the next request."""
+    async def _back_off(self, error: ClusterError | None) -> None:
+        """Sleep with exponential back-off and jitter before the next request."""
         wait_s = self._backoff_s * self._random.uniform(0.5, 1.0)
         if isinstance(error, Busy):
             wait_s = min(max(wait_s, error.retry_after_s), MAX_RETRY_AFTER_S)

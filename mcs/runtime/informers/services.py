@@ -1,4 +1,4 @@
-"""Service informer: which Services of a source select its proxies."""
+"""A Service informer, which finds the Services of a source cluster that select its proxies."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from mcs.runtime.informers.informer import Informer
 
 
 class Served(NamedTuple):
-    """A Service that selects pods."""
+    """The cached identity and spec of a Service that has a pod selector."""
 
     namespace: str
     name: str
@@ -23,42 +23,54 @@ class Served(NamedTuple):
 
 
 class ServiceInformer(Informer[Service, Served]):
-    """The Services that select pods; ``on_change`` gets each that changes."""
+    """A cache of the Services that have a pod selector, which calls `on_change` for each change."""
 
     def __init__(self, cluster: Cluster, clock: Clock, on_change: Callable[[Served], None]) -> None:
         def notify(before: Served | None, after: Served | None) -> None:
             if served := after or before:
                 on_change(served)
 
-        super().__init__(cluster, SERVICES, clock, keep=_served, on_change=notify)
+        super().__init__(cluster, SERVICES, clock, keep=_transform, on_change=notify)
 
     def selecting(self, pod: Pod) -> list[str]:
-        """The Services that send traffic to a pod once it is ready; none if no update waits."""
+        """Return the names of the Services that send traffic to a pod once it is ready.
+
+        The result is empty for pods that cannot be part of a rolling update.
+        """
         if not is_replaced(pod):
             return []
         labels = pod.metadata.labels or {}
         services = self.objects.get(pod.metadata.namespace, {}).items()
         return sorted(
             name
-            for name, each in services
-            if serves(each.spec, labels, peers=name == pod.spec.subdomain)
+            for name, cached in services
+            if serves(cached.spec, labels, peers=name == pod.spec.subdomain)
         )
 
     def selecting_any(
         self, namespace: str, pods: Sequence[Mapping[str, str]]
     ) -> Iterator[tuple[str, ServiceSpec]]:
-        """The Services that select one of these pods, ready or not; ``pods`` are their labels."""
-        having: defaultdict[tuple[str, str], list[Mapping[str, str]]] = defaultdict(list)
+        """Yield the name and spec of each Service that selects any of the pods, ready or not.
+
+        Args:
+            namespace: The namespace of the pods.
+            pods: The labels of each pod.
+        """
+        pods_by_label: defaultdict[tuple[str, str], list[Mapping[str, str]]] = defaultdict(list)
         for labels in pods:
             for item in labels.items():
-                having[item].append(labels)
-        for name, each in self.objects.get(namespace, {}).items():
-            selector = each.spec.selector or {}
-            fewest = min((having.get(item, ()) for item in selector.items()), key=len, default=())
-            if any(selects(selector, labels) for labels in fewest):
-                yield name, each.spec
+                pods_by_label[item].append(labels)
+        for name, cached in self.objects.get(namespace, {}).items():
+            selector = cached.spec.selector or {}
+            # A matching pod has every label of the selector, so it is enough to test the pods that
+            # have the rarest one.
+            candidates = min(
+                (pods_by_label.get(item, ()) for item in selector.items()), key=len, default=()
+            )
+            if any(selects(selector, labels) for labels in candidates):
+                yield name, cached.spec
 
 
-def _served(service: Service) -> Served | None:
+def _transform(service: Service) -> Served | None:
     meta, spec = service.metadata, portable(service.spec)
     return None if spec is None else Served(meta.namespace, meta.name, meta.uid, spec)

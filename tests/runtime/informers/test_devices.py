@@ -1,4 +1,4 @@
-"""Devices of nodes and pods, as kube-scheduler allocates them, in what the observer publishes."""
+"""Tests of how DRA devices appear in the observations of nodes and pods."""
 
 import pytest
 
@@ -12,7 +12,7 @@ GPU = "deviceclass.resource.kubernetes.io/gpu"
 
 
 async def publish_devices(cluster, *names, node="n1"):
-    """A driver offers devices of the class ``gpu`` on a node."""
+    """Publish devices of the class `gpu` on a node, as a DRA driver does."""
     await cluster.create(DEVICE_CLASSES, {"metadata": {"name": "gpu"}, "spec": {}})
     devices = [{"name": name} for name in names]
     spec = {"driver": "d", "pool": {"name": node}, "nodeName": node, "devices": devices}
@@ -20,7 +20,7 @@ async def publish_devices(cluster, *names, node="n1"):
 
 
 async def allocate(cluster, pod, *names, node="n1"):
-    """kube-scheduler gives devices to a pod."""
+    """Allocate devices to a pod, as kube-scheduler does."""
     results = [{"request": "r", "driver": "d", "pool": node, "device": name} for name in names]
     status = {
         "allocation": {"devices": {"results": results}},
@@ -30,7 +30,7 @@ async def allocate(cluster, pod, *names, node="n1"):
     await cluster.create(RESOURCE_CLAIMS, claim, namespace="default")
 
 
-async def test_nodes_have_their_devices_from_the_first_moment():
+async def test_the_first_observation_of_a_node_includes_its_devices():
     target = Target()
     await target.node("n1")
     await publish_devices(target.cluster, "a", "b")
@@ -41,7 +41,7 @@ async def test_nodes_have_their_devices_from_the_first_moment():
     assert node.allocatable == {"cpu": 940, GPU: 2, "pods": 110}
 
 
-async def test_devices_that_a_pod_has_are_not_free():
+async def test_devices_allocated_to_a_pod_are_not_free():
     target = Target()
     await target.node("n1")
     await publish_devices(target.cluster, "a", "b")
@@ -62,7 +62,7 @@ async def test_devices_that_a_pod_has_are_not_free():
     assert seen == [{"cpu": 200}, {"cpu": 200, GPU: 1}]
 
 
-async def test_a_device_that_its_driver_withdraws_is_neither_there_nor_used():
+async def test_a_device_removed_by_its_driver_counts_as_neither_capacity_nor_usage():
     target = Target()
     await target.node("n1")
     await publish_devices(target.cluster, "a", "b")
@@ -76,7 +76,7 @@ async def test_a_device_that_its_driver_withdraws_is_neither_there_nor_used():
         assert target.observer.summary().free[GPU] == 1
 
 
-async def test_a_delegate_has_devices_before_its_claim_was_read():
+async def test_a_delegate_uses_its_requested_devices_until_its_claim_is_read():
     target = Target()
     await target.node("n1")
     await publish_devices(target.cluster, "a", "b")
@@ -92,7 +92,7 @@ async def test_a_delegate_has_devices_before_its_claim_was_read():
     assert seen == [1, 2]
 
 
-async def test_a_driver_that_comes_later_is_noticed():
+async def test_a_driver_installed_after_startup_is_detected():
     target = Target()
     await target.node("n1")
     async with target.running():
@@ -108,7 +108,7 @@ async def test_a_driver_that_comes_later_is_noticed():
 
 
 @pytest.mark.parametrize("refusal", [NotFound("no such kind"), Forbidden("no right")])
-async def test_a_cluster_without_the_api_or_the_right_goes_on_as_before(refusal):
+async def test_the_observer_runs_without_the_dra_api_or_permission_to_read_it(refusal):
     target, refused = Target(), True
 
     async def answer(request):

@@ -45,7 +45,7 @@ def name_of(node):
     return node and (node.name if isinstance(node, NodeObserved) else node.metadata.name)
 
 
-async def test_real_and_virtual_nodes_are_kept_apart():
+async def test_real_and_virtual_nodes_are_cached_separately():
     bench = Bench()
     await bench.create("n1")
     await bench.create("mcs-c2", VIRTUAL)
@@ -79,7 +79,8 @@ async def test_a_full_list_removes_nodes_that_are_not_in_it():
         bench.changes.clear()
         bench.cluster.break_watches()
         await bench.cluster.delete(NODES, "a")
-        bench.cluster.compact()  # no watch can be resumed
+        # Compaction prevents the watch from resuming and forces a relist.
+        bench.cluster.compact()
         await eventually(lambda: "a" not in nodes.real)
 
     assert bench.changes == [("a", None)]
@@ -129,7 +130,7 @@ async def test_a_node_with_bad_quantities_is_ignored(caplog):
     assert "node n1 is ignored" in caplog.text
 
 
-async def test_devices_count_where_no_plugin_of_the_kubelet_has_them():
+async def test_dra_devices_are_added_unless_a_device_plugin_reports_the_resource():
     bench = Bench()
     for name, amount in ("old", 4), ("new", 0):
         status = {"allocatable": {"nvidia.com/gpu": str(amount)}}

@@ -72,7 +72,7 @@ class Bench:
         await self.cluster.patch(PODS, name, {"metadata": {"labels": labels}}, namespace="default")
 
 
-async def test_each_role_has_its_table():
+async def test_pods_are_cached_in_a_separate_table_for_each_role():
     bench = Bench()
     bench.virtual.add("mcs-c3")
     proxy = await bench.create(proxy_manifest("proxy"))
@@ -86,7 +86,7 @@ async def test_each_role_has_its_table():
         assert list(pods.others) == [other.metadata.uid]
 
 
-async def test_only_the_usage_of_other_pods_is_stored():
+async def test_only_the_resource_usage_of_ordinary_pods_is_cached():
     bench = Bench()
     other = await bench.create(pod_manifest("other", nodeName="n1"))
     await bench.create(pod_manifest("unbound"))
@@ -108,7 +108,7 @@ async def test_only_the_usage_of_other_pods_is_stored():
     assert bench.changes == []
 
 
-async def test_pods_with_equal_requests_share_them():
+async def test_pods_with_equal_requests_share_one_dictionary():
     bench = Bench()
     for name in "ab":
         await bench.create(pod_manifest(name, nodeName="n1"))
@@ -117,7 +117,7 @@ async def test_pods_with_equal_requests_share_them():
         assert one.requests is two.requests
 
 
-async def test_another_pod_with_bad_quantities_is_ignored(caplog):
+async def test_an_ordinary_pod_with_invalid_quantities_is_ignored(caplog):
     bench = Bench()
     pod = await bench.create(pod_manifest("a", nodeName="n1"))
     bad = msgspec.convert(
@@ -171,7 +171,7 @@ async def test_a_relist_calls_handlers_for_every_pod_and_every_deletion():
         assert len(pods.proxies) == 1
 
 
-async def test_a_pod_created_again_with_the_same_name_is_another_pod():
+async def test_a_pod_recreated_with_the_same_name_is_treated_as_a_new_pod():
     bench = Bench()
     first = await bench.create(proxy_manifest("a"))
     async with bench.running() as pods:
@@ -209,7 +209,7 @@ async def test_a_pod_with_copied_labels_does_not_replace_the_delegate(caplog):
         await bench.delete("b-copied-for-debugging")
         await eventually(lambda: not pods.others)
         assert pods.delegates["proxy.1"].metadata.name == "a"
-    assert "are a copy of those of pod" in caplog.text
+    assert "duplicate those of pod" in caplog.text
 
 
 async def test_pods_are_reclassified_when_a_virtual_node_appears_or_goes():

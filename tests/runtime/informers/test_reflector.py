@@ -15,7 +15,7 @@ from tools.polling import eventually
 
 
 class QuickClock:
-    """Sleeps by yielding; records the seconds."""
+    """A clock that records each sleep and only yields to other tasks."""
 
     def __init__(self):
         self.waits = []
@@ -33,7 +33,7 @@ class QuickClock:
         await asyncio.sleep(0)
 
 
-class Picture:
+class RecordingStore:
     """A store that counts full lists."""
 
     def __init__(self):
@@ -63,9 +63,9 @@ class World:
     def __init__(self, **options):
         self.clock = QuickClock()
         self.cluster = MemoryCluster("c", self.clock)
-        self.picture = Picture()
+        self.store = RecordingStore()
         options |= {"namespace": "default"}
-        self.reflector = Reflector(self.cluster, LEASES, self.clock, self.picture, **options)
+        self.reflector = Reflector(self.cluster, LEASES, self.clock, self.store, **options)
 
     async def create(self, name):
         await self.cluster.create(LEASES, {"metadata": {"name": name}}, namespace="default")
@@ -94,14 +94,14 @@ async def test_a_full_list_comes_before_changes():
     await world.create("a")
     assert not world.reflector.synced.is_set()
     async with world.running():
-        await world.picture.shows("a")
+        await world.store.shows("a")
         assert world.reflector.synced.is_set()
         await world.create("b")
         await world.delete("a")
-        await world.picture.shows("b")
+        await world.store.shows("b")
 
-    assert world.picture.changes == [("change", "b"), ("remove", "a")]
-    assert world.picture.lists == 1
+    assert world.store.changes == [("change", "b"), ("remove", "a")]
+    assert world.store.lists == 1
 
 
 async def test_an_ended_watch_is_resumed_at_its_position():
@@ -110,9 +110,9 @@ async def test_an_ended_watch_is_resumed_at_its_position():
         await watching(world)
         world.cluster.end_watches()
         await world.create("a")
-        await world.picture.shows("a")
+        await world.store.shows("a")
 
-    assert world.picture.lists == 1
+    assert world.store.lists == 1
 
 
 async def test_a_broken_watch_loses_nothing():
@@ -120,12 +120,13 @@ async def test_a_broken_watch_loses_nothing():
     async with world.running():
         await watching(world)
         await world.create("a")
-        world.cluster.break_watches()  # with the event still on its way
+        # The event for "a" is still in transit when the watch breaks.
+        world.cluster.break_watches()
         await world.create("b")
-        await world.picture.shows("a", "b")
+        await world.store.shows("a", "b")
 
-    assert world.picture.changes == [("change", "a"), ("change", "b")]
-    assert world.picture.lists == 1
+    assert world.store.changes == [("change", "a"), ("change", "b")]
+    assert world.store.lists == 1
 
 
 async def test_an_expired_resource_version_causes_a_relist():
@@ -135,9 +136,9 @@ async def test_an_expired_resource_version_causes_a_relist():
         world.cluster.break_watches()
         await world.create("a")
         world.cluster.compact()
-        await world.picture.shows("a")
+        await world.store.shows("a")
 
-    assert world.picture.lists == 2
+    assert world.store.lists == 2
 
 
 async def test_a_bookmark_avoids_a_relist():
@@ -146,27 +147,29 @@ async def test_a_bookmark_avoids_a_relist():
         await watching(world)
         await world.cluster.create(LEASES, {"metadata": {"name": "x"}}, namespace="kube-system")
         world.cluster.bookmark()
-        await asyncio.sleep(0)  # it is taken
+        # Let the reflector receive the bookmark.
+        await asyncio.sleep(0)
         world.cluster.compact()
         world.cluster.end_watches()
         await world.create("a")
-        await world.picture.shows("a")
+        await world.store.shows("a")
 
-    assert world.picture.lists == 1
+    assert world.store.lists == 1
 
 
 async def test_a_restarted_server_is_watched_again():
     world = World()
     await world.create("a")
     async with world.running():
-        await world.picture.shows("a")
+        await world.store.shows("a")
         world.cluster.stop()
-        for _ in range(50):  # every attempt fails
+        # Let the reflector retry several times while the server is down.
+        for _ in range(50):
             await asyncio.sleep(0)
         world.cluster.start()
         await world.delete("a")
         await world.create("b")
-        await world.picture.shows("b")
+        await world.store.shows("b")
 
 
 async def test_changes_during_a_list_are_not_lost():
@@ -180,11 +183,12 @@ async def test_changes_during_a_list_are_not_lost():
 
     world.cluster.after = race
     async with world.running():
-        await world.picture.shows("during-0")
+        await world.store.shows("during-0")
         world.cluster.break_watches()
         await world.create("later")
-        world.cluster.compact()  # no watch can be resumed
-        await world.picture.shows("during-0", "later", "during-1")
+        # Compaction prevents the watch from resuming and forces a relist.
+        world.cluster.compact()
+        await world.store.shows("during-0", "later", "during-1")
 
 
 @pytest.mark.parametrize(
@@ -211,7 +215,7 @@ async def test_the_back_off_grows_to_a_maximum_and_is_reset_by_success(error, ca
         await watching(world)
         world.cluster.break_watches()
         await world.create("a")
-        await world.picture.shows("a")
+        await world.store.shows("a")
         assert world.clock.waits[12] <= 0.1
     assert "retrying in" in caplog.text
 
@@ -235,31 +239,31 @@ async def test_a_watch_that_never_opens_causes_a_relist():
     world = World()
 
     async def fail(request):
-        if request.verb == "watch" and world.picture.lists < 3:
+        if request.verb == "watch" and world.store.lists < 3:
             raise Unreachable("no watches today")
 
     world.cluster.before = fail
     async with world.running():
-        await eventually(lambda: world.picture.lists == 3, interval_s=0)
+        await eventually(lambda: world.store.lists == 3, interval_s=0)
         await world.create("a")
-        await world.picture.shows("a")
+        await world.store.shows("a")
 
 
-async def test_watches_that_end_at_once_are_opened_again_with_delays():
+async def test_watches_that_end_immediately_are_reopened_with_back_off():
     world = World()
 
     async def end(request):
-        if request.verb == "watch" and world.picture.lists < 2:
+        if request.verb == "watch" and world.store.lists < 2:
             asyncio.get_running_loop().call_soon(world.cluster.end_watches)
 
     world.cluster.after = end
     async with world.running():
-        await eventually(lambda: world.picture.lists == 2, interval_s=0)
+        await eventually(lambda: world.store.lists == 2, interval_s=0)
 
     assert len(world.clock.waits) >= 3
 
 
-async def test_random_faults_end_in_a_correct_store():
+async def test_the_store_converges_after_random_faults():
     for seed in range(20):
         world, random = World(), Random(seed)
         accidents = [
@@ -289,15 +293,15 @@ async def test_random_faults_end_in_a_correct_store():
                     pass
             world.cluster.start()
             listed = await world.cluster.list(LEASES, namespace="default")
-            await world.picture.shows(*(item.metadata.name for item in listed.items))
+            await world.store.shows(*(item.metadata.name for item in listed.items))
 
 
-async def test_existing_objects_are_not_listed_if_only_new_ones_matter():
+async def test_only_new_skips_existing_objects():
     world = World(only_new=True)
     await world.create("old")
     async with world.running():
         await watching(world)
         await world.create("new")
-        await world.picture.shows("new")
+        await world.store.shows("new")
 
-    assert world.picture.changes == [("change", "new")]
+    assert world.store.changes == [("change", "new")]
