@@ -1,3 +1,1 @@
-"""Reading the log: stream consumers, loss detection, the common order of both streams, and the
-projections that several services share.
-"""
+"""Reading the log: consumers, loss detection, stream merging and shared projections."""

@@ -1,12 +1,16 @@
-"""Loss detection: an event log that is compared with what this process knows of it.
+"""Loss detection: an event log wrapper that checks the log against messages it has seen.
 
-Servers that do not sync each write may come back with less than they had acknowledged, and another
-log may answer under the same address. To an agent, either looks like decisions to delete what runs
-in its cluster; a scheduler would decide everything anew. So both compare both streams with the last
-message that they know of each: when they start, every few seconds, and before the first append
-after the connection broke or an append got no answer (ADR 0019). Known is what this process has
-read or was acknowledged; an agent keeps it in its Lease for the next one. An agent may read only
-what concerns its cluster, and detects the loss of such messages only; schedulers see the rest.
+A NATS server that does not sync every write can restart with fewer messages than it acknowledged.
+A different log can also appear at the same address. To an agent, both cases look like decisions to
+delete the pods in its cluster. A scheduler would decide everything again.
+
+So schedulers and agents remember the last message of each stream that they have read or appended,
+and check that the stream still contains it. They check at startup, every few seconds, and before
+the first append after a disconnect or after an append without a response (ADR 0019). An agent
+saves these positions in its Lease for its successor.
+
+An agent may read only the messages about its own cluster, so it detects only their loss.
+Schedulers detect the rest.
 """
 
 from __future__ import annotations
@@ -23,15 +27,26 @@ from mcs.events.frames import digest
 from mcs.log.cross_checks import check_based_on
 from mcs.ports import Clock, EventLog, Reader, Stored, Stream, StreamInfo
 
-RESTART_S: Final = 0.5  # no server ends and is there again in less
-SECOND_LOOK_S: Final = 0.5  # a server that has just begun to lead may not know all
-_IN_ORDER: Final = (Stream.DECISIONS, Stream.OBSERVATIONS)  # decisions name observations
+# A NATS server cannot restart faster than this.
+RESTART_S: Final = 0.5
+# The delay before a failed check is repeated. A newly elected stream leader may still be catching
+# up.
+SECOND_LOOK_S: Final = 0.5
+# Decisions refer to observations. Reading the end of DECISIONS first guarantees that an intact
+# OBSERVATIONS stream contains everything they refer to.
+_CHECK_ORDER: Final = (Stream.DECISIONS, Stream.OBSERVATIONS)
 _logger = logging.getLogger(__name__)
 
 
 class KnownLog(msgspec.Struct, frozen=True):
-    """A stream's identity, and the last message known in it: its sequence, digest, time and
-    subject. An empty digest and a time of 0 are not known.
+    """The identity of a stream, and a fingerprint of the last message that was seen in it.
+
+    Attributes:
+        identity: The random id of the stream.
+        position: The sequence of the message.
+        digest: The digest of the message, or an empty string if it is unknown.
+        time_ns: The timestamp of the message, or 0 if it is unknown.
+        subject: The subject of the message.
     """
 
     identity: str
@@ -41,7 +56,7 @@ class KnownLog(msgspec.Struct, frozen=True):
     subject: str = ""
 
     def fits(self, stored: Stored | None) -> bool:
-        """Whether ``stored``, found at this position, is the message that is known."""
+        """Return whether `stored`, which was read at this position, matches the fingerprint."""
         if stored is None:
             return not self.digest
         same = self.digest in {"", digest(stored.subject, stored.data)}
@@ -49,11 +64,15 @@ class KnownLog(msgspec.Struct, frozen=True):
 
 
 class CheckedLog:
-    """An ``EventLog`` over ``log`` that appends nothing to a log which lost messages.
+    """An `EventLog` wrapper that refuses to append to a log that has lost messages.
 
-    ``partial``: this process may read some subjects only. ``known`` is updated in place.
-    ``cross_check`` is awaited with each comparison and may raise ``LogLost``, too. ``reset`` is the
-    instruction for an operator who wants this process to accept another log.
+    Args:
+        log: The log to wrap.
+        clock: The clock for delays and intervals.
+        reset: The instruction for an operator who wants this process to accept a different log.
+        partial: Whether this process is permitted to read only some subjects.
+        known: The last message seen in each stream. The dictionary is updated in place.
+        cross_check: An additional test that runs with each check and may raise `LogLost`.
     """
 
     def __init__(
@@ -72,22 +91,26 @@ class CheckedLog:
         self._reset = f"if this log is the right one, {reset}"
         self._partial = partial
         self._cross_check = cross_check
-        self._noted: dict[Stream, tuple[int, float]] = {}  # ``disconnects`` then, and when
-        self._doubted: dict[Stream, list[KnownLog]] = {stream: [] for stream in Stream}
+        # For each stream, the disconnect count and the monotonic time when a message was last
+        # recorded.
+        self._recorded_at: dict[Stream, tuple[int, float]] = {}
+        # Older known messages that must still be verified, because a server may have restarted.
+        self._unverified: dict[Stream, list[KnownLog]] = {stream: [] for stream in Stream}
         self._checking = asyncio.Lock()
-        self._checked: int | None = None  # ``disconnects`` at the last comparison
+        # The disconnect count at the last successful check. None forces a new check.
+        self._checked: int | None = None
 
     @property
     def disconnects(self) -> int:
-        """See ``EventLog.disconnects``."""
+        """The number of times that the connection to the wrapped log has broken."""
         return self._log.disconnects
 
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """See ``EventLog.append``; the logs are compared first if a server may have restarted.
+        """Append messages, after checking for lost messages if a server may have restarted.
 
-        Raises: as ``EventLog.append``, and as ``check``.
+        This method raises the exceptions of both `EventLog.append` and `check`.
         """
         while self._checked != self._log.disconnects:
             await self.check()
@@ -96,96 +119,113 @@ class CheckedLog:
         except (Uncertain, Unavailable):
             self._checked = None
             raise
-        self._note(last, *messages[-1])
-        _logger.debug("appended %d to %s, up to %d", len(messages), messages[-1][0], last)
+        self._record(last, *messages[-1])
+        _logger.debug("appended %d messages to %s, up to %d", len(messages), messages[-1][0], last)
         return last
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> Reader:
-        """See ``EventLog.read``."""
+        """Open a reader that records the newest message it returns, for later checks."""
         reader = await self._log.read(stream, after=after, subject=subject)
-        return _NotingReader(reader, self._note_stored)
+        return _RecordingReader(reader, self._record_stored)
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """See ``EventLog.info``. Raises LogLost, too, if it is another stream than before."""
+        """Return a stream's sequence range and identity, after checking the identity.
+
+        Raises:
+            LogLost: The stream does not exist, or was replaced.
+            Unavailable: The log did not respond.
+        """
         info = await self._log.info(stream)
         if stream in self.known:
             self._check_identity(stream, info, self.known[stream])
         return info
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """See ``EventLog.get``."""
+        """Return the message at `sequence`, or None, and record it for later checks."""
         stored = await self._log.get(stream, sequence, subject)
         if stored is not None:
-            self._note_stored(stored)
+            self._record_stored(stored)
         return stored
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """See ``EventLog.last``."""
+        """Return the last message on `subject`, or None."""
         return await self._log.last(stream, subject)
 
     async def check(self) -> Mapping[Stream, StreamInfo]:
-        """Compare both streams with what is known of them; returns what they hold.
+        """Check that both streams still contain the messages seen earlier, and return their info.
 
         Raises:
-            LogLost: two comparisons found that acknowledged messages are missing, or that a stream
-                is another one.
-            Unavailable: the log does not answer.
+            LogLost: Two consecutive checks found that acknowledged messages are missing, or that a
+                stream was replaced.
+            Unavailable: The log did not respond.
         """
         async with self._checking:
             try:
-                return await self._compare()
+                return await self._check_once()
             except LogLost as error:
-                _logger.warning("%s; comparing once more", error)
+                _logger.warning("%s; repeating the check to confirm", error)
                 await self._clock.sleep(SECOND_LOOK_S)
-                return await self._compare()
+                return await self._check_once()
 
     async def try_check(self) -> bool:
-        """``check``, but for a log that does not answer: False then."""
+        """Run `check`, but return False instead of raising if the log does not respond."""
         try:
             await self.check()
         except Unavailable as error:
-            _logger.warning("the logs cannot be compared now: %s", error)
+            _logger.warning("cannot check the log for lost messages: %s", error)
             return False
         return True
 
     async def watch(self, every_s: float) -> None:
-        """Compare now and every ``every_s`` seconds, until cancelled. Raises LogLost."""
+        """Check the log immediately and then every `every_s` seconds, until cancelled.
+
+        Raises:
+            LogLost: The log lost messages or was replaced.
+        """
         while True:
             await self.try_check()
             await self._clock.sleep(every_s)
 
-    def _note_stored(self, stored: Stored) -> None:
+    def _record_stored(self, stored: Stored) -> None:
         known = self.known.get(Stream.of(stored.subject))
         if known is not None and stored.sequence >= known.position:
-            self._note(stored.sequence, stored.subject, stored.data, stored.time_ns)
+            self._record(stored.sequence, stored.subject, stored.data, stored.time_ns)
 
-    def _note(self, sequence: int, subject: str, data: bytes, time_ns: int = 0) -> None:
-        """Record a newer message as known. If a server may have restarted in between, the older one
-        is still compared once: the log may have lost it before the newer message was stored.
+    def _record(self, sequence: int, subject: str, data: bytes, time_ns: int = 0) -> None:
+        """Record a newer message as the last one seen in its stream.
+
+        If a server may have restarted since the previous message, that message is kept for one more
+        check. The log could have lost it before it stored the newer message.
         """
         stream = Stream.of(subject)
         known = self.known.get(stream)
         if known is None or (sequence, time_ns) <= (known.position, known.time_ns):
             return
         disconnects, now_s = self._log.disconnects, self._clock.monotonic()
-        disconnects_then, noted_s = self._noted.get(stream, (-1, 0.0))
-        if disconnects != disconnects_then or now_s - noted_s > RESTART_S:
-            self._doubted[stream].append(known)
-        self._noted[stream] = disconnects, now_s
-        mark = digest(subject, data)
-        self.known[stream] = KnownLog(known.identity, sequence, mark, time_ns, subject)
+        disconnects_then, recorded_s = self._recorded_at.get(stream, (-1, 0.0))
+        if disconnects != disconnects_then or now_s - recorded_s > RESTART_S:
+            self._unverified[stream].append(known)
+        self._recorded_at[stream] = disconnects, now_s
+        message_digest = digest(subject, data)
+        self.known[stream] = KnownLog(known.identity, sequence, message_digest, time_ns, subject)
 
-    async def _compare(self) -> Mapping[Stream, StreamInfo]:
+    async def _check_once(self) -> Mapping[Stream, StreamInfo]:
         disconnects = self._log.disconnects
-        # Copied first: what is noted from here on may be newer than what is compared.
-        known, doubted = dict(self.known), {each: list(self._doubted[each]) for each in Stream}
-        streams = {stream: await self._log.info(stream) for stream in _IN_ORDER}
+        # Take copies first. Messages that are recorded while this check awaits may be newer than
+        # the stream info below, and would look lost.
+        known, unverified = (
+            dict(self.known),
+            {each: list(self._unverified[each]) for each in Stream},
+        )
+        streams = {stream: await self._log.info(stream) for stream in _CHECK_ORDER}
         ends: dict[Stream, Stored | None] = {}
         for stream, info in streams.items():
-            for each in doubted[stream]:
-                await self._check(stream, info, each)
-                self._doubted[stream].remove(each)  # at once: the log may falter before the last
-            ends[stream] = await self._check(
+            for older in unverified[stream]:
+                await self._verify_message(stream, info, older)
+                # Remove each one immediately, so that progress is kept if the log becomes
+                # unavailable during this loop.
+                self._unverified[stream].remove(older)
+            ends[stream] = await self._verify_message(
                 stream, info, known.get(stream, KnownLog(info.identity))
             )
             if not self._partial:
@@ -194,7 +234,8 @@ class CheckedLog:
         await check_based_on(self._log, ends[Stream.DECISIONS], observed)
         if self._cross_check is not None:
             await self._cross_check()
-        # Only now: where one stream is damaged, what the other one grew by is not kept.
+        # Advance the known positions only after all checks have passed. If one stream is damaged,
+        # new messages in the other stream must not be trusted.
         for stream, info in streams.items():
             self.known.setdefault(stream, KnownLog(info.identity))
             if (end := ends[stream]) is not None:
@@ -203,60 +244,62 @@ class CheckedLog:
         return streams
 
     def _replace_known(self, stream: Stream, end: Stored) -> None:
-        """Record what was compared; the older message need not be compared again."""
+        """Advance to a message that was just checked, without keeping the older one."""
         known = self.known[stream]
         if end.sequence >= known.position:
-            mark = digest(end.subject, end.data)
+            message_digest = digest(end.subject, end.data)
             self.known[stream] = KnownLog(
-                known.identity, end.sequence, mark, end.time_ns, end.subject
+                known.identity, end.sequence, message_digest, end.time_ns, end.subject
             )
 
-    async def _check(self, stream: Stream, info: StreamInfo, known: KnownLog) -> Stored | None:
-        """Check that a known message is there, and return it; None if it was trimmed."""
+    async def _verify_message(
+        self, stream: Stream, info: StreamInfo, known: KnownLog
+    ) -> Stored | None:
+        """Check that a known message is still stored, and return it, or None if it was trimmed."""
         self._check_identity(stream, info, known)
         if info.last < known.position:
             raise LogLost(
-                f"{stream} ends at {info.last}, but {known.position} was known: the log lost "
-                f"acknowledged {stream.lower()}; {REMEDY}"
+                f"{stream} ends at {info.last}, but message {known.position} was seen earlier: "
+                f"the log lost acknowledged {stream.lower()}; {REMEDY}"
             )
         if known.position < max(info.first, 1):
             return None
         subject = known.subject if self._partial else ""
-        found = await self._log.get(stream, known.position, subject)
-        if not known.fits(found):
+        stored = await self._log.get(stream, known.position, subject)
+        if not known.fits(stored):
             raise LogLost(
-                f"{stream} {known.position} is not the message that was known there: the log "
-                f"lost acknowledged {stream.lower()} and grew again; {REMEDY}"
+                f"{stream} {known.position} differs from the message that was seen there earlier: "
+                f"the log lost acknowledged {stream.lower()} and reused their sequences; {REMEDY}"
             )
-        return found
+        return stored
 
     def _check_identity(self, stream: Stream, info: StreamInfo, known: KnownLog) -> None:
         if info.identity != known.identity:
             raise LogLost(
-                f"{stream} is another stream ({info.identity}) than before ({known.identity}); "
-                f"{self._reset}"
+                f"{stream} was replaced by a different stream (identity {info.identity}, "
+                f"expected {known.identity}); {self._reset}"
             )
 
 
-class _NotingReader:
-    """A reader of which each newest message is noted."""
+class _RecordingReader:
+    """A `Reader` wrapper that passes the last message of each batch to a callback."""
 
-    def __init__(self, reader: Reader, note: Callable[[Stored], None]) -> None:
+    def __init__(self, reader: Reader, record: Callable[[Stored], None]) -> None:
         self._reader = reader
-        self._note = note
+        self._record = record
 
     @property
     def position(self) -> int:
-        """See ``mcs.ports.Reader.position``."""
+        """The sequence up to which `next` has returned every matching message."""
         return self._reader.position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """See ``Reader.next``."""
-        found = await self._reader.next(limit=limit, timeout_s=timeout_s)
-        if found:
-            self._note(found[-1])
-        return found
+        """Return the next messages, and record the last one."""
+        messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
+        if messages:
+            self._record(messages[-1])
+        return messages
 
     async def close(self) -> None:
-        """See ``Reader.close``."""
+        """Close the wrapped reader."""
         await self._reader.close()

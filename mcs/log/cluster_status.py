@@ -1,8 +1,8 @@
-"""Which clusters are lost or removed, and which schema agents may write: the decisions for all
-clusters (``mcs.dec._._``), folded.
+"""A projection of the federation-wide decisions (`mcs.dec._._`), for agents.
 
-Wait for ``caught_up`` before acting on it: in half a history a cluster is lost that came back long
-ago. Subscribers are called for each change.
+It tracks which clusters are lost or removed, and which event schema agents may write. Wait for
+`caught_up` before acting on it. While the history is only partly folded, a cluster can appear lost
+although it recovered long ago.
 """
 
 from __future__ import annotations
@@ -29,16 +29,21 @@ from mcs.log.consumer import StreamConsumer
 from mcs.log.ranges import read_range
 from mcs.ports import EventLog, Stored, Stream
 
-_CYCLE_MOST: Final = 1000  # frames; an atomic batch holds no more
+# A cycle is appended as one atomic batch, which holds at most this many frames.
+_MAX_CYCLE_FRAMES: Final = 1000
 _logger = logging.getLogger(__name__)
 
 Listener = Callable[[str], None]
-"""Called with the name of a cluster whose status changed. It must not block."""
+"""A callback that receives the name of a cluster whose status changed. It must not block."""
 
 
 class Removal(Part, frozen=True, kw_only=True):
-    """A cluster was removed by decision ``sequence``, which had read observations up to
-    ``based_on``: a join after that is a new life.
+    """The log position at which a cluster was removed from the federation.
+
+    Attributes:
+        sequence: The sequence of the decision that removed the cluster.
+        based_on: The last observation that the decision was based on. A later join starts a new
+            membership.
     """
 
     sequence: int
@@ -46,9 +51,13 @@ class Removal(Part, frozen=True, kw_only=True):
 
 
 class ClusterStatus:
-    """``lost``: clusters that are lost now. ``removed``: the newest removal of each cluster.
-    ``schema``: the newest one that agents may write; 0 before any scheduler was active.
-    ``known``: the clusters as the last compaction of the log found them.
+    """A live view of the lost and removed clusters, and of the active event schema.
+
+    Attributes:
+        lost: The clusters that are currently lost.
+        removed: The most recent removal of each cluster.
+        schema: The newest schema that agents may write, or 0 if no scheduler has been active.
+        known: The clusters that the last compaction of the log recorded.
     """
 
     def __init__(self, log: EventLog) -> None:
@@ -62,50 +71,59 @@ class ClusterStatus:
 
     @property
     def caught_up(self) -> asyncio.Event:
-        """Set once all that the log held at the beginning was folded."""
+        """An event that is set once all decisions that existed at startup have been folded."""
         return self._consumer.caught_up
 
     @property
     def last(self) -> LogPosition:
-        """The last decision read."""
+        """The position of the last decision that was read."""
         return self._consumer.last
 
     @property
     def newest_based_on(self) -> int:
-        """The last observation that the scheduler had read at its newest global decision."""
+        """The last observation that the newest federation-wide decision was based on."""
         return self._consumer.newest_based_on
 
     def subscribe(self, listener: Listener) -> None:
-        """Call ``listener`` for every change from now on."""
+        """Call `listener` for every future change of a cluster's status."""
         self._listeners.append(listener)
 
     def subscribe_schema(self, set_schema: Callable[[int], None]) -> None:
-        """Call ``set_schema`` with the active schema, and with each that is activated, at most with
-        this version's. Call this after ``caught_up``.
+        """Call `set_schema` with the active schema now, and again whenever one is activated.
+
+        The value is capped at the newest schema that this version supports. Call this method after
+        `caught_up` is set.
         """
         self._set_schema = set_schema
         self._apply_schema()
 
     async def run(self) -> None:
-        """Read and fold, until cancelled. Raises LogLost, as ``StreamConsumer.run``."""
+        """Read and fold the federation-wide decisions until cancelled.
+
+        Raises:
+            LogLost: The log lost or changed decisions.
+        """
         await self._consumer.run(self._fold)
 
     def _apply_schema(self) -> None:
-        """Write an older schema if the active scheduler was not upgraded yet."""
+        """Pass on the schema to write, which is an older one if the scheduler is not upgraded."""
         if not self.schema:
             return
         if self.schema < SCHEMA:
             _logger.warning(
-                "the active scheduler knows events of schema %d, this agent those of schema %d: "
-                "it leaves out what is new; upgrade the schedulers",
+                "the active scheduler supports event schema %d, but this agent supports schema %d, "
+                "so the agent omits newer events and fields; upgrade the schedulers",
                 self.schema,
                 SCHEMA,
             )
         if self._set_schema is not None:
             self._set_schema(min(self.schema, SCHEMA))
 
-    def _restate(self, sequence: int, based_on: int, event: CompactionStarted) -> None:
-        """Fold what was decided before the log begins; if that was read, it changes nothing."""
+    def _fold_compaction(self, sequence: int, based_on: int, event: CompactionStarted) -> None:
+        """Fold a compaction's summary of earlier decisions, which may have been trimmed.
+
+        If those decisions were read, the summary does not change any cluster's status.
+        """
         self.schema = event.schema
         self.known = {cluster.name: cluster for cluster in event.clusters}
         self.lost = {name for name, cluster in self.known.items() if cluster.lost}
@@ -131,20 +149,26 @@ class ClusterStatus:
                         self._apply_schema()
                     continue
                 case CompactionStarted():
-                    self._restate(stored.sequence, frame.based_on, event)
+                    self._fold_compaction(stored.sequence, frame.based_on, event)
                     continue
                 case _:
-                    continue  # claims, marks
+                    # Scheduler claims and heartbeats do not affect any cluster.
+                    continue
             for listener in self._listeners:
                 listener(event.cluster)
 
 
 async def first_compaction(log: EventLog) -> CompactionStarted | None:
-    """The compaction with which a trimmed log begins. Raises LogLost, Unavailable."""
+    """Return the compaction at the start of a trimmed log, or None if the log is untrimmed.
+
+    Raises:
+        LogLost: The log lost messages.
+        Unavailable: The log did not respond.
+    """
     info, subject = await log.info(Stream.DECISIONS), subjects.GLOBAL_DECISIONS
     if info.first <= 1:
         return None
-    upto = min(info.last, info.first + _CYCLE_MOST)
+    upto = min(info.last, info.first + _MAX_CYCLE_FRAMES)
     decisions = read_range(log, Stream.DECISIONS, after=info.first - 1, upto=upto, subject=subject)
     async with aclosing(decisions):
         async for stored in decisions:

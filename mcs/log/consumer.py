@@ -1,9 +1,9 @@
-"""Reads one stream through one subject filter and hands each frame to a synchronous handler.
+"""A consumer that reads one subject filter of a stream and passes each frame to a handler.
 
-A frame that cannot be read is skipped and counted. On OBSERVATIONS a writer that got no answer
-sends a frame again; duplicates, and frames of an epoch that is over, are skipped too. On DECISIONS
-each frame names the one before it on its subject: ``SubjectChains`` skips what does not belong, and
-finds what is missing.
+Unreadable frames are skipped and counted. In OBSERVATIONS, a writer resends a frame if its append
+got no response, so the consumer also skips duplicates and frames of an earlier epoch. In DECISIONS,
+each frame refers to its predecessor on the same subject. `SubjectChains` uses these references to
+skip foreign frames and to detect missing ones.
 """
 
 from __future__ import annotations
@@ -24,9 +24,13 @@ from mcs.runtime.counters import COUNTERS
 
 F = TypeVar("F", bound=ObservationFrame | DecisionFrame)
 
-READ_LIMIT: Final = 64  # frames between two turns of the event loop: some 10 ms of decoding
-LOOK_AGAIN_S: Final = 0.1  # while catching up: the last frames may be on other subjects
-MAX_UNKNOWN_TAGS: Final = 64  # series of the metric for skipped frames, as in the scheduler
+# The number of frames handled before yielding to the event loop. Decoding them takes about 10 ms.
+READ_LIMIT: Final = 64
+# The poll interval while catching up. The stream's last frames may be on other subjects, so the
+# reader's position can advance without any message arriving.
+POLL_INTERVAL_S: Final = 0.1
+# The maximum number of metric series for unreadable events, which is the same in the scheduler.
+MAX_UNKNOWN_TAGS: Final = 64
 _UNREADABLE_EVENT: Final = "unreadable event"
 
 _Decode = Callable[[str, bytes], tuple[F, tuple[Unknown, ...]]]
@@ -36,7 +40,7 @@ _logger = logging.getLogger(__name__)
 def _unreadable_event_reason(event: Unknown) -> str:
     """Return the metric label for an event that cannot be read.
 
-    The writer chooses the event's tag, so only the first tags get a series of their own.
+    The writer chooses the event's tag, so only the first few tags get their own series.
     """
     reason = f"{_UNREADABLE_EVENT} {event.named}"
     if ("frames_skipped", reason) in COUNTERS:
@@ -46,12 +50,19 @@ def _unreadable_event_reason(event: Unknown) -> str:
 
 
 class StreamConsumer(Generic[F]):
-    """Consumes ``subject`` (wildcards allowed) of ``stream`` from the message after ``after``; 0 is
-    the stream's first message, which need not have sequence 1.
+    """A consumer of the frames in `stream` that match `subject`, starting after sequence `after`.
 
-    ``position``: sequence of the last frame handled; ``last``: the same with its digest (DECISIONS
-    only). ``skipped`` counts frames and events that could not be read, ``gaps`` missing frames.
-    ``caught_up`` is set once everything was handled that the subject held when ``run`` began.
+    The subject may contain wildcards. With `after=0`, reading starts at the oldest stored message.
+
+    Attributes:
+        position: The sequence of the last frame that was handled.
+        last: The same position with the frame's digest. It is only set for DECISIONS.
+        skipped: The number of frames and events that were skipped as invalid.
+        gaps: The number of gaps that were found in frame numbers.
+        caught_up: Set once all frames that existed at the start of `run` have been handled.
+        floor: The first sequence that the consumer reads.
+        based_on: The `based_on` of the first decision that was handled.
+        newest_based_on: The `based_on` of the last decision that was handled.
     """
 
     @overload
@@ -83,40 +94,48 @@ class StreamConsumer(Generic[F]):
         self.caught_up = asyncio.Event()
         self._log = log
         decode = codec.decode_decision if stream is Stream.DECISIONS else codec.decode_observation
-        # The overloads define the type of frames in each stream.
+        # The overloads above guarantee that `F` is the frame type of this stream.
         self._decode: _Decode[F] = cast("_Decode[F]", decode)
-        self.floor = 0  # frames before this sequence are not read
-        self.based_on: int | None = None  # of the first decision handled
-        self.newest_based_on = 0  # of the last decision handled
+        self.floor = 0
+        self.based_on: int | None = None
+        self.newest_based_on = 0
         self._chains = SubjectChains()
-        self._numbers: dict[str, tuple[int, int]] = {}  # epoch and number, by subject
-        self._beyond: dict[str, tuple[int, str]] = {}  # number and digest of a frame after a gap
-        self._moved = asyncio.Event()  # set, and made anew, when ``position`` moves
+        # The epoch and number of the last accepted frame, by subject.
+        self._numbers: dict[str, tuple[int, int]] = {}
+        # The number and digest of an unconfirmed frame after a gap, by subject.
+        self._unconfirmed: dict[str, tuple[int, str]] = {}
+        # This event is set and then replaced whenever `position` advances.
+        self._moved = asyncio.Event()
 
     async def reached(self, sequence: int) -> None:
-        """Wait until the frame with that sequence, or a later one, was handled."""
+        """Wait until the frame with this sequence, or a later frame, has been handled."""
         while self.position < sequence:
             await self._moved.wait()
 
     async def run(self, handler: Callable[[Stored, F], None]) -> None:
-        """Call ``handler`` with each frame, until cancelled. The position moves after it returned.
+        """Call `handler` with each frame until cancelled.
+
+        The handler is synchronous, and `position` advances after it returns.
 
         Raises:
-            LogLost: the stream ends before the position, or its chain is broken.
-            Unavailable: the log did not answer at the start, or was trimmed while it was read.
+            LogLost: The stream ends before `position`, or a chain of decisions is broken.
+            Unavailable: The log did not respond at startup, or was trimmed while being read.
         """
         info = await self._log.info(self.stream)
         if info.last < self.position:
-            raise LogLost(f"{self.stream} ends at {info.last}, but {self.position} was read before")
+            raise LogLost(
+                f"{self.stream} ends at {info.last}, but message {self.position} was read earlier"
+            )
         self.floor = max(info.first, self.position + 1)
-        after = self.position or max(info.first - 1, 0)  # from the beginning is from the head
+        # Position 0 means the oldest stored message, whose sequence is above 1 after a trim.
+        after = self.position or max(info.first - 1, 0)
         reader = await self._log.read(self.stream, after=after, subject=self.subject)
         try:
             try:
                 await self._catch_up(reader, handler, info.last)
             except LogLost as error:
                 if (await self._log.info(self.stream)).first > max(self.position, after) + 1:
-                    raise Unavailable(f"{self.stream} was trimmed while it was read") from error
+                    raise Unavailable(f"{self.stream} was trimmed while being read") from error
                 raise
             self._handle_decisions(self._chains.settle(), handler)
             self.caught_up.set()
@@ -129,19 +148,20 @@ class StreamConsumer(Generic[F]):
     async def _catch_up(
         self, reader: Reader, handler: Callable[[Stored, F], None], goal: int
     ) -> None:
-        """Handle everything up to ``goal``, the end of the stream at its leader: any other server
-        may not have the newest decisions yet, on which it depends what may run here.
+        """Handle all frames up to `goal`, the end of the stream according to its leader.
+
+        A replica may lack the newest decisions, which determine what may run in this cluster.
         """
         while max(self.position, reader.position) < goal:
-            self._handle(await reader.next(limit=READ_LIMIT, timeout_s=LOOK_AGAIN_S), handler)
+            self._handle(await reader.next(limit=READ_LIMIT, timeout_s=POLL_INTERVAL_S), handler)
             await asyncio.sleep(0)
 
     def _handle(self, messages: list[Stored], handler: Callable[[Stored, F], None]) -> None:
         for stored in messages:
             frame = self._decode_frame(stored)
             if self.stream is Stream.DECISIONS:
-                self._follow(stored, frame, handler)
-            elif frame is not None and not self._is_old(stored, frame):
+                self._follow_chain(stored, frame, handler)
+            elif frame is not None and not self._should_skip(stored, frame):
                 handler(stored, frame)
             self.position = stored.sequence
         self._moved.set()
@@ -157,40 +177,47 @@ class StreamConsumer(Generic[F]):
             self._skip(stored, _unreadable_event_reason(event), event.error)
         return frame
 
-    def _is_old(self, stored: Stored, frame: ObservationFrame | DecisionFrame) -> bool:
-        """Whether an observation was handled before. Joins, operators' commands and ticks have no
-        epoch: they always count.
+    def _should_skip(self, stored: Stored, frame: ObservationFrame | DecisionFrame) -> bool:
+        """Return whether an observation frame is a duplicate, is outdated or has an invalid epoch.
+
+        Joins, operator commands and ticks have no epoch and are never skipped.
         """
         if isinstance(frame, DecisionFrame) or frame.epoch == 0:
             return False
+        # An epoch is the sequence of the agent's join, so a valid epoch cannot be in the future.
         if frame.epoch > stored.sequence:
+            # The reason is a metric label and must keep its spelling.
             self._skip(stored, "frame of a later epoch", f"epoch {frame.epoch} has not begun")
             return True
-        now = frame.epoch, frame.number
+        current = frame.epoch, frame.number
         epoch, number = self._numbers.get(stored.subject, (0, 0))
-        if now <= (epoch, number):
-            _logger.debug("skipped %s %s: stored twice, or late", self.stream, stored.sequence)
+        if current <= (epoch, number):
+            _logger.debug(
+                "skipped %s %s: duplicate or outdated frame", self.stream, stored.sequence
+            )
             return True
         if epoch == frame.epoch and frame.number > number + 1:
-            return self._after_gap(stored, frame, number)
-        self._numbers[stored.subject] = now
+            return self._is_duplicate_after_gap(stored, frame, number)
+        self._numbers[stored.subject] = current
         return False
 
-    def _after_gap(self, stored: Stored, frame: ObservationFrame, number: int) -> bool:
-        """Whether a frame that does not follow ``number`` was handled before. If not, it counts;
-        but later frames are counted from it only if it begins a resync, or the next one names it:
-        else one wrong number would make all later frames look old.
+    def _is_duplicate_after_gap(self, stored: Stored, frame: ObservationFrame, number: int) -> bool:
+        """Report a gap after frame `number`, and return whether the frame after it is a duplicate.
+
+        The frame after a gap is handled, but its number is trusted only if the frame starts a
+        resync or the next frame refers to it. Otherwise, a single number that is too high would
+        make all later frames look outdated.
         """
-        subject, mark = stored.subject, digest(stored.subject, stored.data)
-        before = self._beyond.get(subject)
-        if before == (frame.number, mark):
+        subject, frame_digest = stored.subject, digest(stored.subject, stored.data)
+        before = self._unconfirmed.get(subject)
+        if before == (frame.number, frame_digest):
             return True
         resync = bool(frame.events) and isinstance(frame.events[0], ResyncStarted)
         if resync or before == (frame.number - 1, frame.previous):
             self._numbers[subject] = frame.epoch, frame.number
-            self._beyond.pop(subject, None)
+            self._unconfirmed.pop(subject, None)
         else:
-            self._beyond[subject] = frame.number, mark
+            self._unconfirmed[subject] = frame.number, frame_digest
         if before != (frame.number - 1, frame.previous):
             self.gaps += 1
             first, last = number + 1, frame.number - 1
@@ -198,25 +225,25 @@ class StreamConsumer(Generic[F]):
             _logger.error("%s: frames %d to %d are missing", subject, first, last)
         return False
 
-    def _follow(
+    def _follow_chain(
         self, stored: Stored, frame: F | None, handler: Callable[[Stored, F], None]
     ) -> None:
-        """Handle the decisions that are known to belong to the chain of this one's subject."""
+        """Add a decision to its subject's chain, and handle the frames that the chain accepts."""
         decision = frame if isinstance(frame, DecisionFrame) else None
-        found = self._chains.add(ReadDecision(stored, decision), floor=self.floor)
+        accepted = self._chains.add(ReadDecision(stored, decision), floor=self.floor)
         for foreign in self._chains.foreign:
-            self._skip(foreign, "foreign decision", "no scheduler wrote it")
+            self._skip(foreign, "foreign decision", "it was not written by a scheduler")
         self._chains.foreign.clear()
-        mark = digest(stored.subject, stored.data)
-        self.last = LogPosition(sequence=stored.sequence, digest=mark)
-        self._handle_decisions(found, handler)
+        frame_digest = digest(stored.subject, stored.data)
+        self.last = LogPosition(sequence=stored.sequence, digest=frame_digest)
+        self._handle_decisions(accepted, handler)
 
     def _handle_decisions(
-        self, found: list[ReadDecision], handler: Callable[[Stored, F], None]
+        self, accepted: list[ReadDecision], handler: Callable[[Stored, F], None]
     ) -> None:
-        if found and self.based_on is None and found[0].frame is not None:
-            self.based_on = found[0].frame.based_on
-        for stored, frame in found:
+        if accepted and self.based_on is None and accepted[0].frame is not None:
+            self.based_on = accepted[0].frame.based_on
+        for stored, frame in accepted:
             if frame is not None:
                 self.newest_based_on = frame.based_on
             handler(stored, cast("F", frame))

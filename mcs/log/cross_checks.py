@@ -1,8 +1,9 @@
-"""Loss detection by what the two streams name of each other.
+"""Loss detection based on the references between the two streams.
 
-A decision names the last observation that it was based on, and a tick of the clock the last
-decision. Where a named message is missing, the log lost acknowledged messages. Only schedulers
-write either; heartbeats of agents name decisions, too, but one member must not stop all others.
+A decision refers to the last observation that it was based on, and a clock tick refers to the last
+decision. If a referenced message is missing, the log has lost acknowledged messages. Only
+schedulers write these references. Agent heartbeats also refer to decisions, but they are not
+checked, because a single agent must not be able to stop the whole federation.
 """
 
 from __future__ import annotations
@@ -18,13 +19,19 @@ from mcs.ports import EventLog, Stored, Stream
 
 
 async def check_based_on(log: EventLog, decision: Stored | None, observed: int) -> None:
-    """Check that the observations that a decision was based on are there: OBSERVATIONS ends at
-    ``observed``. A foreign decision, which may claim anything, does not count: the one before it on
-    its subject is not the one that it names (ADR 0031).
+    """Check that the log contains the observations that a decision was based on.
+
+    A foreign decision is ignored, because it can claim anything. It is recognized by a wrong
+    reference to its predecessor on the same subject (ADR 0031).
+
+    Args:
+        log: The event log.
+        decision: The decision to check, or None if there is none.
+        observed: The last sequence of OBSERVATIONS.
 
     Raises:
-        LogLost: they are not.
-        Unavailable: the log does not answer.
+        LogLost: Observations are missing.
+        Unavailable: The log did not respond.
     """
     if decision is None:
         return
@@ -32,37 +39,48 @@ async def check_based_on(log: EventLog, decision: Stored | None, observed: int) 
         frame, _ = codec.decode_decision(decision.subject, decision.data)
     except BadFrame:
         return
-    named = frame.previous_on_subject
-    if frame.based_on <= observed or not named.sequence:
+    previous = frame.previous_on_subject
+    if frame.based_on <= observed or not previous.sequence:
         return
-    before = await log.get(Stream.DECISIONS, named.sequence, decision.subject)
-    if before is not None and digest(before.subject, before.data) == named.digest:
+    before = await log.get(Stream.DECISIONS, previous.sequence, decision.subject)
+    if before is not None and digest(before.subject, before.data) == previous.digest:
         raise LogLost(
             f"OBSERVATIONS ends at {observed}, but decision {decision.sequence} was based on "
-            f"{frame.based_on}: acknowledged observations are lost; {REMEDY}"
+            f"{frame.based_on}: the log lost acknowledged observations; {REMEDY}"
         )
 
 
-async def check_decision(log: EventLog, known: LogPosition, who: str) -> None:
-    """Check that a decision is in the log; ``who`` has read it. Raises LogLost, Unavailable."""
+async def check_decision(log: EventLog, known: LogPosition, evidence: str) -> None:
+    """Check that the decision at the position `known` is still in the log, unless it was trimmed.
+
+    Args:
+        log: The event log.
+        known: The sequence and digest of the decision.
+        evidence: The start of the error message, which says how the decision is known to exist.
+
+    Raises:
+        LogLost: The decision is missing or has different content.
+        Unavailable: The log did not respond.
+    """
     if known.sequence <= 0:
         return
     stored = await log.get(Stream.DECISIONS, known.sequence)
+    # A decision before the start of the stream was trimmed, not lost.
     if stored is None and known.sequence < (await log.info(Stream.DECISIONS)).first:
-        return  # it was trimmed
+        return
     if stored is None or digest(stored.subject, stored.data) != known.digest:
         raise LogLost(
-            f"{who} decision {known.sequence} ({known.digest}), which is not in DECISIONS: the "
-            f"log lost acknowledged decisions; {REMEDY}"
+            f"{evidence} decision {known.sequence} ({known.digest}), which is not in DECISIONS: "
+            f"the log lost acknowledged decisions; {REMEDY}"
         )
 
 
 async def check_ticks(log: EventLog) -> None:
-    """Check that the decision which the clock's last tick names is in the log.
+    """Check that the log contains the decision that the last clock tick refers to.
 
     Raises:
-        LogLost: it is missing, or is another.
-        Unavailable: the log does not answer.
+        LogLost: The decision is missing or has different content.
+        Unavailable: The log did not respond.
     """
     stored = await log.last(Stream.OBSERVATIONS, subjects.TICKS)
     if stored is None:

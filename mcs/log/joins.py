@@ -1,4 +1,4 @@
-"""Finds what the log has of a cluster's present agent."""
+"""Lookup of the join event of a cluster's current agent."""
 
 from __future__ import annotations
 
@@ -13,33 +13,37 @@ from mcs.ports import EventLog, Stream
 
 
 async def known_cluster(log: EventLog, name: str) -> KnownCluster | None:
-    """A cluster as its present agent joined; of a trimmed log, as it was where that begins. None:
-    the log does not have it.
+    """Return the identity with which a cluster's current agent joined, or None if it is unknown.
+
+    If the join was trimmed, the result comes from the compaction at the start of the log.
 
     Raises:
-        Unavailable: the log does not answer.
+        Unavailable: The log did not respond.
     """
     subject = subjects.observation(name, subjects.CLUSTER)
     joined = await log.last(Stream.OBSERVATIONS, subject)
     with suppress(BadFrame):
         if joined is not None:
             frame, _ = codec.decode_observation(subject, joined.data)
+            # The last frame is not the join itself. Its epoch is the sequence of the join.
             if frame.epoch:
                 joined = await log.get(Stream.OBSERVATIONS, frame.epoch, subject)
         if joined is not None:
             frame, _ = codec.decode_observation(subject, joined.data)
             for event in frame.events:
                 if isinstance(event, ClusterJoined):
-                    number = joined.sequence
-                    return KnownCluster(name=name, uid=event.uid, key=event.key, epoch=number)
-    begun = await first_compaction(log)
-    clusters = begun.clusters if begun is not None else ()
-    return next((each for each in clusters if each.name == name), None)
+                    epoch = joined.sequence
+                    return KnownCluster(name=name, uid=event.uid, key=event.key, epoch=epoch)
+    compaction = await first_compaction(log)
+    clusters = compaction.clusters if compaction is not None else ()
+    return next((cluster for cluster in clusters if cluster.name == name), None)
 
 
 async def sealing_key(log: EventLog, cluster: str) -> str:
-    """The public key of a cluster's present agent; empty if the log does not have it. Raises
-    Unavailable.
+    """Return the public key of a cluster's current agent, or an empty string if it is unknown.
+
+    Raises:
+        Unavailable: The log did not respond.
     """
     known = await known_cluster(log, cluster)
     return known.key if known is not None else ""

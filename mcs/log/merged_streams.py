@@ -1,7 +1,7 @@
-"""Folds both streams in one order: before each decision cycle the observations it was based on.
+"""Merging of both streams into one order, with each cycle after the observations it was based on.
 
-Standby schedulers, ``mcs status`` and every replay use this loop, so all of them reach the same
-state at each cycle.
+Standby schedulers, `mcs status` and every replay use this loop, so they all reach the same state at
+each cycle.
 """
 
 from __future__ import annotations
@@ -15,89 +15,113 @@ from mcs.events import subjects
 from mcs.ports import EventLog, Reader, Stored, Stream
 from mcs.projections.state import State
 
-_SLICE = 512  # messages asked for at once
-SLICE_BYTES = 4 * 1024 * 1024  # folded at once: a tenth of a second, in which nothing is decided
+# The maximum number of messages to request from a reader at once.
+_READ_LIMIT = 512
+# The maximum number of bytes to fold at once. This takes about 0.1 s, during which the scheduler
+# cannot decide.
+SLICE_BYTES = 4 * 1024 * 1024
 _logger = logging.getLogger(__name__)
-_LOOK_S = 1.0  # without the observations that a decision names, before looking whether they exist
+# How long to wait for a decision's observations before checking whether they exist at all.
+_OBSERVATION_WAIT_S = 1.0
 
 
 class MergedStreams:
-    """Folds both streams into ``state``; standbys fold no observation beyond the last decision."""
+    """A reader that folds both streams into `state` in the order in which the scheduler saw them.
+
+    A standby does not fold observations beyond those that the last decision was based on.
+
+    Args:
+        log: The event log.
+        state: The state to fold into.
+        strict: Whether to check that each decision was based on exactly the stored observations.
+            Schedulers enable this. Commands do not, because they must be able to read a damaged
+            log, and `mcs verify` reports the damage.
+
+    Attributes:
+        unknown: The tags of the decisions that only a newer version of mcs can read.
+    """
 
     def __init__(self, log: EventLog, state: State, *, strict: bool = False) -> None:
-        """``strict``: check that each decision was based on exactly these observations. Schedulers
-        do; commands must be able to read a damaged log, and ``mcs verify`` reports the damage.
-        """
         self.state = state
         self._strict = strict
-        self.unknown: list[str] = []  # tags of decisions that only a newer version knows
-        self._news_ns = 0  # the time of the last observation but heartbeats
+        self.unknown: list[str] = []
+        # The time of the last observation that was not a heartbeat.
+        self._last_activity_ns = 0
         self._log = log
         self._decisions: Reader | None = None
         self._observations: Reader | None = None
-        self._waiting: deque[Stored] = deque()
+        self._pending: deque[Stored] = deque()
 
     @property
     def quiet_s(self) -> float:
-        """For how long only heartbeats were observed."""
-        return (self.state.now_ns - self._news_ns) / 1e9 if self._news_ns else math.inf
+        """The seconds of log time since the last observation that was not a heartbeat."""
+        return (
+            (self.state.now_ns - self._last_activity_ns) / 1e9
+            if self._last_activity_ns
+            else math.inf
+        )
 
     async def open(self) -> None:
-        """Start reading after the state's position."""
+        """Start reading both streams after the state's current position."""
         self._decisions = await self._log.read(Stream.DECISIONS, after=self.state.decided.sequence)
         self._observations = await self._log.read(
             Stream.OBSERVATIONS, after=self.state.observed.sequence
         )
 
     async def lead(self) -> None:
-        """Stop reading decisions: from here on they are this process's own."""
+        """Stop reading decisions, because this process has become the one that writes them."""
         if self._decisions is not None:
             await self._decisions.close()
             self._decisions = None
 
     async def close(self) -> None:
-        """Stop reading."""
+        """Stop reading both streams."""
         for reader in (self._decisions, self._observations):
             if reader is not None:
                 await reader.close()
 
     async def follow(self, *, timeout_s: float, upto: int | None = None) -> bool:
-        """Fold the decisions that arrive within ``timeout_s``, up to ``upto``; False if none did.
+        """Fold the next decisions, up to sequence `upto`, together with their observations.
+
+        Returns:
+            Whether any decision arrived within `timeout_s`.
 
         Raises:
-            LogLost: a chain is broken, or observations are missing that a decision was based on.
+            LogLost: The chain of decisions is broken, or a decision's observations are missing.
         """
         assert self._decisions is not None
-        limit = _SLICE if upto is None else min(_SLICE, upto - self.state.decided.sequence)
+        limit = (
+            _READ_LIMIT if upto is None else min(_READ_LIMIT, upto - self.state.decided.sequence)
+        )
         arrived = await self._decisions.next(limit=limit, timeout_s=timeout_s)
         for stored in arrived:
             message = stored.sequence, stored.subject, stored.data
             opened = self.state.open(*message)
             if opened is None:
-                _logger.error("skipped DECISIONS %d: no scheduler wrote it", stored.sequence)
+                _logger.error("skipped DECISIONS %d: not written by a scheduler", stored.sequence)
                 continue
             frame, unknown = opened
             self.unknown += [event.named for event in unknown]
             await self.observe_to(frame.based_on)
             if self._strict and frame.observations_digest != self.state.observed.digest:
                 raise LogLost(
-                    f"DECISIONS {stored.sequence} was decided on other observations up to "
-                    f"{frame.based_on} than OBSERVATIONS holds"
+                    f"DECISIONS {stored.sequence} was based on observations that differ from "
+                    f"those in OBSERVATIONS up to {frame.based_on}"
                 )
             self.state.decide(*message, frame)
         return bool(arrived)
 
     async def observe_to(self, sequence: int) -> None:
-        """Fold the observations up to ``sequence``, which a decision names.
+        """Fold the observations up to `sequence`, which a decision was based on.
 
         Raises:
-            LogLost: they are not in the log.
+            LogLost: The log does not contain these observations.
         """
         while self.state.observed.sequence < sequence:
-            if not self._waiting:
-                self._waiting.extend(await self.arrivals(timeout_s=_LOOK_S))
-            if self._waiting:
-                self._observe(self._waiting.popleft())
+            if not self._pending:
+                self._pending.extend(await self.arrivals(timeout_s=_OBSERVATION_WAIT_S))
+            if self._pending:
+                self._observe(self._pending.popleft())
                 continue
             end = (await self._log.info(Stream.OBSERVATIONS)).last
             if end < sequence:
@@ -107,29 +131,33 @@ class MergedStreams:
                 )
 
     async def observe(self, *, timeout_s: float | None, limit: int) -> int:
-        """Fold the observations that have arrived, at most ``limit`` messages or ``SLICE_BYTES``;
-        waits for the first one up to ``timeout_s``. Returns how many were folded.
+        """Fold the available observations, waiting up to `timeout_s` for the first one.
+
+        Folding stops after `limit` messages or `SLICE_BYTES` bytes.
+
+        Returns:
+            The number of messages that were folded.
         """
-        if not self._waiting:
-            self._waiting.extend(await self.arrivals(timeout_s=timeout_s))
+        if not self._pending:
+            self._pending.extend(await self.arrivals(timeout_s=timeout_s))
         count = size = 0
-        while self._waiting and count < limit and size < SLICE_BYTES:
-            stored = self._waiting.popleft()
+        while self._pending and count < limit and size < SLICE_BYTES:
+            stored = self._pending.popleft()
             count, size = count + 1, size + len(stored.data)
             self._observe(stored)
         return count
 
     async def has_news(self) -> bool:
-        """Whether more than heartbeats has arrived after the last decision."""
-        self._waiting.extend(await self.arrivals(timeout_s=0.0))
-        return any(not subjects.is_heartbeat(each.subject) for each in self._waiting)
+        """Return whether any observation other than a heartbeat arrived after the last decision."""
+        self._pending.extend(await self.arrivals(timeout_s=0.0))
+        return any(not subjects.is_heartbeat(stored.subject) for stored in self._pending)
 
     async def arrivals(self, *, timeout_s: float | None) -> list[Stored]:
-        """The next observations, unfolded."""
+        """Read the next observations without folding them."""
         assert self._observations is not None
-        return await self._observations.next(limit=_SLICE, timeout_s=timeout_s)
+        return await self._observations.next(limit=_READ_LIMIT, timeout_s=timeout_s)
 
     def _observe(self, stored: Stored) -> None:
         if not subjects.is_heartbeat(stored.subject):
-            self._news_ns = stored.time_ns
+            self._last_activity_ns = stored.time_ns
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)

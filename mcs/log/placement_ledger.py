@@ -1,9 +1,12 @@
-"""The placements that concern one cluster, folded from two filtered readers.
+"""A live ledger of the placements that involve one cluster, folded from two filtered readers.
 
-A target reads the decisions for it and its own observations of delegates, a source the decisions
-about its proxies and what targets observe of their delegates. Any cluster may write to a source, so
-it believes a cluster only about what was placed there. The two streams have no common order here;
-the ledger's folds commute (ADR 0001). Listeners are called after each event was folded.
+A target reads the decisions that place pods on it, and its own observations of delegates. A source
+reads the decisions about its proxies, and the targets' observations of their delegates. Any cluster
+can write to a source's channel, so a source accepts an observation only from the placement's
+target.
+
+The two streams are read independently. This is safe because the ledger gives the same result for
+any order of events (ADR 0001). Listeners are called after each event has been folded.
 """
 
 from __future__ import annotations
@@ -25,84 +28,93 @@ from mcs.projections.placement import Placement
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.endless_tasks import EndlessTasks
 
-MAX_EARLY: Final = 10_000
-"""Observations of one cluster that are kept until their decision is read."""
+MAX_EARLY_OBSERVATIONS: Final = 10_000
+"""The maximum number of observations per cluster that are buffered until their decision is read."""
 EARLY_RETENTION_NS: Final = 600 * 10**9
-"""How long such an observation is kept, in log time. This allows for skew between NATS servers."""
+"""How long an observation is buffered, in log time. This allows for skew between NATS servers."""
 
 _logger = logging.getLogger(__name__)
 
 Listener = Callable[[Stored, Decision | Observation, Placement | None], None]
-"""Called with an event that was folded, and the placement it changed, if any. It must not block."""
+"""A callback for each folded event and the placement it changed, if any. It must not block."""
 
 
 class PlacementLedger:
-    """The ledger of one cluster as a target or as a source; ``run`` keeps it up to date.
+    """The placements of one source or target cluster, which `run` keeps up to date from the log.
 
-    ``sources``: all clusters whose pods were ever placed, or observed, there. ``own``: all
-    observations are this cluster's own. ``waiting``: why the executor has not yet done what a
-    placement asks for, by its id.
+    Args:
+        log: The event log.
+        decided: The subject filter for the cluster's decisions.
+        observed: The subject filter for the observations of its delegates.
+        own: Whether all of these observations come from this cluster, and so need no validation.
+
+    Attributes:
+        ledger: The folded placements.
+        sources: All source clusters that have appeared in a placement or an observation.
+        waiting: The reason why the executor has not carried out a placement yet, by placement id.
     """
 
     def __init__(self, log: EventLog, decided: str, observed: str, *, own: bool) -> None:
-        """``decided`` and ``observed``: the subjects that concern the cluster."""
         self.ledger = Ledger()
         self.sources: set[str] = set()
         self.waiting: dict[str, str] = {}
         self.decisions = StreamConsumer(log, Stream.DECISIONS, decided)
         self.observations = StreamConsumer(log, Stream.OBSERVATIONS, observed)
         self._own = own
-        self._early: dict[str, list[tuple[Stored, str, DelegateEvent]]] = {}  # by placement
-        self._early_of: Counter[str] = Counter()  # by cluster
+        # Observations that arrived before their decision, by placement id.
+        self._early: dict[str, list[tuple[Stored, str, DelegateEvent]]] = {}
+        # The number of these observations from each cluster.
+        self._early_counts: Counter[str] = Counter()
         self._listeners: list[Listener] = []
 
     @classmethod
     def of_target(cls, log: EventLog, cluster: str) -> PlacementLedger:
-        """The placements of pods on ``cluster``."""
+        """Create a ledger of the placements whose target is `cluster`."""
         observed = subjects.observation(cluster, subjects.delegate_channel("*"))
         return cls(log, subjects.decision(cluster, "*"), observed, own=True)
 
     @classmethod
     def of_source(cls, log: EventLog, cluster: str) -> PlacementLedger:
-        """The placements of the pods of ``cluster``."""
+        """Create a ledger of the placements whose source is `cluster`."""
         observed = subjects.observation("*", subjects.delegate_channel(cluster))
         return cls(log, subjects.decision("*", cluster), observed, own=False)
 
     @property
     def last(self) -> LogPosition:
-        """The last decision read."""
+        """The position of the last decision that was read."""
         return self.decisions.last
 
     def subscribe(self, listener: Listener) -> None:
-        """Call ``listener`` for every event from now on, placement or not."""
+        """Call `listener` for every future event, including events that affect no placement."""
         self._listeners.append(listener)
 
     async def caught_up(self) -> None:
-        """Wait until both readers have reached what the log held when they began.
+        """Wait until both readers have handled all messages that existed when they started.
 
         Raises:
-            Unavailable: observations are missing that belong to the decisions, since the log was
-                trimmed meanwhile: a delegate that ended would be created again.
+            Unavailable: The log was trimmed in the meantime, so observations for some decisions are
+                missing. Continuing could recreate a delegate that has already ended.
         """
         await self.decisions.caught_up.wait()
         await self.observations.caught_up.wait()
         based_on, first = self.decisions.based_on, self.observations.floor
         if based_on is not None and based_on + 1 < first:
             raise Unavailable(
-                f"OBSERVATIONS begins at {first}, but DECISIONS with one based on {based_on}: the "
-                "log was trimmed while it was read, or only one stream was"
+                f"OBSERVATIONS begins at {first}, but the first decision is based on {based_on}: "
+                "the log was trimmed while being read, or only one of its streams was trimmed"
             )
 
     async def run(self) -> None:
-        """Read and fold, until cancelled.
+        """Read and fold both streams until cancelled.
 
-        Raises (in an exception group):
-            LogLost: as ``StreamConsumer.run``.
+        Raises:
+            LogLost: The log lost or changed messages. This is raised in an exception group.
         """
         async with EndlessTasks() as tasks:
             tasks.create_task(self.decisions.run(self._decide))
             if not self._own:
-                await self.decisions.caught_up.wait()  # they say whom to believe
+                # The decisions determine which cluster may report on each placement.
+                await self.decisions.caught_up.wait()
             tasks.create_task(self.observations.run(self._observe))
 
     def _decide(self, stored: Stored, frame: DecisionFrame) -> None:
@@ -113,7 +125,7 @@ class PlacementLedger:
                 placement = self.ledger.apply(event, sequence=stored.sequence)
             self._notify(stored, event, placement)
             if placement is not None and placement.target:
-                self._believe(placement)
+                self._fold_early(placement)
         self._drop_early(before_ns=stored.time_ns - EARLY_RETENTION_NS)
 
     def _observe(self, stored: Stored, frame: ObservationFrame) -> None:
@@ -127,25 +139,26 @@ class PlacementLedger:
             if self._own or (placement is not None and placement.target == frame.cluster):
                 placement = self.ledger.apply(event)
                 if placement is not None and not placement.source:
-                    placement.source = source  # its decision was not read yet
+                    # The decision has not been read yet, so take the source from the channel.
+                    placement.source = source
                 self._notify(stored, event, placement)
             elif placement is None or not placement.target:
-                self._hold(stored, frame.cluster, event)
+                self._buffer_early(stored, frame.cluster, event)
             else:
                 self._reject(stored, event)
 
-    def _hold(self, stored: Stored, cluster: str, event: DelegateEvent) -> None:
-        """Keep an observation until the placement's decision is read."""
-        if self._early_of[cluster] >= MAX_EARLY:
+    def _buffer_early(self, stored: Stored, cluster: str, event: DelegateEvent) -> None:
+        """Buffer an observation until the decision for its placement is read."""
+        if self._early_counts[cluster] >= MAX_EARLY_OBSERVATIONS:
             self._reject(stored, event)
             return
-        self._early_of[cluster] += 1
+        self._early_counts[cluster] += 1
         self._early.setdefault(event.placement, []).append((stored, cluster, event))
 
-    def _believe(self, placement: Placement) -> None:
-        """Fold what its target observed of a placement before its decision was read."""
+    def _fold_early(self, placement: Placement) -> None:
+        """Fold the buffered observations of a placement, rejecting any not from its target."""
         for stored, cluster, event in self._early.pop(placement.id, ()):
-            self._early_of[cluster] -= 1
+            self._early_counts[cluster] -= 1
             if cluster == placement.target:
                 self._notify(stored, event, self.ledger.apply(event))
             else:
@@ -162,12 +175,12 @@ class PlacementLedger:
             if held[0][0].time_ns >= before_ns:
                 return
             for _, cluster, _ in self._early.pop(placement):
-                self._early_of[cluster] -= 1
+                self._early_counts[cluster] -= 1
 
     def _reject(self, stored: Stored, event: DelegateEvent) -> None:
         COUNTERS["frames_skipped", "delegate of another cluster"] += 1
         _logger.error(
-            "skipped OBSERVATIONS %d (%s): %s was not placed there",
+            "skipped OBSERVATIONS %d (%s): placement %s does not belong to the reporting cluster",
             stored.sequence,
             stored.subject,
             event.placement,

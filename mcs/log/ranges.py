@@ -1,4 +1,4 @@
-"""Reads a part of one stream, message by message."""
+"""Iteration over a sequence range of one stream."""
 
 from __future__ import annotations
 
@@ -7,23 +7,30 @@ from typing import Final
 
 from mcs.ports import EventLog, Stored, Stream
 
-_PAGE: Final = 1000
-_LOOK_AGAIN_S: Final = 0.1  # the last messages may be on other subjects
+_PAGE_SIZE: Final = 1000
+# The last messages of the range may be on other subjects, so a filtered read has to poll the
+# reader's position.
+_POLL_INTERVAL_S: Final = 0.1
 
 
 async def read_range(
     log: EventLog, stream: Stream, *, after: int, upto: int, subject: str = ""
 ) -> AsyncGenerator[Stored, None]:
-    """The messages after sequence ``after``, up to ``upto``; those on one ``subject``, if it is
-    given. Use it with ``aclosing``, as it keeps a reader open. Raises LogLost, Unavailable.
+    """Yield the messages after sequence `after` and up to `upto`, optionally filtered by subject.
+
+    The generator keeps a reader open, so use it with `contextlib.aclosing`.
+
+    Raises:
+        LogLost: The log lost messages.
+        Unavailable: The log did not respond.
     """
     if after >= upto:
         return
     reader = await log.read(stream, after=after, subject=subject)
     try:
         while reader.position < upto:
-            limit = min(_PAGE, upto - reader.position)
-            timeout_s = _LOOK_AGAIN_S if subject else None
+            limit = min(_PAGE_SIZE, upto - reader.position)
+            timeout_s = _POLL_INTERVAL_S if subject else None
             for stored in await reader.next(limit=limit, timeout_s=timeout_s):
                 if stored.sequence > upto:
                     return

@@ -1,13 +1,14 @@
-"""Follows the chain of decisions on each subject, for readers that see only a part of DECISIONS.
+"""Validation of the per-subject chains of decisions, for readers of a part of DECISIONS.
 
-Each frame names the one before it on its subject. A frame that names another is *foreign* if the
-next one continues without it: it is skipped, and has no effect. If the next one continues from it,
-the log has lost or changed a message, and the reader stops: acting on a wrong log deletes running
-pods.
+Each frame refers to its predecessor on the same subject. Suppose that a frame has a wrong
+reference. If the next frame continues the chain without it, the frame is *foreign* and is skipped.
+If the next frame continues from it, the log has lost or changed a message. The reader then stops,
+because acting on a wrong log would delete running pods.
 
-Of two frames that name the same predecessor, the one that a later frame names is right. While a
-reader catches up, it therefore holds back the last frame of each subject. Afterwards it cannot
-wait: if it carried out the wrong one it stops, and skips that one after its restart (ADR 0031).
+If two frames refer to the same predecessor, the genuine one is the one that a later frame refers
+to. So while a reader catches up, it holds back the last frame of each subject. Once it has caught
+up, it cannot wait any more. If it then acts on the wrong frame, it stops, and skips that frame
+after its restart (ADR 0031).
 """
 
 from __future__ import annotations
@@ -23,28 +24,38 @@ from mcs.ports import Stored
 
 
 class ReadDecision(NamedTuple):
-    """A message of DECISIONS; ``frame`` is None if it cannot be read."""
+    """A message from DECISIONS with its decoded frame, which is None if decoding failed."""
 
     stored: Stored
     frame: DecisionFrame | None
 
 
 class _Chain(msgspec.Struct):
-    """One subject. ``last`` belongs to the chain and follows ``before``; ``foreign`` came later and
-    seems not to. ``held``: the last frame, if it was not returned yet; ``rival``: the foreign one,
-    if it names the same predecessor.
+    """The state of the chain on one subject.
+
+    Attributes:
+        last: The last frame that belongs to the chain.
+        before: The predecessor of `last`.
+        foreign: A later frame that does not appear to belong to the chain.
+        readable: Whether the foreign frame could be decoded.
+        held: The last frame, while it is being held back.
+        rival: The foreign frame, if it has the same predecessor as the held frame.
     """
 
     last: LogPosition | None = None
     before: LogPosition = LogPosition()
     foreign: LogPosition | None = None
-    readable: bool = True  # the foreign one
+    readable: bool = True
     held: ReadDecision | None = None
     rival: ReadDecision | None = None
 
 
 class SubjectChains:
-    """``foreign``: frames that were skipped, until the caller takes them."""
+    """A filter that accepts only the decisions that continue the chain on their subject.
+
+    Attributes:
+        foreign: The skipped frames. The caller reports them and clears the list.
+    """
 
     def __init__(self) -> None:
         self.foreign: list[Stored] = []
@@ -52,45 +63,54 @@ class SubjectChains:
         self._catching_up = True
 
     def add(self, read: ReadDecision, *, floor: int) -> list[ReadDecision]:
-        """Add the next message that the reader got; returns the frames that are known to belong to
-        the chain. Those before sequence ``floor`` are not read.
+        """Add the reader's next message, and return the frames that are accepted as a result.
+
+        Args:
+            read: The message and its decoded frame.
+            floor: The first sequence that the reader reads.
 
         Raises:
-            LogLost: the log has lost or changed a decision, or a foreign one was carried out.
+            LogLost: The log lost or changed a decision, or a foreign decision was accepted earlier.
         """
         stored, frame = read
         chain = self._chains.setdefault(stored.subject, _Chain())
-        here = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
+        position = LogPosition(sequence=stored.sequence, digest=digest(stored.subject, stored.data))
         if frame is None:
             self._drop(chain.rival)
-            chain.foreign, chain.readable, chain.rival = here, False, None
+            chain.foreign, chain.readable, chain.rival = position, False, None
             return []
-        named = frame.previous_on_subject
-        if chain.rival is not None and named == chain.foreign:
+        previous = frame.previous_on_subject
+        # This frame continues from the rival, so the rival was genuine and the held frame was not.
+        if chain.rival is not None and previous == chain.foreign:
             chain.held, chain.rival = chain.rival, chain.held
             chain.last = chain.foreign
-        follows = named.sequence < floor if chain.last is None else named == chain.last
-        if follows or (named == chain.foreign and not chain.readable):
+        # The first frame on a subject is accepted if its predecessor is before the range being
+        # read.
+        follows = previous.sequence < floor if chain.last is None else previous == chain.last
+        if follows or (previous == chain.foreign and not chain.readable):
             self._drop(chain.rival)
-            found = [read] if chain.held is None else [chain.held, read]
-            chain.last, chain.before, chain.foreign, chain.rival = here, named, None, None
-            chain.held = found.pop() if self._catching_up else None
-            return found
-        if named == chain.foreign:
-            known = chain.last or LogPosition()
+            accepted = [read] if chain.held is None else [chain.held, read]
+            chain.last, chain.before, chain.foreign, chain.rival = position, previous, None, None
+            chain.held = accepted.pop() if self._catching_up else None
+            return accepted
+        # The chain continues from a frame that was skipped, so the log differs from what the
+        # scheduler wrote.
+        if previous == chain.foreign:
+            expected = chain.last or LogPosition()
             raise LogLost(
-                f"{stored.subject}: decision {stored.sequence} follows {named.sequence} "
-                f"({named.digest}), the log has {known.sequence or 'none'} ({known.digest})"
+                f"{stored.subject}: decision {stored.sequence} follows {previous.sequence} "
+                f"({previous.digest}), but its predecessor in the log is "
+                f"{expected.sequence or 'none'} ({expected.digest})"
             )
         self._drop(chain.rival)
-        chain.foreign, chain.readable = here, True
-        chain.rival = read if chain.held is not None and named == chain.before else None
+        chain.foreign, chain.readable = position, True
+        chain.rival = read if chain.held is not None and previous == chain.before else None
         if chain.rival is None:
             self._drop(read)
         return []
 
     def settle(self) -> list[ReadDecision]:
-        """The reader has caught up: returns the frames that were held back, in order."""
+        """Stop holding frames back once the reader has caught up, and return them in order."""
         self._catching_up = False
         held = [chain.held for chain in self._chains.values() if chain.held is not None]
         for chain in self._chains.values():

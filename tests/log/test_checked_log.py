@@ -1,4 +1,4 @@
-"""Loss detection on the in-memory log: the log is the known one, and complete."""
+"""Tests of loss detection, using the in-memory log."""
 
 import asyncio
 
@@ -24,7 +24,7 @@ class Bench(Log):
         self.logs = CheckedLog(self.connection, self.hand, reset="delete the Lease")
 
     async def check(self):
-        """Compare the logs; after a loss, long enough for the second comparison."""
+        """Run a check, and advance the clock far enough for the recheck after a loss."""
         checking = asyncio.create_task(self.logs.check())
         await self.hand.advance(SECOND_LOOK_S)
         await checking
@@ -37,7 +37,7 @@ class Bench(Log):
         return found[-1]
 
 
-async def test_a_new_log_becomes_the_known_one():
+async def test_the_first_check_records_the_identity_and_end_of_each_stream():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
     await bench.logs.check()
@@ -65,14 +65,14 @@ async def test_a_longer_log_is_accepted():
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_another_log_is_rejected_with_a_remedy(stream):
+async def test_a_replaced_stream_is_rejected_with_a_remedy(stream):
     bench = Bench()
     await bench.logs.check()
     bench.broker.replace(stream, "another")
 
-    with pytest.raises(LogLost, match=r"another stream.*delete the Lease"):
+    with pytest.raises(LogLost, match=r"replaced by a different stream.*delete the Lease"):
         await bench.check()
-    with pytest.raises(LogLost, match="another stream"):
+    with pytest.raises(LogLost, match="replaced by a different stream"):
         await bench.logs.info(stream)
 
 
@@ -83,7 +83,7 @@ async def test_a_shorter_log_is_rejected():
     await bench.logs.check()
     bench.broker.lose_tail(Stream.DECISIONS, 2)
 
-    with pytest.raises(LogLost, match="ends at 2, but 3 was known"):
+    with pytest.raises(LogLost, match="ends at 2, but message 3 was seen earlier"):
         await bench.check()
 
 
@@ -94,11 +94,11 @@ async def test_a_log_that_lost_its_end_and_grew_again_is_rejected():
     await bench.logs.check()
     bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec._._", b"other")] * 5)
 
-    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+    with pytest.raises(LogLost, match="DECISIONS 3 differs from the message that"):
         await bench.check()
 
 
-async def test_messages_read_since_the_last_comparison_must_remain():
+async def test_losing_a_message_read_since_the_last_check_is_detected():
     bench = Bench()
     await bench.logs.check()
     for _ in range(3):
@@ -107,11 +107,11 @@ async def test_messages_read_since_the_last_comparison_must_remain():
     await bench.logs.get(Stream.DECISIONS, 1)
     bench.broker.rewrite_tail(Stream.DECISIONS, 1, [("mcs.dec._._", b"other")] * 5)
 
-    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+    with pytest.raises(LogLost, match="DECISIONS 3 differs from the message that"):
         await bench.check()
 
 
-async def test_messages_known_before_a_pause_are_compared_too():
+async def test_a_loss_during_an_idle_period_is_detected_despite_newer_messages():
     """The log loses its end while the agent is idle, and the next message arrives."""
     bench = Bench()
     for _ in range(3):
@@ -122,11 +122,11 @@ async def test_messages_known_before_a_pause_are_compared_too():
     bench.decide(SchedulerHeartbeat())
     assert (await bench.read(Stream.DECISIONS)).sequence == 5
 
-    with pytest.raises(LogLost, match="DECISIONS 3 is not the message that"):
+    with pytest.raises(LogLost, match="DECISIONS 3 differs from the message that"):
         await bench.check()
 
 
-async def test_messages_read_during_a_comparison_are_known_and_no_loss():
+async def test_messages_read_during_a_check_are_not_reported_as_lost():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
     await bench.logs.check()
@@ -148,7 +148,7 @@ async def test_messages_read_during_a_comparison_are_known_and_no_loss():
     assert bench.logs.known[Stream.DECISIONS].position == last.sequence == 2
 
 
-async def test_messages_read_during_a_comparison_after_pauses_are_no_loss():
+async def test_messages_read_at_intervals_during_a_check_are_not_reported_as_lost():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
     await bench.logs.check()
@@ -163,10 +163,11 @@ async def test_messages_read_during_a_comparison_after_pauses_are_no_loss():
         return found
 
     bench.connection.info = grow
-    await asyncio.wait_for(bench.logs.check(), 5)  # a loss would wait for its second look
+    # A suspected loss would block here, because its recheck waits for the manual clock.
+    await asyncio.wait_for(bench.logs.check(), 5)
 
 
-async def test_an_equal_message_with_another_time_in_the_place_of_a_known_one_is_a_loss():
+async def test_an_identical_message_with_a_different_timestamp_is_detected_as_a_loss():
     """All ticks have equal bytes, but decisions depend on their times."""
     bench = Bench()
     await bench.logs.check()
@@ -176,11 +177,11 @@ async def test_an_equal_message_with_another_time_in_the_place_of_a_known_one_is
     await asyncio.sleep(1)
     bench.broker.rewrite_tail(Stream.OBSERVATIONS, 0, [tick])
 
-    with pytest.raises(LogLost, match="OBSERVATIONS 1 is not the message that"):
+    with pytest.raises(LogLost, match="OBSERVATIONS 1 differs from the message that"):
         await bench.check()
 
 
-async def test_trimmed_messages_are_no_loss():
+async def test_trimmed_messages_are_not_reported_as_lost():
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
@@ -215,7 +216,7 @@ async def test_a_log_without_the_observations_of_its_decisions_is_rejected():
         await bench.check()
 
 
-async def test_the_watch_survives_an_outage_and_finds_a_loss():
+async def test_periodic_checks_survive_an_outage_and_detect_a_loss():
     bench = Bench()
     bench.decide(SchedulerHeartbeat())
     await bench.logs.check()
@@ -231,7 +232,7 @@ async def test_the_watch_survives_an_outage_and_finds_a_loss():
         await watching
 
 
-async def test_appended_messages_are_known():
+async def test_appended_messages_are_recorded_for_later_checks():
     bench = Bench()
     sequence = await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
 
@@ -242,7 +243,7 @@ async def test_appended_messages_are_known():
 
 @pytest.mark.parametrize("stream", list(Stream))
 async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
-    """An operator may replace the log, and the message would be missing there."""
+    """An operator may restore the log from a backup, which would lack the new message."""
     bench = Bench()
     for _ in range(3):
         bench.decide(SchedulerHeartbeat())
@@ -261,7 +262,7 @@ async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
     assert bench.logs.known == known
 
 
-async def test_an_append_fails_while_the_logs_cannot_be_compared():
+async def test_an_append_fails_while_the_log_cannot_be_checked():
     bench = Bench()
     await bench.logs.check()
     bench.connection.cut()
@@ -270,8 +271,8 @@ async def test_an_append_fails_while_the_logs_cannot_be_compared():
         await bench.logs.append([("mcs.obs.c1.cluster", b"one")])
 
 
-class Faltering:
-    """A connection whose every eighth read of a message gets no answer."""
+class FlakyConnection:
+    """A connection on which every eighth read of a message gets no response."""
 
     def __init__(self, connection):
         self._connection = connection
@@ -287,9 +288,9 @@ class Faltering:
         return await self._connection.get(stream, sequence, subject)
 
 
-async def test_many_messages_are_compared_though_the_log_falters():
+async def test_a_long_check_completes_despite_intermittent_failures():
     bench = Bench()
-    bench.logs = CheckedLog(Faltering(bench.connection), bench.hand, reset="")
+    bench.logs = CheckedLog(FlakyConnection(bench.connection), bench.hand, reset="")
     await bench.logs.check()
     for _ in range(30):
         await bench.hand.advance(1)
@@ -299,8 +300,8 @@ async def test_many_messages_are_compared_though_the_log_falters():
     assert True in [await bench.logs.try_check() for _ in range(10)]
 
 
-class Restricted:
-    """A connection that may read only what concerns cluster c1."""
+class RestrictedConnection:
+    """A connection that may read only the subjects of cluster c1."""
 
     def __init__(self, connection):
         self._connection = connection
@@ -313,9 +314,11 @@ class Restricted:
         return await self._connection.get(stream, sequence, subject)
 
 
-async def test_a_reader_of_some_subjects_finds_the_loss_of_what_concerns_it():
+async def test_a_restricted_reader_detects_the_loss_of_its_own_messages():
     bench = Bench()
-    bench.logs = CheckedLog(Restricted(bench.connection), bench.hand, reset="", partial=True)
+    bench.logs = CheckedLog(
+        RestrictedConnection(bench.connection), bench.hand, reset="", partial=True
+    )
     await bench.logs.check()
     bench.decide(SchedulerHeartbeat())
     bench.broker.store([("mcs.dec.c2.c3", b"of others")])
@@ -327,11 +330,11 @@ async def test_a_reader_of_some_subjects_finds_the_loss_of_what_concerns_it():
     await bench.logs.check()
 
     bench.broker.rewrite_tail(Stream.DECISIONS, 0, [("mcs.dec.c2.c3", b"others only")] * 2)
-    with pytest.raises(LogLost, match="DECISIONS 1 is not the message that"):
+    with pytest.raises(LogLost, match="DECISIONS 1 differs from the message that"):
         await bench.check()
 
 
-async def test_a_loss_counts_only_if_the_second_comparison_finds_it_too(caplog):
+async def test_a_loss_is_reported_only_if_a_second_check_confirms_it(caplog):
     """A NATS server that has just become leader may not have all messages yet."""
     bench = Bench()
     for _ in range(3):
@@ -346,4 +349,4 @@ async def test_a_loss_counts_only_if_the_second_comparison_finds_it_too(caplog):
 
     await bench.hand.advance(SECOND_LOOK_S)
     await checking
-    assert "comparing once more" in caplog.text
+    assert "repeating the check" in caplog.text

@@ -35,7 +35,7 @@ async def test_a_lost_cluster_is_lost_until_it_recovers():
         assert cluster_status.lost == {"c3"}
 
 
-async def test_a_removal_ends_the_loss_and_has_the_position_it_was_based_on():
+async def test_a_removal_clears_the_lost_status_and_records_its_position():
     log = Log()
     log.decide(ClusterLost(cluster="c2"))
     sequence = log.decide(ClusterRemoved(cluster="c2"), based_on=17)
@@ -56,7 +56,9 @@ async def test_handlers_are_called_for_events_about_clusters_only():
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
-async def test_a_newer_schema_than_the_schedulers_know_is_a_warning(when, caplog, monkeypatch):
+async def test_an_agent_warns_if_the_scheduler_supports_only_an_older_schema(
+    when, caplog, monkeypatch
+):
     monkeypatch.setattr("mcs.log.cluster_status.SCHEMA", 2)
     log = Log()
     activated = PolicyActivated(rules=1, schema=1, version="old", policy=Policy())
@@ -65,7 +67,7 @@ async def test_a_newer_schema_than_the_schedulers_know_is_a_warning(when, caplog
     async with read(log) as cluster_status:
         if when == "after":
             log.decide(activated)
-        await eventually(lambda: "this agent those of schema 2" in caplog.text)
+        await eventually(lambda: "this agent supports schema 2" in caplog.text)
         caplog.clear()
         log.decide(msgspec.structs.replace(activated, schema=2))
         await eventually(lambda: cluster_status.schema == 2)

@@ -83,7 +83,7 @@ async def test_a_consumer_continues_after_its_position():
         assert [sequence for sequence, _ in reading.frames] == [3]
 
 
-async def test_a_new_consumer_starts_at_the_head():
+async def test_a_new_consumer_starts_at_the_oldest_stored_message():
     log = Log()
     for uid in "abc":
         log.observe("c1", "capacity", gone(uid))
@@ -127,7 +127,7 @@ class Trimming:
         return await self.inner.last(stream, subject) if self.asked == 1 else None
 
 
-async def test_reached_waits_for_a_sequence():
+async def test_a_caller_can_wait_until_a_sequence_is_handled():
     log = Log()
     async with observations(log) as reading:
         waiting = asyncio.create_task(reading.consumer.reached(2))
@@ -233,7 +233,8 @@ async def test_a_changed_decision_stops_the_consumer():
 async def test_a_missing_first_decision_stops_the_consumer():
     log = Log()
     log._last["mcs.dec.c2.c1"] = LogPosition(sequence=1, digest="of what was removed")
-    log.decide(SchedulerHeartbeat())  # has sequence 1, but another subject
+    # This decision takes sequence 1, but on a different subject.
+    log.decide(SchedulerHeartbeat())
     log.decide(SchedulerHeartbeat(), target="c2", source="c1")
     log.decide(SchedulerHeartbeat(), target="c2", source="c1")
     async with decisions(log) as reading:
@@ -242,7 +243,7 @@ async def test_a_missing_first_decision_stops_the_consumer():
     assert reading.frames == []
 
 
-async def test_decisions_before_the_head_or_the_position_are_not_missing():
+async def test_decisions_before_the_start_position_are_not_reported_as_missing():
     log = Log()
     for _ in range(4):
         log.decide(SchedulerHeartbeat(), target="c2", source="c1")
@@ -269,7 +270,7 @@ async def test_an_unreadable_decision_does_not_break_the_chain():
 
 async def test_a_log_that_ends_before_the_position_stops_the_consumer():
     async with decisions(Log(), after=9) as reading:
-        assert "9 was read before" in await reading.fails()
+        assert "9 was read earlier" in await reading.fails()
 
 
 async def test_a_log_that_loses_its_end_stops_the_consumer():
@@ -337,7 +338,7 @@ async def test_frames_of_an_epoch_without_a_join_are_skipped():
     assert reading.consumer.skipped == 1
 
 
-async def test_invented_tags_add_a_limited_number_of_metric_series():
+async def test_unknown_event_tags_create_a_limited_number_of_metric_series():
     COUNTERS.clear()
     log = Log()
     frame = ObservationFrame(cluster="c1", epoch=1, channel="capacity", events=(gone("a"),))

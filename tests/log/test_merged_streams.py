@@ -25,7 +25,7 @@ def world():
 
 
 def served(made, *, observations=None, change=lambda data: data):
-    """A broker with the world's log; ``change`` is applied to the last decision."""
+    """Return a broker with the world's log, after applying `change` to the last decision."""
     broker = MemoryBroker(SystemClock())
     for _, subject, time_ns, data in made.observations[:observations]:
         broker.streams[Stream.OBSERVATIONS].add(subject, data, time_ns)
@@ -45,7 +45,7 @@ async def folded(broker, made, **options):
     return streams
 
 
-async def test_cycles_are_folded_in_the_states_they_were_decided_in():
+async def test_merged_streams_reproduce_the_schedulers_state():
     made = world()
     streams = await folded(served(made), made, strict=True)
 
@@ -71,12 +71,12 @@ async def test_a_decision_based_on_missing_observations_is_a_loss():
         await folded(broker, made)
 
 
-async def test_decisions_on_other_observations_are_rejected_only_in_strict_mode():
+async def test_decisions_based_on_different_observations_are_rejected_only_in_strict_mode():
     made = world()
     sequence, subject, time_ns, data = made.observations[0]
     made.observations[0] = (sequence, subject, time_ns + 1, data)
 
-    with pytest.raises(LogLost, match="was decided on other observations"):
+    with pytest.raises(LogLost, match="was based on observations that differ"):
         await folded(served(made), made, strict=True)
     assert (await folded(served(made), made)).state.ledger.placements
 
@@ -98,7 +98,7 @@ async def test_decisions_of_a_newer_version_are_counted():
     assert codec.decode_decision(*made.decisions[-1][1:3])
 
 
-async def test_a_slice_is_limited_in_bytes(monkeypatch):
+async def test_a_batch_of_folded_observations_is_limited_in_bytes(monkeypatch):
     made = world()
     made.tick(times=9)
     streams = MergedStreams(served(made).connect(), State())

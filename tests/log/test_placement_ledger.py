@@ -73,8 +73,8 @@ async def test_handlers_are_called_after_each_event_was_folded():
     assert followed.last.sequence == sequence + 1
 
 
-def test_observations_without_a_decision_expire_and_make_room_for_new_ones(monkeypatch):
-    monkeypatch.setattr(placement_ledger, "MAX_EARLY", 3)
+def test_buffered_observations_without_a_decision_expire_and_free_the_buffer(monkeypatch):
+    monkeypatch.setattr(placement_ledger, "MAX_EARLY_OBSERVATIONS", 3)
 
     async def scenario():
         log = Log()
