@@ -1,1 +1,1 @@
-"""The scheduler: folds the log, decides cycle after cycle, and saves snapshots."""
+"""The scheduler process, which folds the log, runs scheduling cycles and saves snapshots."""

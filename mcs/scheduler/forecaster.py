@@ -1,4 +1,4 @@
-"""Makes forecasts for waiting pods beside the scheduler's cycles, and sends them to the sources."""
+"""Background forecasts of when waiting pods will start, which are sent to their source clusters."""
 
 from __future__ import annotations
 
@@ -16,56 +16,61 @@ from mcs.runtime.control.forecasts import Forecasts, decoded, send_forecasts
 
 EVERY_S: Final = 60.0
 PODS_MOST: Final = 20
-"""The first ones in the queue: each of their conditions is written."""
+"""The number of pods at the head of the queue that get a forecast. Each costs a status update."""
 
 Make = Callable[[State, Collection[str]], Forecasts]
-"""Makes the forecasts of some waiting pods, in a process of its own."""
+"""A function that computes forecasts for the waiting pods with the given uids, in a fork."""
 
 _logger = logging.getLogger(__name__)
 
 
 class Forecaster:
-    """Forecasts once a minute, while pods wait; in a forked process, so that no cycle waits."""
+    """A background job that computes and sends forecasts once a minute while pods are waiting.
+
+    The computation runs in a forked process, so that it does not delay scheduling cycles.
+    """
 
     def __init__(
-        self, requests: Requests, fork: Fork | None, clock: Clock, make: Make | None
+        self, requests: Requests, fork: Fork | None, clock: Clock, compute: Make | None
     ) -> None:
         self._requests = requests
         self._fork = fork
         self._clock = clock
-        self._make = make
-        self._began_s = clock.monotonic()
-        self._making: asyncio.Task[None] | None = None
+        self._compute = compute
+        self._last_start_s = clock.monotonic()
+        self._task: asyncio.Task[None] | None = None
 
     def consider(self, state: State) -> None:
-        """Begin if it is time, and nothing is under way."""
-        now_s, make = self._clock.monotonic(), self._make
-        if make is None or self._fork is None or now_s - self._began_s < EVERY_S:
+        """Start computing forecasts if they are due and no computation is in progress."""
+        now_s, compute = self._clock.monotonic(), self._compute
+        if compute is None or self._fork is None or now_s - self._last_start_s < EVERY_S:
             return
-        if self._making is not None and not self._making.done():
+        if self._task is not None and not self._task.done():
             return
-        self._began_s = now_s
+        self._last_start_s = now_s
         if not state.backlog.queue.count or not state.history.kinds:
             return
         sources = {
             uid: state.backlog.proxies[uid].source
             for _, _, uid in state.backlog.queue.waiting[:PODS_MOST]
         }
-        made = self._fork.start(lambda: msgspec.json.encode(make(state, sources)))
-        self._making = asyncio.create_task(self._send(made, sources))
+        result = self._fork.start(lambda: msgspec.json.encode(compute(state, sources)))
+        self._task = asyncio.create_task(self._send(result, sources))
 
     async def close(self) -> None:
-        """Cancel what is under way."""
-        if self._making is not None:
-            self._making.cancel()
-            await asyncio.wait([self._making])
+        """Cancel the computation in progress, if there is one."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait([self._task])
 
-    async def _send(self, made: Awaitable[bytes], sources: dict[str, str]) -> None:
+    async def _send(self, result: Awaitable[bytes], sources: dict[str, str]) -> None:
         try:
-            found = decoded(await made)
+            forecasts = decoded(await result)
         except McsError as error:
-            _logger.warning("no forecasts: %s", error)
+            _logger.warning("cannot compute forecasts: %s", error)
             return
         for source in sorted(set(sources.values())):
-            mine = {uid: each for uid, each in found.items() if sources[uid] == source}
-            await send_forecasts(self._requests, source, mine)
+            for_source = {
+                uid: forecast for uid, forecast in forecasts.items() if sources[uid] == source
+            }
+            await send_forecasts(self._requests, source, for_source)

@@ -1,10 +1,11 @@
-"""Trims the log: both streams begin at a base, the newest one that is old enough.
+"""Log retention, which trims both streams to the newest base snapshot that is old enough.
 
-After a base, a compaction has restated what agents need of earlier events. So a reader that begins
-there needs nothing older: schedulers and commands begin with the base, agents with the log's head.
+Each base is followed by a compaction, which restates everything that agents need from earlier
+events. So a reader that starts there needs nothing older. Schedulers and commands start from the
+base, and agents start from the first message of the log.
 
-DECISIONS is trimmed first. A decision whose observations are missing could have a delegate created
-again that has ended; agents refuse to begin with such a log.
+DECISIONS is trimmed first. A decision without its observations could cause a delegate that has
+ended to be created again, so agents refuse to start from such a log.
 """
 
 from __future__ import annotations
@@ -25,14 +26,17 @@ from mcs.settings import SchedulerSettings
 _logger = logging.getLogger(__name__)
 
 
-_FULL: Final = 0.8
-"""Part of the limit beyond which the log is trimmed early."""
-_FULL_EVERY_S: Final = 10.0  # between looks while NATS has no room
+_FULL_FRACTION: Final = 0.8
+"""The fraction of the size limit above which the log is trimmed early."""
+# The interval between attempts to trim while NATS is out of storage.
+_FULL_EVERY_S: Final = 10.0
 
 
 class Retention:
-    """Trims the log now and then, beside the cycles of the active scheduler. ``used``: the bytes of
-    each stream at the last look.
+    """A background job of the active scheduler that periodically trims the log.
+
+    Attributes:
+        used: The size of each stream in bytes, as of the last check.
     """
 
     def __init__(
@@ -52,78 +56,85 @@ class Retention:
         self._fork = fork
         self._clock = clock
         self._settings = settings
-        self._looked_s = clock.monotonic()
-        self._base = 0  # the last decision in the base with which the log begins, once known
-        self._erased = 0  # the last erasure that was tried
+        self._checked_s = clock.monotonic()
+        # The last decision in the base snapshot at the start of the log, or 0 until it is known.
+        self._base = 0
+        # The compaction of the last `mcs erase` for which a trim was attempted.
+        self._erased = 0
         self._full = False
         self._trimming: asyncio.Task[None] | None = None
 
     def consider(self, compaction: Compaction, *, full: bool = False) -> None:
-        """Trim if that is due, or if an operator wants earlier events erased. ``full``: NATS has no
-        room for a decision.
+        """Start a trim if one is due, or if an operator requested that earlier events be erased.
+
+        Args:
+            compaction: The current compaction state.
+            full: Whether NATS rejected a decision because it is out of storage.
         """
         storage, snapshots, fork = self._storage, self._snapshots, self._fork
         if storage is None or snapshots is None or fork is None:
             return
         now_s = self._clock.monotonic()
         compacted = compaction.completed
+        # An erasure can only be carried out after its compaction has completed.
         erased = compaction.erased if compaction.erased <= compacted else 0
         every_s = min(self._settings.trim_every_s, _FULL_EVERY_S if full else math.inf)
-        is_due = now_s - self._looked_s >= every_s or erased > self._erased
+        is_due = now_s - self._checked_s >= every_s or erased > self._erased
         if self._trimming is not None or not is_due:
             return
-        self._looked_s, self._erased = now_s, max(erased, self._erased)
+        self._checked_s, self._erased = now_s, max(erased, self._erased)
         self._full = full
-        self._trimming = asyncio.create_task(self._run(storage, snapshots, fork, compacted))
+        self._trimming = asyncio.create_task(self._trim(storage, snapshots, fork, compacted))
 
     async def close(self) -> None:
-        """Cancel a trim that is under way; the next scheduler completes it."""
+        """Cancel a trim in progress, leaving it to the next scheduler to complete."""
         if self._trimming is not None:
             self._trimming.cancel()
             await asyncio.wait({self._trimming})
 
-    async def _run(
+    async def _trim(
         self, storage: Storage, snapshots: Snapshots, fork: Fork, compacted: int
     ) -> None:
-        """Find the log's new beginning, trim, then delete older bases. Raises nothing."""
+        """Choose a base, trim the log to it, and delete older snapshots, logging any error."""
         try:
             self.used = {stream: await storage.used(stream) for stream in Stream}
             names = await snapshots.names()
             bases = [base_sequence(name) for name in names]
             decided = sorted(base for base in bases if base is not None and base < compacted)
-            base = await self._choose(decided)
+            base = await self._choose_base(decided)
             if base is None or base == self._base:
                 return
-            head = await self._check(snapshots, fork, name_of(base, base=True))
+            head = await self._validate_base(snapshots, fork, name_of(base, base=True))
             await storage.trim(Stream.DECISIONS, base + 1)
             await storage.trim(Stream.OBSERVATIONS, head.observed.sequence + 1)
             self._base = base
             _logger.info(
-                "trimmed the log: it begins at decision %d, observation %d, of %s",
+                "trimmed the log: it begins at decision %d, observation %d, time %s",
                 base + 1,
                 head.observed.sequence + 1,
                 timestamp(head.taken_s),
             )
             for name in names:
-                if sequence_of(name) < base:  # it no longer fits the log
+                # An older snapshot is useless, because the messages that follow it are gone.
+                if sequence_of(name) < base:
                     await snapshots.delete(name)
         except McsError as error:
-            _logger.warning("the log is not trimmed now: %s", error)
+            _logger.warning("cannot trim the log: %s", error)
         except Exception:
-            _logger.exception("the log is not trimmed now")
+            _logger.exception("cannot trim the log: unexpected error")
         finally:
             self._trimming = None
 
-    async def _choose(self, decided: list[int]) -> int | None:
-        """The newest base that is old enough; None if there is none."""
+    async def _choose_base(self, decided: list[int]) -> int | None:
+        """Return the sequence of the newest base that is old enough to trim to, or None."""
         limit, used = self._settings.log_limit_bytes, sum(self.used.values())
-        is_full = self._full or 0 < limit * _FULL < used
+        is_full = self._full or 0 < limit * _FULL_FRACTION < used
         if is_full:
             _logger.warning(
-                "the log takes %d MiB, %s: events are kept for less time than --keep; give NATS "
-                "more room",
+                "the log uses %d MiB and %s, so events are kept for less time than --keep; give "
+                "NATS more storage",
                 used >> 20,
-                "and NATS has no room for more" if self._full else f"--log-limit is {limit >> 20}",
+                "NATS is out of storage" if self._full else f"--log-limit is {limit >> 20}",
             )
         keep_s = 0.0 if is_full else self._settings.keep_s
         oldest_ns = int((self._clock.now() - keep_s) * 1e9)
@@ -133,16 +144,23 @@ class Retention:
                 return base
         return None
 
-    async def _check(self, snapshots: Snapshots, fork: Fork, name: str) -> Head:
-        """Check that a base is whole and of this log; if not, it is deleted, since it can replace
-        nothing. One of a newer version stays. Raises BadSnapshot, LogLost, Unavailable.
+    async def _validate_base(self, snapshots: Snapshots, fork: Fork, name: str) -> Head:
+        """Check that a base is intact and belongs to this log, and return its header.
+
+        An invalid base is deleted, because it cannot replace any events. A base that a newer
+        version wrote is kept.
+
+        Raises:
+            BadSnapshot: The base is invalid or has a newer format.
+            LogLost: The log lost messages.
+            Unavailable: NATS did not respond.
         """
         infos = {stream: await self._log.info(stream) for stream in Stream}
         try:
             data = await snapshots.load(name)
             head = head_in(data)
-            # In a fork, since decoding a large state takes seconds.
-            if problem := await fork.start(lambda: _problem(data)):
+            # Decoding a large state takes seconds, so do it in a fork.
+            if problem := await fork.start(lambda: _find_snapshot_error(data)):
                 raise BadSnapshot(problem.decode())
             await check_log(head, self._log, infos)
         except NewerFormat:
@@ -153,8 +171,8 @@ class Retention:
         return head
 
 
-def _problem(data: bytes) -> bytes:
-    """Why these bytes are no snapshot; empty if they are."""
+def _find_snapshot_error(data: bytes) -> bytes:
+    """Return the reason why `data` is not a valid snapshot, or empty bytes if it is valid."""
     try:
         unpack(data)
     except BadSnapshot as error:

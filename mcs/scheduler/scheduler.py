@@ -1,17 +1,19 @@
-"""The scheduler: any number of standbys, and one active process, chosen by optimistic concurrency.
+"""The scheduler process. Optimistic concurrency selects one active process among any standbys.
 
-A standby folds the log, and claims the next term when a decision is missing. The active one
-repeats:
+A standby folds the log, and claims the next term when an expected decision does not arrive. The
+active scheduler repeats this cycle:
 
-    1. wait for observations, at most until the next mark is due
-    2. fold them, a slice at a time
-    3. ``decide(state)``: pure, within the cycle's budget
-    4. append, expecting the last sequence that it knows; settle an append without an answer
-    5. fold what was appended
+    1. Wait for observations, at most until its next heartbeat is due.
+    2. Fold a bounded number of them.
+    3. Call the pure function `decide(state)`, which stays within the cycle's budget.
+    4. Append the decisions, conditional on the last known sequence. If there is no response, retry
+       until the outcome is known.
+    5. Fold the appended decisions.
 
-An append is rejected unless its writer has read every earlier decision. A rejected scheduler drops
-its state and is a standby again, so safety needs no Lease. It starts from the newest snapshot that
-fits the log, or from the log's head, and saves snapshots while it is active.
+An append is rejected unless its writer has read every earlier decision. A scheduler whose append is
+rejected drops its state and returns to standby, so safety does not depend on a Lease. A scheduler
+starts from the newest snapshot that matches the log, or else from the start of the log. It saves
+snapshots while it is active.
 """
 
 from __future__ import annotations
@@ -56,12 +58,33 @@ from mcs.scheduler.retention import Retention
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)
-_EARLY_S = 0.001  # timers may fire a little early
-_REST_S = 60.0  # with heartbeats only, before the active scheduler appends less often
+# Timers may fire this much too early.
+_TIMER_SLACK_S = 0.001
+# After this long with nothing but heartbeats, the active scheduler appends less often.
+_IDLE_AFTER_S = 60.0
 
 
 class Scheduler:
-    """One scheduler process. Others in this process may read ``state``, but not change it."""
+    """One scheduler process, which is either active or a standby.
+
+    Args:
+        log: The event log.
+        requests: The transport for requests to agents.
+        clock: The process's clock.
+        settings: The scheduler's settings.
+        draw_id: Returns a random id for a claim.
+        snapshots: The store from which a snapshot is loaded at startup. Snapshots are saved only if
+            `fork` is also given.
+        fork: Runs slow work, such as encoding a snapshot, in a forked process.
+        storage: If given, the scheduler also trims the log.
+        on_active: Called when the scheduler becomes active, before its first cycle.
+        schema: The newest event schema that agents may write. Upgrade tests pass an older one.
+        forecasts: Computes the forecasts that source clusters show on waiting pods.
+
+    Attributes:
+        state: The folded state. Other code in this process may read it, but must not modify it.
+        active: Whether this process is the active scheduler.
+    """
 
     def __init__(
         self,
@@ -78,11 +101,6 @@ class Scheduler:
         schema: int = SCHEMA,
         forecasts: Make | None = None,
     ) -> None:
-        """``snapshots`` are loaded at a start, and saved if there is a ``fork`` to encode them in.
-        With ``storage``, it also trims the log. ``on_active`` is called when it is ready to decide.
-        ``schema`` is the newest that agents may write: an older one in tests of upgrades.
-        ``forecasts``: makes those that sources show on waiting pods.
-        """
         self.state = State()
         self.active = False
         self._log = CheckedLog(
@@ -101,41 +119,43 @@ class Scheduler:
         )
         self._forecaster = Forecaster(requests, fork, clock, forecasts)
         self._streams = MergedStreams(self._log, self.state, strict=True)
-        self._marked_s = 0.0
+        self._appended_s = 0.0
         self._ticked_s = 0.0
         self._checked_s = 0.0
-        self._cut = False  # the last cycle's budget ended before there was nothing to decide
-        self._asked: dict[tuple[str, str], float] = {}
-        self._asking: set[asyncio.Task[None]] = set()
+        # Whether the last cycle ran out of budget while there was still work to do.
+        self._has_more_work = False
+        self._resync_requested_s: dict[tuple[str, str], float] = {}
+        self._resync_tasks: set[asyncio.Task[None]] = set()
 
     @property
     def log_bytes(self) -> Mapping[Stream, int]:
-        """What each stream takes on disk; known to the active scheduler only."""
+        """The size of each stream on disk, which is empty unless this scheduler is active."""
         return self._retention.used if self.active else {}
 
     async def run(self) -> None:
-        """Be a standby or active, until cancelled.
+        """Run as a standby or as the active scheduler until cancelled.
 
         Raises:
-            LogLost: the log is another one, or lost messages.
+            LogLost: The log lost messages or was replaced.
         """
         try:
             while True:
-                await self._term()
+                await self._run_term()
         finally:
             await self._snapshotter.close()
             await self._retention.close()
             await self._forecaster.close()
 
-    async def _term(self) -> None:
-        """Start from a snapshot or the log's head, claim a term, and decide until it is over."""
+    async def _run_term(self) -> None:
+        """Restore the state, wait as a standby, claim a term, and run cycles until it ends."""
         self.state = State()
         self._streams = MergedStreams(self._log, self.state, strict=True)
         try:
-            await self._begin()
+            await self._restore()
             await self._stand_by()
             await self._streams.lead()
-            # If a decision was lost that a scheduler had appended, our claim took its place.
+            # If the log lost a scheduler's last decision, our claim has reused its sequence. The
+            # last tick still refers to the lost decision and reveals this.
             await check_ticks(self._log)
             self._on_active()
             self.active = True
@@ -143,45 +163,46 @@ class Scheduler:
             while True:
                 await self.step()
         except (LeadershipLost, AppendRejected) as error:
-            _logger.warning("leadership lost: %s; standby again", error)
+            _logger.warning("leadership lost: %s; returning to standby", error)
         except Unavailable as error:
-            _logger.warning("the log cannot be reached: %s; standby again", error)
+            _logger.warning("the log cannot be reached: %s; returning to standby", error)
             await self._clock.sleep(self._settings.retry_s)
         finally:
             self.active = False
-            self.state.inventory.cache = None  # a cycle of references, while GC is frozen
+            # Break a reference cycle, which the frozen garbage collector would never free.
+            self.state.inventory.cache = None
             await self._streams.close()
 
     async def step(self) -> None:
-        """One cycle of the active scheduler."""
+        """Run one cycle of the active scheduler."""
         settings = self._settings
-        wait_s = self._marked_s + self._interval_s() - self._clock.monotonic()
-        wait_s = 0.0 if self._cut else max(0.0, wait_s)
+        wait_s = self._appended_s + self._interval_s() - self._clock.monotonic()
+        wait_s = 0.0 if self._has_more_work else max(0.0, wait_s)
         folded = await self._streams.observe(timeout_s=wait_s, limit=settings.slice_messages)
         if self._clock.monotonic() - self._checked_s >= settings.compare_s:
             self._checked_s = self._clock.monotonic()
             await self._log.try_check()
-        idle = not folded and not self._cut
+        idle = not folded and not self._has_more_work
         if idle or self._clock.monotonic() - self._ticked_s >= self._interval_s():
             await self._tick()
         self._retention.consider(self.state.compaction)
         self._forecaster.consider(self.state)
-        self._ask_for_resyncs()
-        events, whole = decide(self.state)
-        self._cut = bool(events) and not whole
-        due_s = self._marked_s + self._interval_s() - _EARLY_S
+        self._request_resyncs()
+        events, complete = decide(self.state)
+        self._has_more_work = bool(events) and not complete
+        due_s = self._appended_s + self._interval_s() - _TIMER_SLACK_S
         if events or self._clock.monotonic() >= due_s:
             await self._append(events or (SchedulerHeartbeat(),))
 
     def _interval_s(self) -> float:
-        """The longest time between two appends."""
+        """Return the current maximum interval between two appends."""
         settings = self._settings
-        if self._streams.quiet_s < _REST_S:
+        if self._streams.quiet_s < _IDLE_AFTER_S:
             return settings.mark_s
         return max(settings.mark_s, min(settings.rest_s, self.state.policy.max_gap_s))
 
-    async def _begin(self) -> None:
-        """Restore the newest snapshot, and fold what the log holds beyond it."""
+    async def _restore(self) -> None:
+        """Restore the newest snapshot, and fold the rest of the log."""
         streams = await self._log.check()
         start = await newest(self._snapshots, self._log, self._clock, streams)
         _logger.info(start.origin)
@@ -197,32 +218,35 @@ class Scheduler:
         _logger.info("folded %s messages in %.1f s%s", f"{count:,}", took_s, rate)
 
     async def _stand_by(self) -> None:
-        """Fold history until a decision is missing, then claim.
+        """Follow the log until an expected decision does not arrive, and then claim a term.
 
-        The active scheduler appends every second after news, which is all but heartbeats, and less
-        often after a minute without any.
+        The active scheduler appends at least every second while there are observations other than
+        heartbeats. After a minute without any, it appends less often, so a standby waits longer.
         """
         settings = self._settings
-        waited_s, answer_due = 0.0, False
+        waited_s, decision_due = 0.0, False
         while True:
             prepare(self.state)
             if await self._streams.follow(timeout_s=settings.silence_s):
-                waited_s, answer_due = 0.0, False
+                waited_s, decision_due = 0.0, False
                 continue
             waited_s += settings.silence_s
-            # Half the time, since the active scheduler has read more than it has decided on.
-            rests = self.state.decided.sequence > 0 and self._streams.quiet_s > _REST_S / 2
-            if rests and not answer_due and waited_s <= settings.rest_s:
-                answer_due = await self._streams.has_news()
+            # Use half of the idle period as a margin, because the active scheduler has read further
+            # than its last decision shows.
+            is_idle = self.state.decided.sequence > 0 and self._streams.quiet_s > _IDLE_AFTER_S / 2
+            if is_idle and not decision_due and waited_s <= settings.rest_s:
+                decision_due = await self._streams.has_news()
                 continue
             if self._streams.unknown:
-                # The active scheduler must understand every earlier decision.
+                # A scheduler may only become active if it can read every earlier decision.
                 tags = ", ".join(sorted(set(self._streams.unknown)))
                 _logger.warning(
-                    "not claiming: unknown decisions (%s); upgrade this scheduler", tags
+                    "cannot become active: the log contains unknown decisions (%s); upgrade this "
+                    "scheduler",
+                    tags,
                 )
                 continue
-            # A claim would take the place of a lost decision.
+            # Check for loss first, because a claim would reuse the sequence of a lost decision.
             if not await self._log.try_check():
                 await self._clock.sleep(settings.retry_s)
                 continue
@@ -230,12 +254,14 @@ class Scheduler:
                 term=self.state.term + 1, id=self._draw_id(), version=mcs.__version__
             )
             try:
-                await self._append((claim, *self._activation()))
+                await self._append((claim, *self._activation_events()))
             except AppendRejected:
-                continue  # another scheduler decided meanwhile
+                # Another scheduler appended first, so keep following it.
+                continue
             return
 
-    def _activation(self) -> tuple[PolicyActivated, ...]:
+    def _activation_events(self) -> tuple[PolicyActivated, ...]:
+        """Return a `PolicyActivated` event if the rules, schema or policy differ from the log's."""
         policy, schema = self._settings.policy, self._schema
         state = self.state
         if (state.rules, state.schema, state.policy) == (RULES, schema, policy):
@@ -244,9 +270,10 @@ class Scheduler:
         return (event,)
 
     async def _append(self, events: tuple[Decision, ...]) -> None:
+        # A claim starts the next term.
         term = self.state.term + isinstance(events[0], SchedulerClaimed)
         cycle = frame_cycle(self.state, term, events, schema=self._schema)
-        await self._settle(cycle)
+        await self._append_until_resolved(cycle)
         if self.active:
             compacts = any(isinstance(event, CompactionStarted) for event in events)
             self._snapshotter.consider(self.state, base=compacts)
@@ -256,14 +283,14 @@ class Scheduler:
             self.state.decide(cycle.after + index + 1, subject, data, frame)
         for event in events if _logger.isEnabledFor(logging.DEBUG) else ():
             _logger.debug("decided: %s", _describe(event), extra=decision_fields(event))
-        self._marked_s = self._clock.monotonic()
+        self._appended_s = self._clock.monotonic()
 
-    async def _settle(self, cycle: Cycle) -> None:
-        """Append until the answer is definite: stored, or another's frame is there.
+    async def _append_until_resolved(self, cycle: Cycle) -> None:
+        """Retry an append until it is known that either this cycle or another writer's is stored.
 
         Raises:
-            AppendRejected: another scheduler appended first.
-            LogLost: the log ends before what was acknowledged.
+            AppendRejected: Another scheduler appended first.
+            LogLost: The log ends before a decision that was acknowledged.
         """
         uncertain = False
         while True:
@@ -274,26 +301,28 @@ class Scheduler:
                 uncertain = uncertain or isinstance(error, Uncertain)
                 if isinstance(error, LogFull):
                     self._retention.consider(self.state.compaction, full=True)
-                _logger.warning("append after %d, trying again: %s", cycle.after, error)
+                _logger.warning("append after decision %d failed, retrying: %s", cycle.after, error)
                 await self._clock.sleep(self._settings.retry_s)
             except AppendRejected as error:
                 if error.actual is not None and error.actual < cycle.after:
                     raise LogLost(
-                        f"DECISIONS ends at {error.actual}, but {cycle.after} was confirmed: "
+                        f"DECISIONS ends at {error.actual}, but {cycle.after} was acknowledged: "
                         f"the log lost acknowledged decisions; {REMEDY}"
                     ) from error
-                if uncertain and await self._stored(cycle):
+                # The conflicting append may be our own earlier attempt, which got no response.
+                if uncertain and await self._was_stored(cycle):
                     return
                 raise
 
-    async def _stored(self, cycle: Cycle) -> bool:
-        """Whether our own first frame is the message after the last one that we knew."""
+    async def _was_stored(self, cycle: Cycle) -> bool:
+        """Return whether the cycle's first frame is in the log at the expected sequence."""
         stored = await self._log.get(Stream.DECISIONS, cycle.after + 1)
         return stored is not None and (stored.subject, stored.data) == cycle.messages[0]
 
     async def _tick(self) -> None:
-        """Append an observation, so that log time passes while nothing happens, and the next
-        scheduler can know of the last decision.
+        """Append a tick observation, which advances log time while nothing else happens.
+
+        The tick also records the last decision, so that the next scheduler can detect its loss.
         """
         self._ticked_s = self._clock.monotonic()
         event = Ticked(decision=self.state.decided)
@@ -302,22 +331,26 @@ class Scheduler:
         try:
             await self._log.append([message])
         except (Uncertain, Unavailable) as error:
-            _logger.warning("tick: %s", error)  # not tried again: the next one does as well
+            # There is no retry, because the next tick serves the same purpose.
+            _logger.warning("cannot append a clock tick: %s", error)
 
-    def _ask_for_resyncs(self) -> None:
-        """Ask the agents of channels with a gap for a full resync, each at most so often."""
+    def _request_resyncs(self) -> None:
+        """Request a full resync of each channel with a gap, at most every `resync_ask_s`."""
         now_s = self._clock.monotonic()
         for cluster, channel in self.state.membership.broken():
-            if now_s - self._asked.get((cluster, channel), -1e9) < self._settings.resync_ask_s:
+            if (
+                now_s - self._resync_requested_s.get((cluster, channel), -1e9)
+                < self._settings.resync_ask_s
+            ):
                 continue
-            self._asked[cluster, channel] = now_s
+            self._resync_requested_s[cluster, channel] = now_s
             task = asyncio.create_task(ask_for_resync(self._requests, cluster, channel))
-            self._asking.add(task)
-            task.add_done_callback(self._asking.discard)
+            self._resync_tasks.add(task)
+            task.add_done_callback(self._resync_tasks.discard)
 
 
 def _describe(event: Decision) -> str:
-    """An event's tag, pod and clusters, for a log line."""
+    """Format a decision's tag, pod and clusters for a log line."""
     fields = ("source", "namespace", "name", "target", "cluster")
-    known = [f"{field}={value}" for field in fields if (value := getattr(event, field, ""))]
-    return " ".join([str(event.__struct_config__.tag), *known])
+    parts = [f"{field}={value}" for field in fields if (value := getattr(event, field, ""))]
+    return " ".join([str(event.__struct_config__.tag), *parts])

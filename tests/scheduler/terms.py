@@ -18,7 +18,7 @@ from tests.log_builder import World
 
 
 class Frozen:
-    """A port or reader of a process that can be paused: no call returns during the pause."""
+    """A wrapper for a port or reader whose calls do not return while its process is paused."""
 
     def __init__(self, port, process):
         self._port, self._process = port, process
@@ -66,7 +66,7 @@ class Process:
         return self.scheduler.active
 
     def kill(self):
-        """Like ``kill -9``: nothing that it sends afterwards arrives."""
+        """Simulate `kill -9`, after which nothing that the process sends arrives."""
         self.connection.cut()
         self.snapshots.cut()
         self.task.cancel()
@@ -86,14 +86,15 @@ class Agents(World):
         super().__init__()
 
     def _append(self, events):
-        pass  # schedulers under test decide
+        # The schedulers under test append the decisions.
+        pass
 
     def store(self, subject, data):
         return self.broker.store([(subject, data)])
 
 
 class Terms:
-    """The log, its agents and its schedulers."""
+    """A test federation with a log, simulated agents and several schedulers."""
 
     def __init__(self, **settings):
         self.broker = MemoryBroker(VirtualClock())
@@ -119,7 +120,7 @@ class Terms:
         return process
 
     def decided(self, kind):
-        """Every decision of a kind, in order."""
+        """Return every decision of a type, in log order."""
         frames = (codec.decode_decision(m.subject, m.data)[0] for m in self.messages)
         return [event for frame in frames for event in frame.events if isinstance(event, kind)]
 
@@ -136,13 +137,16 @@ class Terms:
         return [event.term for event in self.decided(SchedulerClaimed)]
 
     def states(self):
-        """The digest of the state before each decision frame, by its sequence."""
+        """Return the digest of the state before each decision frame, by sequence."""
         frames = ((m.sequence, codec.decode_decision(m.subject, m.data)[0]) for m in self.messages)
         return {sequence: frame.state_digest for sequence, frame in frames}
 
     def verify(self):
-        """Fold the log from its head: each cycle was decided in the state it names (I3), chained to
-        all before it, by the newest term, and no pod was placed twice (I1).
+        """Replay the log, check its invariants, and return the final state.
+
+        Each cycle must match the state that it names (I3), be chained to all earlier cycles, and
+        come
+        from the newest term. No pod may be placed twice (I1).
         """
         state = State()
         observations = self.broker.streams[Stream.OBSERVATIONS].messages
@@ -157,7 +161,7 @@ class Terms:
                     state.observed.digest,
                 )
             claims = sum(isinstance(event, SchedulerClaimed) for event in frame.events)
-            assert frame.term == state.term + claims, "decided by one who was deposed"
+            assert frame.term == state.term + claims, "decided by a deposed scheduler"
             state.decide(m.sequence, m.subject, m.data, frame)
             assert state.decided.digest == digest(m.subject, m.data)
         assert len(self.placements) == len(set(self.placements))

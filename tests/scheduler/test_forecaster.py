@@ -1,4 +1,4 @@
-"""Forecasts are made beside the scheduler's cycles, and sent to each source."""
+"""Forecasts are computed in the background and sent to each source."""
 
 import asyncio
 
@@ -15,7 +15,7 @@ from tests.planning.histories import Working
 
 
 def waiting():
-    """One pod of each of two clusters waits behind another."""
+    """Return a state in which one pod from each of two clusters waits behind a running pod."""
     world = Working()
     world.join("c1", node("n1", cpu=1000))
     world.join("c2")
@@ -26,7 +26,7 @@ def waiting():
     return world.state
 
 
-def test_each_source_hears_of_its_own_pods_once_a_minute():
+def test_each_source_receives_forecasts_for_its_own_pods_once_a_minute():
     state, taken, asked = waiting(), [], []
 
     def make(_, uids):
@@ -57,7 +57,9 @@ def test_each_source_hears_of_its_own_pods_once_a_minute():
 
 
 @pytest.mark.parametrize(("a_pod_has_ended", "a_pod_waits"), [(True, False), (False, True)])
-async def test_without_waiting_pods_or_past_runs_nothing_is_made(a_pod_has_ended, a_pod_waits):
+async def test_no_forecast_is_computed_without_waiting_pods_or_past_runs(
+    a_pod_has_ended, a_pod_waits
+):
     world, clock, asked = Working(), VirtualClock(), []
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("1", 60, 1000))

@@ -37,7 +37,7 @@ def first(terms, stream):
 
 
 async def long_history(terms):
-    """An active scheduler, a pod that runs from the beginning on, and a trimmed log."""
+    """Start a scheduler and a long-running pod, and wait until the log has been trimmed."""
     scheduler = terms.start("s1")
     await eventually(lambda: scheduler.active)
     terms.agents.join("c1", node(cpu=100_000))
@@ -92,7 +92,7 @@ async def test_a_scheduler_names_the_version_that_a_trimmed_log_needs():
         assert "lost" not in str(refused.value)
 
 
-async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
+async def test_a_scheduler_waits_for_the_snapshot_store_if_the_log_is_trimmed(caplog):
     async with Terms(**BRIEF) as terms:
         (await long_history(terms)).kill()
         second = terms.start("s2")
@@ -104,7 +104,7 @@ async def test_a_trimmed_log_waits_for_its_snapshots(caplog):
         await eventually(lambda: second.active)
 
 
-async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
+async def test_a_base_snapshot_from_a_newer_version_is_not_deleted(caplog):
     async with Terms(**BRIEF) as terms:
         scheduler = terms.start("s1")
         await eventually(lambda: scheduler.active)
@@ -113,13 +113,13 @@ async def test_a_base_of_a_newer_version_is_not_deleted(caplog):
         (name,) = (name for name in terms.bucket if name.startswith("base-"))
         terms.bucket[name] = forged(terms.bucket[name], format=99)
         await eventually(
-            lambda: "not trimmed now: written by a newer mcs" in caplog.text, timeout_s=120
+            lambda: "cannot trim the log: written by a newer mcs" in caplog.text, timeout_s=120
         )
 
         assert name in terms.bucket
 
 
-async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
+async def test_an_agent_recovers_its_placements_from_a_trimmed_log():
     async with Terms(**BRIEF) as terms:
         await long_history(terms)
         assert terms.decided(CompactionCompleted)
@@ -134,7 +134,7 @@ async def test_an_agent_reads_a_trimmed_log_as_if_it_were_whole():
             assert old.seen.phase is Phase.RUNNING
 
 
-async def test_an_operator_has_the_past_erased():
+async def test_the_erase_command_trims_all_earlier_events():
     async with Terms(keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0) as terms:
         scheduler = terms.start("s1")
         await eventually(lambda: scheduler.active)
@@ -153,7 +153,8 @@ async def test_an_operator_has_the_past_erased():
         assert (findings.whole, findings.erased_by) == (True, "ann")
         begins = first(terms, Stream.DECISIONS)
         await asyncio.sleep(300)
-        assert first(terms, Stream.DECISIONS) == begins  # each command counts once
+        # An erase command triggers only one trim.
+        assert first(terms, Stream.DECISIONS) == begins
 
 
 async def verified(terms):

@@ -33,7 +33,8 @@ class Agents(World):
         super().__init__()
 
     def _append(self, events):
-        pass  # schedulers under test decide
+        # The schedulers under test append the decisions.
+        pass
 
     def store(self, subject, data):
         return self.broker.store([(subject, data)])
@@ -59,13 +60,13 @@ async def running(*schedulers):
 
 
 def tick(broker, decision):
-    """Store a tick of a scheduler that had appended this decision."""
+    """Store a clock tick that refers to the given decision."""
     frame = ObservationFrame(cluster="_clock", channel="", events=(Ticked(decision=decision),))
     broker.store([(subjects.TICKS, codec.encode(frame))])
 
 
 def decided(broker):
-    """Every decision stored, with its sequence."""
+    """Return every stored decision with its sequence."""
     frames = [
         (m.sequence, codec.decode_decision(m.subject, m.data)[0])
         for m in broker.streams[Stream.DECISIONS].messages
@@ -86,7 +87,7 @@ async def test_a_scheduler_claims_an_idle_log_and_sends_heartbeats():
     assert [c.term for c in of(broker, SchedulerClaimed)] == [1]
 
 
-async def test_an_observation_becomes_a_decision(caplog):
+async def test_an_observed_proxy_is_placed(caplog):
     caplog.set_level("DEBUG", "mcs.scheduler")
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
@@ -101,7 +102,7 @@ async def test_an_observation_becomes_a_decision(caplog):
     assert "decided: pod.placed source=c1 namespace=default name=pod-u1 target=c1" in caplog.text
 
 
-async def test_decisions_beyond_one_cycle_follow_in_the_next_at_once():
+async def test_decisions_that_exceed_a_cycles_budget_follow_immediately():
     broker = MemoryBroker(SystemClock())
     patient = SchedulerSettings(
         silence_s=0.05, mark_s=600, retry_s=0.01, policy=Policy(cycle_bytes=2000)
@@ -182,7 +183,7 @@ async def test_an_append_without_an_answer_is_resolved_before_the_next_cycle(fat
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_an_active_scheduler_finds_damage_from_an_outage_of_nats(stream, caplog):
+async def test_an_active_scheduler_detects_damage_after_a_nats_outage(stream, caplog):
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     decisions = broker.streams[Stream.DECISIONS]
@@ -200,9 +201,10 @@ async def test_an_active_scheduler_finds_damage_from_an_outage_of_nats(stream, c
 
 
 @pytest.mark.parametrize("stream", list(Stream))
-async def test_after_a_reconnect_nothing_is_appended_before_the_logs_were_compared(stream):
-    """Not even where NATS came back so soon that nothing failed: what a damaged log takes would be
-    missing in the one that people put in its place.
+async def test_after_a_reconnect_nothing_is_appended_until_the_log_is_checked(stream):
+    """This holds even if NATS came back so quickly that no request failed.
+
+    Anything appended to a damaged log would be missing from the backup that replaces it.
     """
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
@@ -219,7 +221,7 @@ async def test_after_a_reconnect_nothing_is_appended_before_the_logs_were_compar
 
 
 async def ticking_unread(subject, connection):
-    """Let a scheduler tick without reading; returns the last observation that it has read."""
+    """Stall the scheduler's readers while it keeps ticking, and return the last sequence read."""
     observations = connection.broker.streams[Stream.OBSERVATIONS]
     await eventually(lambda: subject.active and observations.last > 2)
     for reader in connection.readers:
@@ -229,7 +231,7 @@ async def ticking_unread(subject, connection):
     return read
 
 
-async def test_a_stored_tick_is_known_before_it_is_read():
+async def test_losing_a_tick_that_was_appended_but_not_read_is_detected():
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     observations = broker.streams[Stream.OBSERVATIONS]
@@ -244,8 +246,8 @@ async def test_a_stored_tick_is_known_before_it_is_read():
     assert observations.last == read
 
 
-async def test_another_message_in_the_place_of_a_tick_is_a_loss():
-    """Between two comparisons the log may have grown to its old length."""
+async def test_a_tick_that_was_replaced_by_another_message_is_detected():
+    """Between two checks, the log may have grown to its old length."""
     broker = MemoryBroker(SystemClock())
     subject, connection = scheduler(broker)
     observations = broker.streams[Stream.OBSERVATIONS]
@@ -257,11 +259,13 @@ async def test_another_message_in_the_place_of_a_tick_is_a_loss():
         broker.rewrite_tail(Stream.OBSERVATIONS, read, others)
         connection.mend()
         await eventually(task.done)
-        with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not the message that was known"):
+        with pytest.raises(
+            LogLost, match=r"OBSERVATIONS \d+ differs from the message that was seen"
+        ):
             await task
 
 
-async def test_damage_is_found_without_a_failed_append():
+async def test_periodic_checks_detect_damage_even_if_no_append_fails():
     broker = MemoryBroker(SystemClock())
     often = msgspec.structs.replace(QUICK, compare_s=0.1)
     subject, _ = scheduler(broker, settings=often)
@@ -291,7 +295,7 @@ async def test_a_standby_does_not_claim_after_a_loss_of_observations():
         broker.rewrite_tail(Stream.OBSERVATIONS, folded - 2, [*tail[1:], *tail])
         connection.mend()
         await eventually(task.done)
-        with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ is not"):
+        with pytest.raises(LogLost, match=r"OBSERVATIONS \d+ differs from"):
             await task
     assert decisions.last == end
 
@@ -311,7 +315,8 @@ async def test_a_scheduler_does_not_claim_after_a_loss_of_decisions():
     tick(broker, known)
     broker.lose_tail(Stream.DECISIONS, known.sequence - 1)
 
-    for name in "s2", "s3":  # at each start
+    # Every scheduler that starts must detect the loss.
+    for name in "s2", "s3":
         again, _ = scheduler(broker, name)
         async with running(again) as (task,):
             await eventually(task.done)

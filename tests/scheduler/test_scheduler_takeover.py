@@ -1,7 +1,4 @@
-"""Several schedulers: one is active, the others are standbys; no decision is lost or duplicated.
-
-design.md, section 2: "Becoming active is an append", "the order of history".
-"""
+"""Tests of failover between schedulers, in which no decision may be lost or duplicated."""
 
 import asyncio
 
@@ -16,11 +13,12 @@ from tests.log_builder import node, proxy
 from tests.scheduler.terms import Terms
 from tools.polling import eventually
 
-TAKE_OVER_S = 3.0  # of virtual time: two silent seconds, and a claim
+# In simulated time, a takeover needs two seconds without a decision, and then a claim.
+TAKE_OVER_S = 3.0
 
 
 async def three(terms):
-    """Three schedulers, of which the first is active, and a cluster with room."""
+    """Start an active scheduler, two standbys, and a cluster with free capacity."""
     first = terms.start("s1")
     await eventually(lambda: first.active)
     others = [terms.start("s2"), terms.start("s3")]
@@ -141,7 +139,7 @@ async def test_a_paused_standby_does_not_take_over_from_an_active_scheduler():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
-async def test_a_claim_without_an_answer_is_resolved_and_counts_once(fate):
+async def test_a_claim_without_a_response_is_resolved_and_counts_once(fate):
     async with Terms() as terms:
         first = terms.start("s1")
         fates = [fate] * 3
@@ -200,7 +198,7 @@ async def test_an_append_lost_in_an_outage_is_not_sent_again_after_a_takeover():
         terms.verify()
 
 
-async def test_an_append_stored_after_its_time_limit_counts_once():
+async def test_an_append_stored_after_its_timeout_counts_once():
     async with Terms() as terms:
         first, _ = await three(terms)
         late = []
@@ -249,7 +247,7 @@ async def test_nothing_else_is_decided_while_an_append_is_unresolved():
         terms.verify()
 
 
-async def test_an_active_scheduler_sends_a_heartbeat_every_second_and_at_rest_every_five():
+async def test_scheduler_heartbeats_slow_from_one_second_to_five_when_idle():
     async with Terms() as terms:
         await three(terms)
         await asyncio.sleep(60)
@@ -269,7 +267,7 @@ async def test_an_active_scheduler_sends_a_heartbeat_every_second_and_at_rest_ev
         terms.verify()
 
 
-async def test_at_rest_a_standby_takes_over_when_there_is_something_to_decide():
+async def test_in_an_idle_federation_a_standby_takes_over_when_a_pod_arrives():
     async with Terms() as terms:
         first, others = await three(terms)
         await asyncio.sleep(600)
@@ -283,7 +281,7 @@ async def test_at_rest_a_standby_takes_over_when_there_is_something_to_decide():
         terms.verify()
 
 
-async def test_a_scheduler_that_starts_at_rest_leaves_the_active_one_alone():
+async def test_a_scheduler_that_starts_in_an_idle_federation_does_not_take_over():
     async with Terms() as terms:
         first, _ = await three(terms)
         await asyncio.sleep(600)

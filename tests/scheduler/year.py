@@ -1,9 +1,9 @@
-"""A year of log retention, in virtual time: how much both streams hold, and what a start folds.
+"""Simulate a year of log retention, and print the log's size and the work of a restart.
 
     python -m tests.scheduler.year
 
-The scheduler, its snapshots and its retention are the real ones. Agents write what ``PODS`` pods a
-day make them write, so a pod stands for 1,000,000 / ``PODS`` of a large federation.
+The scheduler, its snapshots and its retention are the real code. The agents publish the events of
+`PODS` pods a day, so each pod represents 1,000,000 / `PODS` pods of a large federation.
 """
 
 import asyncio
@@ -39,7 +39,7 @@ async def year():
 
 
 async def pod(terms, uid):
-    """The life of one pod, as its agents report it."""
+    """Publish the observations for the whole life of one pod."""
     agents, id = terms.agents, f"{uid}.1"
     agents.proxies("c1", proxy(uid))
     await asyncio.sleep(1)
@@ -54,7 +54,7 @@ async def pod(terms, uid):
 
 
 def report(terms, day):
-    """What the log holds now, and what a scheduler that starts has to fold."""
+    """Print the size of the log and the number of decisions that a restart would fold."""
     streams = [terms.broker.streams[stream] for stream in Stream]
     messages = sum(len(stream.messages) for stream in streams)
     size = sum(len(each.data) for stream in streams for each in stream.messages)
