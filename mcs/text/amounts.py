@@ -1,4 +1,4 @@
-"""Formats amounts, durations and times: ``980m cpu``, ``43.2Gi``, ``2m 5s``; parses ``10m`` ago."""
+"""Formatting of resource amounts, durations and times, and parsing of `--since` values."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ _BYTES: Final = {MEMORY, EPHEMERAL_STORAGE}
 _UNITS: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
 _DURATION: Final = re.compile(r"(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s)?\Z")
 _SECONDS: Final = (86400, 3600, 60, 1)
-_LATEST_S: Final = 253_402_300_000  # in the year 9999, the last one that a date can have
+# A time at the end of the year 9999, the last year that `datetime` supports.
+_LATEST_S: Final = 253_402_300_000
 
 
 def amount(resource: str, value: int) -> str:
-    """One amount: exact for cpu and counts, three digits for bytes."""
+    """Format an amount of a resource, rounding bytes to three digits and keeping others exact."""
     if resource not in _BYTES:
         return render(resource, value)
     size, unit = float(value), 0
@@ -29,9 +30,12 @@ def amount(resource: str, value: int) -> str:
 
 
 def amounts(resources: Mapping[str, int]) -> Phrase:
-    """Several amounts, cpu first: ``200m cpu, 64Mi memory``; zeros are left out."""
-    first = {CPU: 0, MEMORY: 1}
-    names = sorted(resources, key=lambda name: (first.get(name, 2), name))
+    """Format the nonzero amounts with CPU first, such as `200m cpu, 64Mi memory`.
+
+    The `pods` resource is omitted.
+    """
+    rank = {CPU: 0, MEMORY: 1}
+    names = sorted(resources, key=lambda name: (rank.get(name, 2), name))
     parts = [
         phrase(quantity(f"{amount(name, resources[name])} {name}"))
         for name in names
@@ -41,47 +45,48 @@ def amounts(resources: Mapping[str, int]) -> Phrase:
 
 
 def lasting(seconds: float) -> str:
-    """A duration in at most two units: ``0.4s``, ``12s``, ``2m 5s``, ``3h 10m``, ``2d 1h``."""
+    """Format a duration with at most two units, such as `0.4s`, `12s`, `2m 5s` or `2d 1h`."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f}s"
-    left = int(seconds)
+    remaining = int(seconds)
     parts = []
     for size, unit in zip(_SECONDS, "dhms", strict=True):
-        count, left = divmod(left, size)
+        count, remaining = divmod(remaining, size)
         if count:
             parts.append(f"{count}{unit}")
     return " ".join(parts[:2])
 
 
 def clock_time(time_ns: int, *, date: bool = False) -> str:
-    """Time of day in UTC to the millisecond, with the date if asked for."""
-    moment = datetime.fromtimestamp(time_ns // 1_000_000 / 1000, UTC)
-    text = moment.strftime("%Y-%m-%d %H:%M:%S.%f" if date else "%H:%M:%S.%f")
+    """Format a time of day in UTC with milliseconds, optionally preceded by the date."""
+    time = datetime.fromtimestamp(time_ns // 1_000_000 / 1000, UTC)
+    text = time.strftime("%Y-%m-%d %H:%M:%S.%f" if date else "%H:%M:%S.%f")
     return text[:-3]
 
 
 def iso_time(time_ns: int) -> str:
-    """RFC 3339 in UTC, to the nanosecond."""
-    moment = datetime.fromtimestamp(time_ns // 1_000_000_000, UTC)
-    return f"{moment:%Y-%m-%dT%H:%M:%S}.{time_ns % 1_000_000_000:09d}Z"
+    """Format a time as RFC 3339 in UTC with nanoseconds."""
+    time = datetime.fromtimestamp(time_ns // 1_000_000_000, UTC)
+    return f"{time:%Y-%m-%dT%H:%M:%S}.{time_ns % 1_000_000_000:09d}Z"
 
 
 def since_ns(text: str, now_s: float) -> int:
-    """Parse ``--since`` into Unix nanoseconds: ``10m`` ago, or RFC 3339.
+    """Parse a duration before `now_s`, such as `10m`, or an RFC 3339 time into Unix nanoseconds.
 
     Raises:
-        BadSettings: the text is neither.
+        BadSettings: The text is neither a duration nor a time.
     """
-    found = _DURATION.match(text.strip().replace(" ", ""))
-    if found and any(found.groups()):
-        back = sum(float(n or 0) * size for n, size in zip(found.groups(), _SECONDS, strict=True))
-        return int(max(0.0, now_s - back) * 1e9)  # no log is older than Unix time
+    match = _DURATION.match(text.strip().replace(" ", ""))
+    if match and any(match.groups()):
+        ago_s = sum(float(n or 0) * size for n, size in zip(match.groups(), _SECONDS, strict=True))
+        # No log is older than the Unix epoch, so clamp very long durations to it.
+        return int(max(0.0, now_s - ago_s) * 1e9)
     try:
-        moment = datetime.fromisoformat(text.strip())
+        time = datetime.fromisoformat(text.strip())
     except ValueError:
         raise BadSettings(
-            f"{text!r} is not a time: use a duration such as 90s, 10m, 2h30m or 1d, "
+            f"{text!r} is not a valid time: use a duration such as 90s, 10m, 2h30m or 1d, "
             "or a time such as 2026-09-01T12:00:00Z"
         ) from None
-    seconds = (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
+    seconds = (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()
     return int(min(max(0.0, seconds), _LATEST_S) * 1e9)

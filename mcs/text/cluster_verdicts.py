@@ -1,8 +1,8 @@
-"""Explains each cluster's verdict on a pod, with numbers.
+"""Explanations of each cluster's verdict on a waiting pod, including the relevant numbers.
 
-The log has reasons without numbers, because numbers change with every pod and reasons seldom do.
-The numbers are computed here, from the state at the moment in question, with the scheduler's own
-code.
+The log stores reasons without numbers, because the numbers change with every pod while the reasons
+rarely do. This module computes the numbers from the state at the requested point in time, using the
+scheduler's own code.
 """
 
 from __future__ import annotations
@@ -23,11 +23,16 @@ from mcs.text.phrases import Phrase, good, node, phrase, wait
 
 
 class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
-    """One cluster's verdict on one pod.
+    """One cluster's verdict on one pod, with its explanation.
 
-    ``score``: how many such pods fit there. ``words``: the reason, with numbers. ``chosen``: the
-    scheduler would choose this cluster. ``tie``: other clusters with the same, highest score; the
-    name decides. ``basis``: what the verdict is based on, if requested.
+    Attributes:
+        cluster: The name of the cluster.
+        verdict: Whether the pod fits, or why it does not.
+        score: The number of pods like this one that fit in the cluster.
+        words: The explanation for users, including numbers.
+        chosen: Whether the scheduler would choose this cluster.
+        tie: The other clusters that share the highest score. The first name in sort order wins.
+        basis: The facts and reservations behind the verdict, if they were requested.
     """
 
     cluster: str
@@ -40,27 +45,28 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def verdicts_of(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
-    """Each cluster's verdict on a waiting proxy, after the pods ahead of it in the queue got their
-    places; empty if it does not wait.
+    """Return each cluster's verdict on a waiting proxy, after placing the pods queued before it.
+
+    The result is empty if the proxy is not waiting.
     """
     line = state.backlog.queue.line_of(uid)
     if line is None:
         return ()
     selection = Selection(state, apart=True)
-    booked: dict[str, list[Booking]] = {}
-    for _, _, before in state.backlog.queue.waiting:
-        if before == uid:
+    reservations: dict[str, list[Booking]] = {}
+    for _, _, earlier_uid in state.backlog.queue.waiting:
+        if earlier_uid == uid:
             break
-        _book(state, selection, state.backlog.proxies[before], booked)
+        _reserve(state, selection, state.backlog.proxies[earlier_uid], reservations)
     proxy = state.backlog.proxies[uid]
     return tuple(
-        msgspec.structs.replace(row, basis=_basis(state, selection, proxy, row, booked))
+        msgspec.structs.replace(row, basis=_build_basis(state, selection, proxy, row, reservations))
         for row in explained(state, selection, proxy)
     )
 
 
 def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[ClusterVerdict, ...]:
-    """Each cluster's verdict on a waiting proxy, in the order of names."""
+    """Return each cluster's verdict on a waiting proxy under `selection`, sorted by cluster."""
     line = state.backlog.queue.line_of(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
@@ -74,7 +80,7 @@ def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[Cluster
             verdict=verdicts[name],
             score=selection.fit(proxy, name).total if name in ranking else 0,
             words=phrase(
-                *_words(state, selection, proxy, name, verdicts[name]),
+                *_describe_verdict(state, selection, proxy, name, verdicts[name]),
                 f", preferred with weight {weight}" if (weight := weights.of(name)) else "",
             ),
             chosen=name == best,
@@ -84,81 +90,97 @@ def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[Cluster
     )
 
 
-def _basis(
+def _build_basis(
     state: State,
     selection: Selection,
     proxy: Proxy,
     row: ClusterVerdict,
-    booked: dict[str, list[Booking]],
+    reservations: dict[str, list[Booking]],
 ) -> VerdictBasis:
-    found = basis_of(state, selection, proxy, row.cluster, row.verdict)
+    basis = basis_of(state, selection, proxy, row.cluster, row.verdict)
     if isinstance(row.verdict, Excluded):
-        return found
-    return VerdictBasis(found.facts, (*found.bookings, *booked.get(row.cluster, ())))
+        return basis
+    return VerdictBasis(basis.facts, (*basis.bookings, *reservations.get(row.cluster, ())))
 
 
-def _book(
-    state: State, selection: Selection, proxy: Proxy, booked: dict[str, list[Booking]]
+def _reserve(
+    state: State, selection: Selection, proxy: Proxy, reservations: dict[str, list[Booking]]
 ) -> None:
-    """Place a pod that is ahead in the queue, as a cycle would."""
+    """Reserve capacity for a pod that is earlier in the queue, as a scheduling cycle would."""
     line = state.backlog.queue.line_of(proxy.uid)
     if line is None or not selection.filter.is_reachable(proxy.source):
         return
     if proxy.group is not None:
-        _book_group(state, selection, proxy, booked)
+        _reserve_group(state, selection, proxy, reservations)
         return
     choice = selection.choose(line)
     if choice is not None:
-        booked.setdefault(choice.target, []).append(ahead(proxy, choice.node))
+        reservations.setdefault(choice.target, []).append(ahead(proxy, choice.node))
         selection.book(choice, proxy.requests)
 
 
-def _book_group(
-    state: State, selection: Selection, proxy: Proxy, booked: dict[str, list[Booking]]
+def _reserve_group(
+    state: State, selection: Selection, proxy: Proxy, reservations: dict[str, list[Booking]]
 ) -> None:
-    """Place a group, when its first waiting member has its turn."""
+    """Reserve capacity for a whole group if `proxy` is its first waiting member."""
+    # A queue entry is a tuple whose last item is the pod's uid.
     if state.backlog.queue.groups[proxy.gang].waiting[0][2] != proxy.uid:
         return
     preemption = Preemption(state, selection)
     for uid, choice in place_group(state, selection, preemption, proxy.gang).places.items():
         member = state.backlog.proxies[uid]
-        booked.setdefault(choice.target, []).append(ahead(member, choice.node))
+        reservations.setdefault(choice.target, []).append(ahead(member, choice.node))
 
 
-def _words(state: State, selection: Selection, proxy: Proxy, name: str, verdict: Verdict) -> Phrase:
+def _describe_verdict(
+    state: State, selection: Selection, proxy: Proxy, name: str, verdict: Verdict
+) -> Phrase:
     match verdict:
         case Fits():
-            room = selection.fit(proxy, name).total
-            return phrase(good("fits"), f": there is room for {room} of its kind")
-        case Insufficient(resource=resource):
-            return _lack(state, selection, proxy, name, resource)
-        case Excluded(reason=Exclusion.BACKOFF):
-            rests = state.rests.current(state.elapsed_ms)
-            pools = state.rests.pools(state.elapsed_ms).items()
-            found = (
-                proxy.backoff.get(name),
-                rests.get((name, proxy.source, proxy.namespace)),
-                *(rest for (cluster, _), rest in pools if cluster == name),
+            count = selection.fit(proxy, name).total
+            return phrase(
+                good("fits"), f": capacity for {count} such pod{'s' if count != 1 else ''}"
             )
-            left_ms = max(each.until_ms for each in found if each is not None) - state.elapsed_ms
-            return phrase(verdict_words(verdict), f", again in {lasting(left_ms / 1000)}")
+        case Insufficient(resource=resource):
+            return _describe_shortage(state, selection, proxy, name, resource)
+        case Excluded(reason=Exclusion.BACKOFF):
+            targets = state.rests.current(state.elapsed_ms)
+            pools = state.rests.pools(state.elapsed_ms).items()
+            backoffs = (
+                proxy.backoff.get(name),
+                targets.get((name, proxy.source, proxy.namespace)),
+                *(pool_backoff for (cluster, _), pool_backoff in pools if cluster == name),
+            )
+            left_ms = (
+                max(backoff.until_ms for backoff in backoffs if backoff is not None)
+                - state.elapsed_ms
+            )
+            return phrase(verdict_words(verdict), f", next attempt in {lasting(left_ms / 1000)}")
         case Excluded() | GroupTooLarge():
             return verdict_words(verdict)
 
 
-def _lack(state: State, selection: Selection, proxy: Proxy, name: str, resource: str) -> Phrase:
-    """``not enough cpu: asks 200m cpu, the freest of 3 nodes (n2) has 140m``."""
+def _describe_shortage(
+    state: State, selection: Selection, proxy: Proxy, name: str, resource: str
+) -> Phrase:
+    """Describe a resource shortage by comparing the request with the node that has most free."""
     free = free_of(state, selection, proxy, name, resource)
-    head = phrase(wait(f"not enough {resource}"))
+    summary = phrase(wait(f"not enough {resource}"))
     if not free:
-        return head
-    most = freest(state, selection, proxy, name, resource)
-    which = "the only eligible node" if len(free) == 1 else f"the freest of {len(free)} nodes"
+        return summary
+    best = freest(state, selection, proxy, name, resource)
+    label = "the only eligible node" if len(free) == 1 else f"the best of {len(free)} nodes"
     if resource == PODS:
-        return phrase(head, f": {which} (", node(most), f") takes {max(0, free[most])} more pods")
-    asked = amount(resource, proxy.requests.get(resource, 0))
+        return phrase(
+            summary, f": {label} (", node(best), f") can run {max(0, free[best])} more pods"
+        )
+    requested = amount(resource, proxy.requests.get(resource, 0))
     unit = resource if resource in {CPU, MEMORY} else ""
-    had = amount(resource, max(0, free[most]))
+    available = amount(resource, max(0, free[best]))
     return phrase(
-        head, f": asks {asked} {unit}".rstrip(), f", {which} (", node(most), f") has {had}"
+        summary,
+        f": requests {requested} {unit}".rstrip(),
+        f", {label} (",
+        node(best),
+        f") has {available} free",
     )

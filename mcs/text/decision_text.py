@@ -1,4 +1,8 @@
-"""Decisions as sentences. ``mcs log`` shows source and target cluster in columns before them."""
+"""Descriptions of decisions for users.
+
+The descriptions can omit the source cluster, because `mcs log` prints the source and the target in
+a separate column.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +50,7 @@ from mcs.text.phrases import (
 
 
 def decided(event: Decision) -> Phrase:
-    """One decision."""
+    """Describe a decision in one line of styled text."""
     match event:
         case SchedulerClaimed():
             version = f" (mcs {event.version})" if event.version else ""
@@ -57,93 +61,105 @@ def decided(event: Decision) -> Phrase:
             rules = f"rules {event.rules}, schema {event.schema}: "
             return phrase(verb("policy"), " activated, ", rules, policy_words(event.policy))
         case PodPlaced() | PodDeferred() | PlacementWithdrawn() | DelegateUpdated():
-            return _placing(event)
+            return _describe_placement(event)
         case ProxyEvicted() | ProxyReleased():
-            return _ending(event)
+            return _describe_proxy_end(event)
         case ClusterLost() | ClusterRecovered() | ClusterRemoved():
-            return _standing(event)
+            return _describe_cluster_change(event)
         case _:
-            return _compaction(event)
+            return _describe_compaction(event)
 
 
-def _standing(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> Phrase:
+def _describe_cluster_change(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> Phrase:
     name = cluster(event.cluster)
     match event:
         case ClusterLost():
             return phrase("cluster ", name, " is ", bad("lost"), ": no heartbeats")
         case ClusterRecovered():
-            return phrase("cluster ", name, " is ", good("back"))
+            return phrase("cluster ", name, " has ", good("recovered"))
         case ClusterRemoved():
-            return phrase("cluster ", name, " is ", bad("removed"))
+            return phrase("cluster ", name, " was ", bad("removed"))
 
 
-def _compaction(event: CompactionStarted | PlacementRestated | CompactionCompleted) -> Phrase:
+def _describe_compaction(
+    event: CompactionStarted | PlacementRestated | CompactionCompleted,
+) -> Phrase:
     match event:
         case CompactionStarted():
             if event.erased_by:
-                return phrase(bad("erases"), f" earlier events, as {event.erased_by} demanded")
-            return phrase(quiet("restates what is still needed of earlier events"))
+                return phrase(bad("erasing"), f" earlier events, as requested by {event.erased_by}")
+            return phrase(quiet("compaction started: restating the earlier events still needed"))
         case PlacementRestated():
-            where: list[Piece] = [" in ", cluster(event.target), quiet(_attempt(event.placement))]
-            decided = f", decided at {event.decided}"
-            return phrase("restated ", pod(event.namespace, event.name), *where, decided)
+            where: list[Piece] = [
+                " in ",
+                cluster(event.target),
+                quiet(_format_attempt(event.placement)),
+            ]
+            origin = f", originally decision {event.decided}"
+            return phrase("restated ", pod(event.namespace, event.name), *where, origin)
         case CompactionCompleted():
-            return phrase(quiet(f"the log can begin at decision {event.started}"))
+            return phrase(
+                quiet(f"compaction completed: the log can be trimmed to decision {event.started}")
+            )
 
 
 def verdict_words(verdict: Verdict) -> Phrase:
-    """One cluster's verdict, coloured."""
-    paint = {Fits: good, Excluded: bad}.get(type(verdict), wait)
-    return phrase(paint(verdict_text(verdict)))
+    """Describe a cluster's verdict on a pod, colored by its outcome."""
+    style = {Fits: good, Excluded: bad}.get(type(verdict), wait)
+    return phrase(style(verdict_text(verdict)))
 
 
 def reasons_words(reasons: Mapping[str, Verdict]) -> Phrase:
-    """Each cluster's reason not to take a pod."""
+    """Describe why each cluster cannot run a pod."""
     if not reasons:
         return phrase(bad(NO_CLUSTER))
-    each = [
+    parts = [
         phrase(cluster(name), ": ", verdict_words(reasons[name])) for name in by_interest(reasons)
     ]
-    return listed(each, "; ")
+    return listed(parts, "; ")
 
 
 def policy_words(policy: Policy) -> str:
-    """The settings that matter most to operators."""
+    """Summarize the policy settings that matter most to operators."""
     return (
-        f"{policy.score}; a cluster is lost after {policy.lost_after_s}s without heartbeats, a "
-        f"delegate that cannot start tried elsewhere after {policy.stuck_after_s}s"
+        f"{policy.score}; a cluster is lost after {policy.lost_after_s}s without heartbeats; a "
+        f"delegate that cannot start is rescheduled after {policy.stuck_after_s}s"
     )
 
 
-def _placing(event: PodPlaced | PodDeferred | PlacementWithdrawn | DelegateUpdated) -> Phrase:
+def _describe_placement(
+    event: PodPlaced | PodDeferred | PlacementWithdrawn | DelegateUpdated,
+) -> Phrase:
     name = pod(event.namespace, event.name)
     match event:
         case PodPlaced():
             pool = pool_to_grow(event.node)
             where: list[Piece] = [" on ", cluster(event.target)]
             where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
-            asks = phrase(", asking ", amounts(event.requests)) if event.requests else ()
-            return phrase(verb("placed "), name, *where, quiet(_attempt(event.placement)), asks)
+            requests = phrase(", requesting ", amounts(event.requests)) if event.requests else ()
+            return phrase(
+                verb("placed "), name, *where, quiet(_format_attempt(event.placement)), requests
+            )
         case PodDeferred():
             if event.group is not None:
-                return phrase(name, " ", wait("waits"), f": {group_text(event.group)}")
-            return phrase(name, " ", wait("waits"), ": ", reasons_words(event.reasons))
+                return phrase(name, " ", wait("is waiting"), f": {group_text(event.group)}")
+            return phrase(name, " ", wait("is waiting"), ": ", reasons_words(event.reasons))
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
-            where = [" from ", cluster(event.target), quiet(_attempt(event.placement))]
+            where = [" from ", cluster(event.target), quiet(_format_attempt(event.placement))]
             return phrase(verb("withdrew "), name, *where, f": {reason_text(event.reason)}{unless}")
         case DelegateUpdated():
-            where = [" in ", cluster(event.target), quiet(_attempt(event.placement))]
-            return phrase(verb("updated "), name, *where, ", as its proxy was changed")
+            where = [" in ", cluster(event.target), quiet(_format_attempt(event.placement))]
+            return phrase(verb("updated "), name, *where, " to match its proxy")
 
 
-def _ending(event: ProxyEvicted | ProxyReleased) -> Phrase:
+def _describe_proxy_end(event: ProxyEvicted | ProxyReleased) -> Phrase:
     name = pod(event.namespace, event.name)
     if isinstance(event, ProxyEvicted):
         return phrase(verb("evicted "), name, f": {reason_text(event.reason)}")
-    target: tuple[Piece, ...] = (" of ", cluster(event.target)) if event.target else ()
+    target: tuple[Piece, ...] = (" from ", cluster(event.target)) if event.target else ()
     return phrase(verb("released "), name, *target, f": {reason_text(event.reason)}")
 
 
-def _attempt(placement: str) -> str:
+def _format_attempt(placement: str) -> str:
     return f" (attempt {split_placement(placement)[1]})"

@@ -1,7 +1,7 @@
-"""Formats the log: one line for each event.
+"""Formatting of the log with one line per event.
 
-Routine events (heartbeats, ticks, marks, start and end of a resync) are *quiet*: ``mcs log``
-hides them without ``--all``. ``--json`` and ``--cloudevents`` print complete events.
+Routine events, such as heartbeats, ticks, resyncs and compactions, are marked as quiet. `mcs log`
+hides them unless `--all` is given. `--json` and `--cloudevents` print complete events.
 """
 
 from __future__ import annotations
@@ -49,16 +49,23 @@ _QUIET: Final = (
     PlacementRestated,
     CompactionCompleted,
 )
-_PLACE_WIDTH: Final = 10
+_POSITION_WIDTH: Final = 10
 _CLUSTER_WIDTH: Final = 21
-_TYPES: Final = ".".join(reversed(DEFAULT_DOMAIN.split(".")))  # before the tag, in CloudEvents
-_raw = msgspec.json.Encoder()
+# CloudEvents types consist of this reverse-DNS prefix and the event's tag.
+_CLOUD_EVENT_TYPE_PREFIX: Final = ".".join(reversed(DEFAULT_DOMAIN.split(".")))
+_encoder = msgspec.json.Encoder()
 
 
 class LogLine(msgspec.Struct, frozen=True, kw_only=True):
-    """One event as text. ``clusters`` and ``proxy`` (with its ``uid``) are those it concerns.
+    """One event of the log, formatted for display.
 
-    ``event`` is None if it could not be read.
+    Attributes:
+        clusters: The clusters that the event is about.
+        words: The description of the event.
+        uid: The uid of the proxy that the event is about, if any.
+        proxy: The cluster, namespace and name of that proxy, if they are known.
+        quiet: Whether the event is routine and hidden by default.
+        event: The event itself, or None if it could not be decoded.
     """
 
     time_ns: int
@@ -74,39 +81,51 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LogFormatter:
-    """Formats messages. It learns pod names from them, so it should read from the log's head."""
+    """A formatter that turns stored messages into `LogLine` objects.
+
+    It collects pod names from the messages that it formats, so it should read the log from the
+    start.
+    """
 
     def __init__(self) -> None:
         self.names = Names()
 
     def lines(self, stored: Stored) -> list[LogLine]:
-        """The events of one message of either stream."""
+        """Return one line for each event in a message of either stream."""
         try:
             if Stream.of(stored.subject) is Stream.DECISIONS:
                 frame, unknown = codec.decode_decision(stored.subject, stored.data)
-                found = list(self._decided(stored, frame))
+                lines = list(self._format_decisions(stored, frame))
             else:
-                facts, unknown = codec.decode_observation(stored.subject, stored.data)
-                found = list(self._observed(stored, facts))
+                observations, unknown = codec.decode_observation(stored.subject, stored.data)
+                lines = list(self._format_observations(stored, observations))
         except BadFrame as error:
-            found = []
-            odd = [phrase(bad("unreadable: "), str(error))]
+            lines = []
+            problems = [phrase(bad("unreadable: "), str(error))]
         else:
-            odd = [phrase(bad("unknown event "), event.tag or "without a tag") for event in unknown]
-        return found + [self._line(stored, _whose(stored.subject), words) for words in odd]
+            problems = [
+                phrase(bad("unknown event "), event.tag or "without a tag") for event in unknown
+            ]
+        return lines + [
+            self._build_line(stored, _parse_clusters(stored.subject), words) for words in problems
+        ]
 
-    def _observed(self, stored: Stored, frame: ObservationFrame) -> Iterator[LogLine]:
+    def _format_observations(self, stored: Stored, frame: ObservationFrame) -> Iterator[LogLine]:
         for event in frame.events:
             self.names.learn(event, frame.cluster)
             words = observed(event, frame.cluster, frame.channel, self.names)
-            named = getattr(event, "cluster", "") if frame.cluster == OPERATOR else frame.cluster
-            other = subjects.delegate_source(frame.channel) or ""
-            clusters = tuple(name for name in (named, other) if name and name != CLOCK)
-            yield self._line(stored, clusters, words, event)
+            cluster_involved = (
+                getattr(event, "cluster", "") if frame.cluster == OPERATOR else frame.cluster
+            )
+            delegate_source = subjects.delegate_source(frame.channel) or ""
+            clusters = tuple(
+                name for name in (cluster_involved, delegate_source) if name and name != CLOCK
+            )
+            yield self._build_line(stored, clusters, words, event)
             if isinstance(event, PodGone):
                 self.names.forget_pod(frame.cluster, event.uid)
 
-    def _decided(self, stored: Stored, frame: DecisionFrame) -> Iterator[LogLine]:
+    def _format_decisions(self, stored: Stored, frame: DecisionFrame) -> Iterator[LogLine]:
         for event in frame.events:
             self.names.learn(event)
             words = decided(event)
@@ -114,11 +133,11 @@ class LogFormatter:
                 words = phrase(words, quiet(f" up to observation {frame.based_on}"))
             if isinstance(event, PodPlaced) and event.victims:
                 victims = listed(self.names.of_victims(event))
-                words = phrase(words, "; to make room: ", victims)
-            named = (getattr(event, word, "") for word in ("source", "target", "cluster"))
-            yield self._line(stored, tuple(name for name in named if name), words, event)
+                words = phrase(words, ", preempting ", victims)
+            clusters = (getattr(event, field, "") for field in ("source", "target", "cluster"))
+            yield self._build_line(stored, tuple(name for name in clusters if name), words, event)
 
-    def _line(
+    def _build_line(
         self,
         stored: Stored,
         clusters: tuple[str, ...],
@@ -144,21 +163,23 @@ class LogFormatter:
 
 
 def columns(line: LogLine, *, date: bool = False) -> tuple[Phrase, Phrase, Phrase, Phrase]:
-    """A line's time, position, clusters and text."""
+    """Format the columns of a log line: time, position, clusters and description."""
     decision = line.stream is Stream.DECISIONS
-    place = f"{'dec' if decision else 'obs'} {line.sequence}"
+    position = f"{'dec' if decision else 'obs'} {line.sequence}"
     time = phrase(quiet(clock_time(line.time_ns, date=date)))
-    return time, phrase(place), _concerned(line, arrow=decision), line.words
+    return time, phrase(position), _format_clusters(line, arrow=decision), line.words
 
 
 def sentence(line: LogLine, *, date: bool = False) -> Phrase:
-    """A whole line, with aligned columns."""
-    time, place, concerned, words = columns(line, date=date)
-    return phrase(time, "  ", _wide(place, _PLACE_WIDTH), _wide(concerned, _CLUSTER_WIDTH), words)
+    """Format a complete log line with aligned columns."""
+    time, position, cluster_column, words = columns(line, date=date)
+    return phrase(
+        time, "  ", _pad(position, _POSITION_WIDTH), _pad(cluster_column, _CLUSTER_WIDTH), words
+    )
 
 
 def line_data(line: LogLine) -> dict[str, object]:
-    """A line as data, without its event's fields."""
+    """Convert a log line to a dictionary for JSON output, without the event's own fields."""
     return {
         "time": iso_time(line.time_ns),
         "stream": line.stream,
@@ -169,31 +190,35 @@ def line_data(line: LogLine) -> dict[str, object]:
 
 
 def as_json(line: LogLine) -> bytes:
-    """A line as JSON, with the complete event."""
-    return _raw.encode({**line_data(line), "subject": line.subject, "event": line.event})
+    """Encode a log line as JSON, including the complete event."""
+    return _encoder.encode({**line_data(line), "subject": line.subject, "event": line.event})
 
 
 def as_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -> bytes:
-    """A line's event as a CloudEvent 1.0 (github.com/cloudevents/spec) in JSON. ``item`` is its
-    place in its message; the ``identities`` of the streams tell federations apart.
+    """Encode a line's event as a JSON CloudEvent 1.0 (github.com/cloudevents/spec).
+
+    Args:
+        line: The line, which must have a decoded event.
+        item: The index of the event within its message.
+        identities: The identity of each stream, which distinguishes federations.
     """
     assert line.event is not None
-    about = printable("/".join(line.proxy or line.clusters[:1]))
+    subject = printable("/".join(line.proxy or line.clusters[:1]))
     fields = {
         "specversion": "1.0",
         "id": f"{line.sequence}.{item}",
         "source": f"mcs://{identities[line.stream]}/{line.stream}",
-        "type": f"{_TYPES}.{line.event.__struct_config__.tag}",
+        "type": f"{_CLOUD_EVENT_TYPE_PREFIX}.{line.event.__struct_config__.tag}",
         "time": iso_time(line.time_ns),
-        **({"subject": about} if about else {}),
+        **({"subject": subject} if subject else {}),
         "datacontenttype": "application/json",
         "data": line.event,
     }
-    return _raw.encode(fields)
+    return _encoder.encode(fields)
 
 
-def _concerned(line: LogLine, *, arrow: bool) -> Phrase:
-    """The cluster of an observation; source → target for a decision."""
+def _format_clusters(line: LogLine, *, arrow: bool) -> Phrase:
+    """Format the cluster of an observation, or `source → target` for a decision."""
     if arrow:
         names = [phrase(cluster(name)) for name in line.clusters]
         return listed(names, " → ") if names else phrase("scheduler")
@@ -202,17 +227,18 @@ def _concerned(line: LogLine, *, arrow: bool) -> Phrase:
     return phrase(cluster(line.clusters[0] if line.clusters else "clock"))
 
 
-def _wide(words: Phrase, width: int) -> Phrase:
-    """Words, padded to a width with two spaces at least."""
+def _pad(words: Phrase, width: int) -> Phrase:
+    """Pad text to `width`, adding at least two spaces."""
     return phrase(words, " " * max(2, width - len(plain(words))))
 
 
-def _whose(subject: str) -> tuple[str, ...]:
-    """The clusters in a subject, for frames that cannot be read."""
+def _parse_clusters(subject: str) -> tuple[str, ...]:
+    """Return the clusters that a subject names, for a frame that cannot be decoded."""
     try:
         if Stream.of(subject) is Stream.DECISIONS:
             target, source = subjects.parse_decision(subject)
             return tuple(name for name in (source, target) if name)
         return (cluster_name(subject.split(".")[2]),)
-    except (BadName, BadSubject):  # the clock's, an operator's, or invalid
+    except (BadName, BadSubject):
+        # The subject belongs to the clock or an operator, or is invalid.
         return ()

@@ -1,4 +1,7 @@
-"""Formats observations. Their cluster is in another column."""
+"""Descriptions of observations for users.
+
+The descriptions omit the observing cluster, because `mcs log` prints it in a separate column.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ from mcs.text.phrases import (
 )
 from mcs.text.pod_names import Names
 
-_ENDS: Final[dict[End, Piece]] = {
+_END_DESCRIPTIONS: Final[dict[End, Piece]] = {
     End.SUCCEEDED: good("it succeeded"),
     End.FAILED: bad("it failed"),
     End.DELETED: "it was deleted",
@@ -67,29 +70,29 @@ _ENDS: Final[dict[End, Piece]] = {
 
 
 def observed(event: Observation, source: str, channel: str, names: Names) -> Phrase:
-    """An observation of the cluster ``source`` on ``channel``."""
+    """Describe an observation that cluster `source` published on `channel`, as styled text."""
     match event:
         case ClusterJoined() | ClusterHeartbeat() | ClusterLeft():
-            return _cluster(event)
+            return _describe_cluster(event)
         case ResyncStarted() | ResyncCompleted():
-            return _resync(event, channel)
+            return _describe_resync(event, channel)
         case NodeObserved() | NodeGone() | NodePoolObserved() | NodePoolGone():
-            return _node(event)
+            return _describe_node(event)
         case PodObserved() | PodsObserved() | PodGone():
-            return _use(event, source, names)
+            return _describe_usage(event, source, names)
         case VirtualNodeObserved() | ObjectObserved() | ObjectGone():
-            return _object(event)
+            return _describe_object(event)
         case ProxyObserved() | ProxyDeleting() | ProxyGone():
-            return _proxy(event)
+            return _describe_proxy(event)
         case Ticked() | OperatorCommanded():
             tick = phrase(quiet("tick: no other message for a second"))
             return tick if isinstance(event, Ticked) else commanded(event)
         case _:
-            return _delegate(event, names)
+            return _describe_delegate(event, names)
 
 
 def phase_word(phase: Phase) -> Span:
-    """A phase, marked as good, bad or waiting."""
+    """Return a pod phase as a span, colored as good, bad or waiting."""
     match phase:
         case Phase.SUCCEEDED | Phase.RUNNING:
             return good(phase.value)
@@ -100,7 +103,7 @@ def phase_word(phase: Phase) -> Span:
 
 
 def commanded(event: OperatorCommanded) -> Phrase:
-    """An operator's command, as typed."""
+    """Describe an operator's command, showing who ran it and the equivalent command line."""
     match event.verb:
         case Verb.CORDON | Verb.UNCORDON:
             typed = f"mcs cluster {event.verb} {event.cluster}"
@@ -113,17 +116,19 @@ def commanded(event: OperatorCommanded) -> Phrase:
     return phrase(event.by or "unknown user", " ran ", command(typed))
 
 
-def _use(event: PodObserved | PodsObserved | PodGone, source: str, names: Names) -> Phrase:
+def _describe_usage(
+    event: PodObserved | PodsObserved | PodGone, source: str, names: Names
+) -> Phrase:
     if isinstance(event, PodGone):
         return phrase("pod ", names.of_pod(source, event.uid), " ended")
     if isinstance(event, PodsObserved):
         nodes = f"{len(event.nodes)} node{'s' if len(event.nodes) != 1 else ''}"
-        return phrase(f"{len(event.uid)} pods use capacity, on {nodes}")
+        return phrase(f"{len(event.uid)} pods use capacity on {nodes}")
     name = pod(event.namespace, event.name)
     return phrase("pod ", name, " uses ", amounts(event.requests), " on ", node(event.node))
 
 
-def _cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> Phrase:
+def _describe_cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> Phrase:
     match event:
         case ClusterJoined():
             version = f" (Kubernetes {event.kubernetes})" if event.kubernetes else ""
@@ -133,18 +138,18 @@ def _cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> Phrase:
             read = f", read up to decision {event.decision.sequence}"
             return phrase(quiet("heartbeat: "), counts, amounts(event.free), " free", quiet(read))
         case ClusterLeft():
-            return phrase(verb("left"), _because(event.reason))
+            return phrase(verb("left"), _format_reason(event.reason))
 
 
-def _resync(event: ResyncStarted | ResyncCompleted, channel: str) -> Phrase:
-    of = subjects.delegate_source(channel)
-    about: Phrase = phrase("delegates of ", cluster(of)) if of else phrase(channel)
+def _describe_resync(event: ResyncStarted | ResyncCompleted, channel: str) -> Phrase:
+    source = subjects.delegate_source(channel)
+    scope: Phrase = phrase("delegates of ", cluster(source)) if source else phrase(channel)
     if isinstance(event, ResyncStarted):
-        return phrase("full resync of ", about, " started", _because(event.reason))
-    return phrase("full resync of ", about, f" completed, started at {event.started}")
+        return phrase("full resync of ", scope, " started", _format_reason(event.reason))
+    return phrase("full resync of ", scope, f" completed, started at observation {event.started}")
 
 
-def _node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> Phrase:
+def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> Phrase:
     match event:
         case NodeObserved():
             state: list[Piece] = [good("ready") if event.ready else bad("not ready")]
@@ -156,54 +161,56 @@ def _node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> P
         case NodeGone():
             return phrase("node ", node(event.name), " is gone")
         case NodePoolObserved():
-            has = f"node pool {event.name} has {event.nodes} nodes"
-            most = f"to {event.limit}, each with " if event.limit else "by "
-            more = (
-                (", and can grow ", most, amounts(event.allocatable)) if event.allocatable else ()
+            size = f"node pool {event.name} has {event.nodes} nodes"
+            limit = f"to {event.limit} nodes, each with " if event.limit else "by "
+            growth = (
+                (" and can scale up ", limit, amounts(event.allocatable))
+                if event.allocatable
+                else ()
             )
-            return phrase(has, *more)
+            return phrase(size, *growth)
         case NodePoolGone():
             return phrase(f"node pool {event.name} is empty")
 
 
-def _object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> Phrase:
+def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> Phrase:
     if isinstance(event, VirtualNodeObserved):
-        return _virtual(event)
-    place = f"{event.namespace}/" if event.namespace not in {"", event.name} else ""
-    name = f"{event.kind} {place}{event.name}"
+        return _describe_virtual_node(event)
+    prefix = f"{event.namespace}/" if event.namespace not in {"", event.name} else ""
+    name = f"{event.kind} {prefix}{event.name}"
     if isinstance(event, ObjectGone):
-        return phrase(f"{name} no longer counts for delegates")
-    return phrase(f"{name} counts for delegates", f" ({event.value})" if event.value else "")
+        return phrase(f"{name} is no longer available to delegates")
+    return phrase(f"{name} is available to delegates", f" ({event.value})" if event.value else "")
 
 
-def _virtual(event: VirtualNodeObserved) -> Phrase:
+def _describe_virtual_node(event: VirtualNodeObserved) -> Phrase:
     state: Piece = good("present") if event.present else bad("gone")
     name = node(virtual_node(event.target))
     cordon: tuple[Piece, ...] = (", ", wait("cordoned")) if event.cordoned else ()
     return phrase("virtual node ", name, " for ", cluster(event.target), " is ", state, *cordon)
 
 
-def _proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> Phrase:
+def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> Phrase:
     name = pod(event.namespace, event.name)
     match event:
         case ProxyObserved(ended=True):
             return phrase("proxy ", name, " ended")
         case ProxyObserved():
-            more: list[Piece] = []
+            details: list[Piece] = []
             if event.pinned_to:
-                more += [", pinned to ", cluster(event.pinned_to)]
+                details += [", pinned to ", cluster(event.pinned_to)]
             if event.gates:
-                more += [", ", wait(f"gated by {', '.join(event.gates)}")]
+                details += [", ", wait(f"gated by {', '.join(event.gates)}")]
             if event.priority:
-                more.append(f", priority {event.priority}")
+                details.append(f", priority {event.priority}")
             if event.missing:
-                more += [", ", bad(f"lacks {', '.join(map(str, event.missing))}")]
+                details += [", ", bad(f"missing {', '.join(map(str, event.missing))}")]
             if event.group is not None:
                 spread = ", spread" if event.group.spread else ""
-                more.append(f", in group {event.group.name} of {event.group.size}{spread}")
+                details.append(f", in group {event.group.name} of {event.group.size} pods{spread}")
             if event.problem:
-                more += [": ", bad(event.problem)]
-            return phrase("proxy ", name, " requests ", amounts(event.requests), *more)
+                details += [": ", bad(event.problem)]
+            return phrase("proxy ", name, " requests ", amounts(event.requests), *details)
         case ProxyDeleting():
             grace = "" if event.grace_s is None else f", grace period {event.grace_s}s"
             return phrase("proxy ", name, f" is being deleted{grace}")
@@ -211,7 +218,7 @@ def _proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> Phrase:
             return phrase("proxy ", name, " is gone")
 
 
-def _delegate(
+def _describe_delegate(
     event: DelegateObserved
     | DelegateReported
     | DelegateConnected
@@ -220,31 +227,31 @@ def _delegate(
     | DelegateGone,
     names: Names,
 ) -> Phrase:
-    head = names.of_delegate(event.placement)
+    name = names.of_delegate(event.placement)
     match event:
         case DelegateObserved():
-            more: list[Piece] = [" on ", node(event.node)] if event.node else []
+            details: list[Piece] = [" on ", node(event.node)] if event.node else []
             if event.problem:
-                more += [": ", bad(event.problem)]
+                details += [": ", bad(event.problem)]
             elif not event.node:
-                more.append(", not bound to a node yet")
-            more += [", ", wait("being deleted")] if event.deleting else []
-            return phrase(head, " is ", phase_word(event.phase), *more)
+                details.append(", not bound to a node yet")
+            details += [", ", wait("being deleted")] if event.deleting else []
+            return phrase(name, " is ", phase_word(event.phase), *details)
         case DelegateReported():
             reported = [
-                phrase((bad if each.warning else good)(each.reason), f" ({each.message})")
-                for each in event.events
+                phrase((bad if report.warning else good)(report.reason), f" ({report.message})")
+                for report in event.events
             ]
-            return phrase(head, " has Events: ", listed(reported))
+            return phrase(name, " reported Events: ", listed(reported))
         case DelegateConnected():
-            return phrase(head, f" was opened for {event.subresource}")
+            return phrase(name, f" received a connection for {event.subresource}")
         case DelegateDelayed():
-            return phrase(head, " ", bad("cannot be created yet"), f": {event.message}")
+            return phrase(name, " ", bad("cannot be created yet"), f": {event.message}")
         case DelegateRejected():
-            return phrase(head, " was ", bad("rejected"), f": {event.reason}: {event.message}")
+            return phrase(name, " was ", bad("rejected"), f": {event.reason}: {event.message}")
         case DelegateGone():
-            return phrase(head, " is gone: ", _ENDS[event.end])
+            return phrase(name, " is gone: ", _END_DESCRIPTIONS[event.end])
 
 
-def _because(reason: str) -> str:
+def _format_reason(reason: str) -> str:
     return f": {reason}" if reason else ""

@@ -1,4 +1,4 @@
-"""Finds the pod names for events that contain only a uid or the id of a placement."""
+"""Lookup of pod names for events that contain only a uid or a placement id."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ from mcs.names import split_placement
 from mcs.projections.state import State
 from mcs.text.phrases import Phrase, Span, phrase, pod, quiet
 
-_SHOWN: Final = 8  # characters of a uid without a name
+# The number of characters of a uid that are shown when the pod's name is unknown.
+_UID_PREFIX_LENGTH: Final = 8
 
 
 class Proxied(NamedTuple):
-    """A proxy's cluster and name."""
+    """The source cluster, namespace and name of a proxy."""
 
     cluster: str
     namespace: str
@@ -32,21 +33,24 @@ class Proxied(NamedTuple):
 
 
 class Names:
-    """Learns names from the events that contain them."""
+    """An index of pod names by uid, built from the events that contain them."""
 
     def __init__(self) -> None:
         self.proxies: dict[str, Proxied] = {}
-        self._in_place: set[str] = set()  # placements of pods that run themselves, at home
+        # The placements of local pods, which have no separate delegate.
+        self._in_place: set[str] = set()
         self._pods: dict[tuple[str, str], tuple[str, str]] = {}
 
     def learn_state(self, state: State) -> None:
-        """Learn the names of all proxies with which a trimmed log begins."""
+        """Record the names of all proxies in the state at the start of a trimmed log."""
         for uid, proxy in state.backlog.proxies.items():
             self.proxies[uid] = Proxied(proxy.source, proxy.namespace, proxy.name)
-        self._in_place |= {id for id, each in state.ledger.placements.items() if each.in_place}
+        self._in_place |= {
+            id for id, placement in state.ledger.placements.items() if placement.in_place
+        }
 
     def learn(self, event: Observation | Decision, source: str = "") -> None:
-        """Learn the names in an event; ``source`` is the cluster that observed it."""
+        """Record the pod names in an event, where `source` is the cluster that observed it."""
         match event:
             case ProxyObserved() | ProxyDeleting() | ProxyGone():
                 self.proxies[event.uid] = Proxied(source, event.namespace, event.name)
@@ -57,58 +61,66 @@ class Names:
             case PodObserved():
                 self._pods[source, event.uid] = (event.namespace, event.name)
             case PodsObserved() if event.fits:
-                for each in event.each():
-                    self._pods[source, each.uid] = (each.namespace, each.name)
+                for observed in event.each():
+                    self._pods[source, observed.uid] = (observed.namespace, observed.name)
             case _:
-                pass  # contains no name
+                # Other events contain no pod names.
+                pass
 
     def subject_of(self, event: Observation | Decision) -> tuple[str, Proxied | None]:
-        """Uid and name of the proxy that an event concerns; an empty uid where it concerns none."""
+        """Return the uid and name of the proxy that an event is about.
+
+        The uid is empty if the event is not about a proxy.
+        """
         match event:
             case ProxyObserved() | ProxyDeleting() | ProxyGone():
                 return event.uid, self.proxies.get(event.uid)
             case PlacementDecision() | ProxyDecision():
                 return event.uid, Proxied(event.source, event.namespace, event.name)
             case OperatorCommanded(verb=Verb.RELEASE):
-                named = Proxied(event.cluster, event.namespace, event.name)
-                uids = [uid for uid, known in self.proxies.items() if known == named]
-                return (uids[-1] if uids else ""), named
+                released = Proxied(event.cluster, event.namespace, event.name)
+                uids = [uid for uid, proxy in self.proxies.items() if proxy == released]
+                return (uids[-1] if uids else ""), released
             case _:
                 uid, _ = split(getattr(event, "placement", ""))
                 return uid, self.proxies.get(uid)
 
     def of_placement(self, placement: str) -> tuple[Span, int]:
-        """The name of a placement's proxy, and the number of the attempt."""
+        """Return the styled name of a placement's proxy, and the attempt number."""
         uid, attempt = split(placement)
-        known = self.proxies.get(uid)
-        shown = pod(known.namespace, known.name) if known else quiet(f"proxy {uid[:_SHOWN]}…")
-        return shown, attempt
+        proxy = self.proxies.get(uid)
+        name = (
+            pod(proxy.namespace, proxy.name)
+            if proxy
+            else quiet(f"proxy {uid[:_UID_PREFIX_LENGTH]}…")
+        )
+        return name, attempt
 
     def of_delegate(self, placement: str) -> Phrase:
-        """What a placement's delegate is called: as the pod itself, where it runs at home."""
-        whose, attempt = self.of_placement(placement)
+        """Return `delegate of <pod>` for a placement, or only the pod's name if it runs locally."""
+        name, attempt = self.of_placement(placement)
         role = "" if placement in self._in_place else "delegate of "
-        return phrase(role, whose, quiet(f" (attempt {attempt})") if attempt > 1 else "")
+        return phrase(role, name, quiet(f" (attempt {attempt})") if attempt > 1 else "")
 
     def of_pod(self, cluster: str, uid: str) -> Span:
-        """The name of a pod that is neither proxy nor delegate."""
-        known = self._pods.get((cluster, uid))
-        return pod(*known) if known else quiet(f"{uid[:_SHOWN]}…")
+        """Return the styled name of a pod that is neither a proxy nor a delegate."""
+        name = self._pods.get((cluster, uid))
+        return pod(*name) if name else quiet(f"{uid[:_UID_PREFIX_LENGTH]}…")
 
     def of_victims(self, event: PodPlaced) -> list[Phrase]:
-        """The names of the pods that make room for one."""
+        """Return the styled names of the pods that a placement preempts."""
         return [
             phrase(self.of_placement(id)[0] if split(id)[1] else self.of_pod(event.target, id))
             for id in event.victims
         ]
 
     def forget_pod(self, cluster: str, uid: str) -> None:
-        """Forget a pod after its last event."""
+        """Remove a pod from the index after its last event."""
         self._pods.pop((cluster, uid), None)
 
 
 def split(placement: str) -> tuple[str, int]:
-    """A placement's proxy and attempt, if it is valid."""
+    """Split a placement id into proxy uid and attempt, or return `(placement, 0)` if invalid."""
     try:
         return split_placement(placement)
     except BadName:

@@ -1,4 +1,4 @@
-"""Trace spans of a pod, in the form in which `mcs trace` passes them to an exporter."""
+"""The trace spans of a pod, in the form that `mcs trace` passes to an exporter."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import msgspec
 
 
 class SpanEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """An event of the log. ``name``: its tag."""
+    """A log event that is attached to a trace span, with the event's tag as its `name`."""
 
     time_ns: int
     name: str
@@ -16,7 +16,12 @@ class SpanEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodSpan(msgspec.Struct, frozen=True, kw_only=True):
-    """A span that has ended. ``parent_id`` 0: it is the root. ``error``: why it failed, if so."""
+    """A completed span in the trace of a pod.
+
+    Attributes:
+        parent_id: The id of the parent span, or 0 for the root span.
+        error: The reason why the span failed, or an empty string if it succeeded.
+    """
 
     trace_id: int
     span_id: int

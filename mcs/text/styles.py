@@ -1,4 +1,4 @@
-"""Converts words to rich text."""
+"""Conversion of styled text to `rich.text.Text` for terminal output."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from mcs.text.phrases import Phrase
 
 
 def paint(words: Phrase, *, cut: bool = False) -> Text:
-    """Words in colour; with ``cut``, truncated to one line."""
+    """Convert styled text to a `rich` Text, which is truncated to one line if `cut` is set."""
     text = Text(no_wrap=cut, overflow="ellipsis" if cut else "fold")
     for span in words:
         text.append(*span)

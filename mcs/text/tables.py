@@ -1,4 +1,4 @@
-"""The style that all tables on the terminal share."""
+"""The common style of all tables in terminal output."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from rich.table import Table
 
 
 def table_of(*headings: str, right: Sequence[str] = ()) -> Table:
-    """An empty table; the columns in ``right`` are numbers. In a narrow terminal, the widest of the
-    other columns are folded.
+    """Create an empty table in which the columns named in `right` are right-aligned numbers.
+
+    In a narrow terminal, the widest of the other columns are wrapped.
     """
     table = Table(box=box.SIMPLE_HEAD, header_style="bright_black", pad_edge=False)
     for heading in headings:
-        number = heading in right
-        justify: JustifyMethod = "right" if number else "left"
-        table.add_column(heading, justify=justify, no_wrap=number, overflow="fold")
+        is_numeric = heading in right
+        justify: JustifyMethod = "right" if is_numeric else "left"
+        table.add_column(heading, justify=justify, no_wrap=is_numeric, overflow="fold")
     return table

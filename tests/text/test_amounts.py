@@ -20,7 +20,7 @@ NOON_NS = 1_788_264_000_123_456_789  # 2026-09-01T12:00:00.123456789Z
         ("nvidia.com/gpu", 4, "4"),
     ],
 )
-def test_an_amount_is_exact_for_counts_and_short_for_bytes(resource, value, text):
+def test_amounts_are_exact_for_counts_and_rounded_for_bytes(resource, value, text):
     assert amount(resource, value) == text
 
 
@@ -48,14 +48,14 @@ def test_times_are_utc():
 @pytest.mark.parametrize(
     ("text", "back_s"), [("90s", 90), ("10m", 600), ("2h30m", 9000), ("1d", 86400), ("0.5s", 0.5)]
 )
-def test_a_duration_is_a_time_before_now(text, back_s):
+def test_since_parses_a_duration_as_a_time_before_now(text, back_s):
     assert since_ns(text, 100_000.0) == int((100_000 - back_s) * 1e9)
 
 
 @pytest.mark.parametrize(
     "text", ["2026-09-01T12:00:00Z", "2026-09-01T14:00:00+02:00", "2026-09-01T12:00:00"]
 )
-def test_a_timestamp_is_a_time_in_utc_by_default(text):
+def test_since_parses_a_timestamp_with_utc_as_the_default(text):
     assert since_ns(text, 0.0) == NOON_NS // 10**9 * 10**9
 
 

@@ -1,4 +1,4 @@
-"""Why a pod waits: each cluster's verdict, with the numbers behind it."""
+"""Tests of the explanations of each cluster's verdict on a waiting pod."""
 
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.observations import Verb
@@ -19,12 +19,12 @@ def test_a_scarce_resource_is_explained_with_the_node_that_has_most_of_it():
     world.proxies("c1", proxy("u1", cpu=200))
 
     assert verdicts(world) == {
-        "c1": "not enough cpu: asks 200m cpu, the freest of 2 nodes (n1) has 140m",
-        "c2": "not enough cpu: asks 200m cpu, the only eligible node (n9) has 100m",
+        "c1": "not enough cpu: requests 200m cpu, the best of 2 nodes (n1) has 140m free",
+        "c2": "not enough cpu: requests 200m cpu, the only eligible node (n9) has 100m free",
     }
 
 
-def test_the_verdict_of_the_chosen_cluster_has_its_free_replicas():
+def test_a_verdict_reports_how_many_replicas_fit_and_which_cluster_is_chosen():
     world = World()
     world.join("c1", node("n1", cpu=450))
     world.join("c2", node("n1", cpu=900))
@@ -32,7 +32,7 @@ def test_the_verdict_of_the_chosen_cluster_has_its_free_replicas():
 
     rows = verdicts_of(world.state, "u1")
 
-    assert verdicts(world)["c2"] == "fits: there is room for 4 of its kind"
+    assert verdicts(world)["c2"] == "fits: capacity for 4 such pods"
     assert [(row.cluster, row.score, row.chosen) for row in rows] == [
         ("c1", 2, False),
         ("c2", 4, True),
@@ -48,8 +48,8 @@ def test_a_preference_is_shown_with_its_weight():
     world.proxies("c1", proxy("u1", cpu=200, constraints=preferred))
 
     assert verdicts(world) == {
-        "c1": "fits: there is room for 2 of its kind, preferred with weight 80",
-        "c2": "fits: there is room for 2 of its kind",
+        "c1": "fits: capacity for 2 such pods, preferred with weight 80",
+        "c2": "fits: capacity for 2 such pods",
     }
 
 
@@ -60,19 +60,21 @@ def test_pods_ahead_in_the_queue_are_placed_first():
 
     assert verdicts(world, "u1")["c1"].startswith("fits")
     assert verdicts(world, "u2")["c1"] == (
-        "not enough cpu: asks 200m cpu, the only eligible node (n1) has 100m"
+        "not enough cpu: requests 200m cpu, the only eligible node (n1) has 100m free"
     )
 
 
-def test_a_node_can_lack_room_for_pods():
+def test_a_verdict_reports_a_node_that_reached_its_pod_limit():
     world = World()
     world.join("c1", node("n1", cpu=4000, pods=1), pod("a", "n1", 100))
     world.proxies("c1", proxy("u1"))
 
-    assert verdicts(world)["c1"] == "not enough pods: the only eligible node (n1) takes 0 more pods"
+    assert (
+        verdicts(world)["c1"] == "not enough pods: the only eligible node (n1) can run 0 more pods"
+    )
 
 
-def test_a_pin_and_a_cordon_are_reasons():
+def test_verdicts_report_pinning_and_cordons():
     world = World()
     world.join("c1", node("n1"))
     world.join("c2", node("n1"))
@@ -82,7 +84,7 @@ def test_a_pin_and_a_cordon_are_reasons():
     assert verdicts(world) == {"c1": "pinned elsewhere (c2)", "c2": "cluster cordoned"}
 
 
-def test_the_verdicts_are_those_that_the_scheduler_decides_by():
+def test_the_verdicts_match_the_reasons_in_the_schedulers_decision():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", proxy("u1"))

@@ -11,13 +11,13 @@ from tests.support.events import DECIDED
 
 
 @pytest.mark.parametrize("sentence", DECIDED)
-def test_a_decision_as_a_sentence(sentence):
+def test_each_decision_has_the_expected_description(sentence):
     assert plain(decided(DECIDED[sentence])) == sentence
 
 
-def test_the_examples_have_every_type_of_decision():
+def test_the_examples_cover_every_decision_type():
     assert {type(event) for event in DECIDED.values()} == set(get_args(Decision))
 
 
-def test_a_pod_waits_in_a_federation_without_clusters():
+def test_an_empty_federation_is_reported_as_the_reason_for_waiting():
     assert plain(reasons_words({})) == "no cluster has joined the federation"

@@ -14,7 +14,7 @@ from tests.support.events import DECIDED
 
 
 def lines_of(world):
-    """Every line of a world's log, observations first."""
+    """Format every event in a world's log, observations first."""
     formatter = LogFormatter()
     stored = [Stored(*message) for message in world.observations]
     stored += [Stored(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
@@ -40,11 +40,13 @@ def test_each_event_is_one_line_with_its_position():
     assert "obs 11    c1                   proxy default/pod-u1 requests 200m cpu" in texts
     (placed,) = [text for text in texts if "placed" in text]
     assert placed.startswith("dec 3     c1 → c1              placed default/pod-u1 on c1 node n1")
-    (waits,) = [text for text in texts if "waits" in text]
-    assert waits.startswith("dec 2     c1                   default/pod-u2 waits: c1: not enough")
+    (waiting,) = [text for text in texts if "is waiting" in text]
+    assert waiting.startswith(
+        "dec 2     c1                   default/pod-u2 is waiting: c1: not enough"
+    )
 
 
-def test_what_others_wrote_stays_on_its_line():
+def test_newlines_in_untrusted_text_cannot_forge_a_log_line():
     forged = "x\n12:00:00.000  dec 9  placed ml/other"
     world = busy()
     report = KubernetesEvent(reason="Failed", message=forged)
@@ -61,7 +63,7 @@ def test_what_others_wrote_stays_on_its_line():
     )
 
 
-def test_regular_events_are_quiet():
+def test_routine_events_are_marked_as_quiet():
     quiet = {type(line.event).__name__ for line in lines_of(busy()) if line.quiet}
 
     assert quiet == {"ClusterHeartbeat", "SchedulerHeartbeat", "ResyncStarted", "ResyncCompleted"}
@@ -76,7 +78,7 @@ def test_a_delegate_is_named_after_its_proxy():
 
 
 def test_json_holds_the_whole_event():
-    placed = DECIDED["placed default/step-3 on c1 node n2 (attempt 1), asking 200m cpu"]
+    placed = DECIDED["placed default/step-3 on c1 node n2 (attempt 1), requesting 200m cpu"]
     frame = DecisionFrame(
         term=1,
         cycle=1,
@@ -97,7 +99,7 @@ def test_json_holds_the_whole_event():
     assert "SECRET" not in found["text"]
 
 
-def test_an_unreadable_message_is_a_line_too():
+def test_an_unreadable_message_is_shown_as_a_line():
     formatter = LogFormatter()
     (garbage,) = formatter.lines(Stored(1, "mcs.obs.c1.proxy", 0, b"{"))
     strange = b'{"schema":9,"cluster":"c1","channel":"proxy","events":[{"type":"new.thing"}]}'
@@ -117,7 +119,7 @@ def test_a_frame_on_an_unknown_subject_has_no_cluster():
         assert line.clusters == ()
 
 
-def test_the_columns_together_have_the_text_of_the_line():
+def test_the_columns_add_up_to_the_full_line():
     line = lines_of(busy())[0]
 
     parts = [plain(column) for column in columns(line)]

@@ -22,18 +22,18 @@ def names():
 
 
 @pytest.mark.parametrize("sentence", OBSERVED)
-def test_an_observation_is_a_sentence(sentence, names):
-    # encoded and decoded, as a reader gets it
+def test_each_observation_has_the_expected_description(sentence, names):
+    # Encode and decode the event, so that it has the form in which a reader receives it.
     event = msgspec.convert(msgspec.to_builtins(OBSERVED[sentence]), Observation)
 
     assert plain(observed(event, "c1", "delegate.c2", names)) == sentence
 
 
-def test_the_examples_have_every_type_of_observation():
+def test_the_examples_cover_every_observation_type():
     assert {type(event) for event in OBSERVED.values()} == set(get_args(Observation))
 
 
-def test_no_manifest_is_shown(names):
+def test_descriptions_never_include_pod_manifests(names):
     sentences = [plain(observed(event, "c1", "proxy", names)) for event in OBSERVED.values()]
 
     assert not any("SECRET" in sentence for sentence in sentences)
@@ -45,7 +45,7 @@ def test_an_unknown_proxy_is_shown_by_a_part_of_its_uid():
     assert "proxy u1…" in plain(observed(event, "c1", "delegate.c2", Names()))
 
 
-def test_a_pod_that_runs_at_home_is_nobodys_delegate(names):
+def test_a_local_pod_is_not_described_as_a_delegate(names):
     where = {"uid": "u9", "source": "c1", "namespace": "default", "name": "step-9"}
     placed = PodPlaced(
         placement="u9.1", target="c1", delegate="step-9", digest="", node="n", **where
@@ -58,7 +58,7 @@ def test_a_pod_that_runs_at_home_is_nobodys_delegate(names):
     assert plain(observed(event, "c1", "delegate.c1", names)) == "default/step-9 is Running on n2"
 
 
-def test_a_failed_phase_is_bad():
+def test_pod_phases_are_styled_by_outcome():
     assert phase_word(Phase.FAILED) == bad("Failed")
     assert phase_word(Phase.SUCCEEDED) == good("Succeeded")
     assert phase_word(Phase.PENDING) == wait("Pending")

@@ -1,11 +1,11 @@
-"""Names are learned from events, and dropped with the last event of their pod."""
+"""Tests of the index that resolves uids and placement ids to pod names."""
 
 from mcs.events.observations import OperatorCommanded, PodObserved, Verb
 from mcs.text.pod_names import Names, Proxied
 from tests.log_builder import deleted, pod, proxy
 
 
-def test_a_placement_id_gives_its_proxy_and_attempt():
+def test_a_placement_id_resolves_to_the_proxy_name_and_attempt():
     names = Names()
     names.learn(proxy("u1"), "c1")
 
@@ -15,7 +15,7 @@ def test_a_placement_id_gives_its_proxy_and_attempt():
     assert names.proxies["u1"] == Proxied("c1", "default", "pod-u1")
 
 
-def test_an_event_belongs_to_its_proxy():
+def test_an_event_resolves_to_the_proxy_that_it_is_about():
     names = Names()
     names.learn(proxy("u1"), "c1")
 
@@ -27,7 +27,7 @@ def test_an_event_belongs_to_its_proxy():
     assert names.subject_of(pod("p", "n1", 1)) == ("", None)
 
 
-def test_the_name_of_a_pod_can_be_dropped():
+def test_a_forgotten_pod_is_shown_by_its_uid():
     names = Names()
     event = pod("p1", "n1", 1)
     assert isinstance(event, PodObserved)
@@ -39,5 +39,5 @@ def test_the_name_of_a_pod_can_be_dropped():
     assert names.of_pod("c1", "p1").text == "p1…"
 
 
-def test_an_unusual_placement_id_is_accepted():
+def test_an_invalid_placement_id_has_attempt_zero():
     assert Names().of_placement("no-attempt")[1] == 0
