@@ -1,16 +1,16 @@
-"""For tests of your own, without a cluster and without waiting: an API server and an event log in
-memory, kubelets, a kube-scheduler, virtual time, and nats-server as a child process.
+"""Test doubles for writing your own tests, which need no cluster and do not wait in real time.
 
-    api_server.cluster    ``MemoryCluster``: a Kubernetes API server; implements ``ports.Cluster``
-    kubelet, nodes        nodes, and kubelets that run their pods without containers
-    kube_scheduler        binds pods to nodes
-    autoscaler            adds nodes for pods that fit on none
-    webhook               the product's own admission webhook, in such an API server
-    workflows             runs steps of a workflow as pods
-    event_log, snapshots  ``MemoryBroker``: JetStream's streams and buckets; ``ports.EventLog``
-    interception          wraps any port: to delay, refuse or fail its calls
-    virtual_time          an event loop in which hours pass at once
-    nats_server           a real nats-server
+    api_server.cluster    `MemoryCluster`, a Kubernetes API server that implements `ports.Cluster`
+    kubelet, nodes        Nodes, and kubelets that simulate their pods without containers
+    kube_scheduler        A scheduler that binds pods to nodes
+    autoscaler            An autoscaler that adds nodes for unschedulable pods
+    webhook               The real admission webhook of mcs, plugged into `MemoryCluster`
+    workflows             A workflow engine that runs steps as pods
+    event_log             `MemoryBroker`, whose connections implement `ports.EventLog`
+    snapshots             An in-memory snapshot store
+    interception          A wrapper that delays, rejects or fails the calls of any port
+    virtual_time          An event loop on simulated time, in which hours pass instantly
+    nats_server           A real nats-server as a child process
 
-The in-memory servers pass the same contract tests as the real ones (``tests/contracts``).
+The in-memory servers pass the same contract tests as the real ones (`tests/contracts`).
 """

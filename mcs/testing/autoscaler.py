@@ -1,7 +1,7 @@
-"""A small cluster autoscaler: adds nodes to a pool for pods that kube-scheduler could not place.
+"""A minimal cluster autoscaler that adds nodes to a pool for unschedulable pods.
 
-It packs them on what is free and on what is coming, as the real ones do, and buys a machine only
-for one that is left over. Its Events are those of Cluster Autoscaler.
+Like a real autoscaler, it first packs pending pods onto existing and booting nodes, and provisions
+a node only for a pod that is left over. It emits the same Events as Cluster Autoscaler.
 """
 
 from __future__ import annotations
@@ -25,10 +25,15 @@ COMPONENT: Final = "cluster-autoscaler"
 
 
 class Machines(msgspec.Struct):
-    """A pool of at most ``limit`` machines, with ``allocatable`` each, which boot for ``boot_s``.
+    """A simulated cloud node pool.
 
-    ``refusal``: why the cloud has none now. ``bought``: the pod for which each was ordered, by the
-    name of its node.
+    Attributes:
+        pool: The name of the pool.
+        allocatable: The allocatable resources of each node.
+        limit: The maximum number of nodes.
+        boot_s: The time that a new node takes to boot.
+        refusal: If not empty, scale-ups fail with this reason.
+        bought: The name of the pod that triggered each scale-up, by node name.
     """
 
     pool: str
@@ -39,15 +44,21 @@ class Machines(msgspec.Struct):
     bought: dict[str, str] = {}
 
     def stated(self) -> NodePoolObserved:
-        """The pool as an operator states it to an agent (``AgentSettings.pools``)."""
+        """Return the pool as an operator declares it in `AgentSettings.pools`."""
         return NodePoolObserved(
             name=self.pool, nodes=0, limit=self.limit, allocatable=parse_all(self.allocatable)
         )
 
 
 class Autoscaler:
-    """Adds ``machines`` to a cluster; ``run`` until cancelled. ``add`` creates a node of this name
-    when its machine has booted; ``ordered`` is called before, with the pod that it is for.
+    """A simulated autoscaler for one node pool of a cluster.
+
+    Args:
+        cluster: The API server.
+        clock: The clock for scans and boot times.
+        machines: The node pool.
+        add: Creates the node with the given name once its machine has booted.
+        ordered: Called at the start of a scale-up, with the node's name and the triggering pod.
     """
 
     def __init__(
@@ -64,11 +75,12 @@ class Autoscaler:
         self._clock = clock
         self._add = add
         self._ordered = ordered
-        self._coming: set[str] = set()
-        self._told: dict[str, str] = {}  # by uid: the message of its last Event
+        self._booting: set[str] = set()
+        # The message of the last Event about each pod, by uid.
+        self._last_messages: dict[str, str] = {}
 
     async def run(self) -> None:
-        """Look for pods without a node, until cancelled."""
+        """Scan for unschedulable pods and add nodes for them, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             while True:
                 await self._clock.sleep(SCAN_S)
@@ -76,35 +88,39 @@ class Autoscaler:
                     for name in await self._scan():
                         tasks.create_task(self._boot(name))
                 except ClusterError:
-                    continue  # the API server is down: look again
+                    # The API server is down, so try again in the next scan.
+                    continue
 
     async def _scan(self) -> list[str]:
-        """Order what is missing; returns the names of the new nodes."""
-        nodes = [*(await self._cluster.list(NODES)).items, *map(self._machine, self._coming)]
+        """Start the scale-ups that pending pods need, and return the names of the new nodes."""
+        nodes = [*(await self._cluster.list(NODES)).items, *map(self._build_node, self._booting)]
         pods = (await self._cluster.list(PODS)).items
-        room = [(node, _free(node, pods)) for node in nodes]
+        capacity = [(node, _compute_free(node, pods)) for node in nodes]
         ordered: list[str] = []
         machines = self.machines
         for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp or ""):
-            waits = lacks_node(pod) and not pod.status.nominated_node_name  # else pods leave for it
-            if not waits or any(_takes(node, free, pod) for node, free in room):
+            # A pod with a nominated node is waiting for preemption and needs no new node.
+            is_pending = lacks_node(pod) and not pod.status.nominated_node_name
+            if not is_pending or any(_try_allocate(node, free, pod) for node, free in capacity):
                 continue
             name = f"{machines.pool}-{len(machines.bought) + 1}"
-            new = self._machine(name)
-            free = _free(new, ())
-            owned = sum(node.metadata.name.startswith(f"{machines.pool}-") for node, _ in room)
-            fits = _takes(new, free, pod)
-            if machines.refusal or owned >= machines.limit or not fits:
-                why = machines.refusal or ("max node group size reached" if fits else "too large")
-                await self._tell(pod, "NotTriggerScaleUp", f"pod didn't trigger scale-up: {why}")
+            new = self._build_node(name)
+            free = _compute_free(new, ())
+            size = sum(node.metadata.name.startswith(f"{machines.pool}-") for node, _ in capacity)
+            fits = _try_allocate(new, free, pod)
+            if machines.refusal or size >= machines.limit or not fits:
+                cause = machines.refusal or ("max node group size reached" if fits else "too large")
+                await self._record_event(
+                    pod, "NotTriggerScaleUp", f"pod didn't trigger scale-up: {cause}"
+                )
                 continue
             machines.bought[name] = pod.metadata.name
             self._ordered(name, pod)
-            self._coming.add(name)
-            room.append((new, free))
+            self._booting.add(name)
+            capacity.append((new, free))
             ordered.append(name)
-            text = f"pod triggered scale-up: [{machines.pool} {owned}->{owned + 1}]"
-            await self._tell(pod, "TriggeredScaleUp", text)
+            text = f"pod triggered scale-up: [{machines.pool} {size}->{size + 1}]"
+            await self._record_event(pod, "TriggeredScaleUp", text)
         return ordered
 
     async def _boot(self, name: str) -> None:
@@ -113,18 +129,19 @@ class Autoscaler:
             try:
                 await self._add(name)
                 break
-            except ClusterError:  # the kubelet goes on trying
+            except ClusterError:
+                # A real kubelet also keeps trying to register its node.
                 await self._clock.sleep(SCAN_S)
-        self._coming.remove(name)
+        self._booting.remove(name)
 
-    def _machine(self, name: str) -> Node:
+    def _build_node(self, name: str) -> Node:
         ready = Condition(type="Ready", status="True")
         status = NodeStatus(allocatable=dict(self.machines.allocatable), conditions=(ready,))
         return Node(metadata=Metadata(name=name), status=status)
 
-    async def _tell(self, pod: Pod, reason: str, message: str) -> None:
+    async def _record_event(self, pod: Pod, reason: str, message: str) -> None:
         uid, namespace, name = pod.metadata.uid, pod.metadata.namespace, pod.metadata.name
-        if self._told.get(uid) == message:
+        if self._last_messages.get(uid) == message:
             return
         event = {
             "metadata": {"generateName": "scale-"},
@@ -136,11 +153,11 @@ class Autoscaler:
             "count": 1,
         }
         await self._cluster.create(EVENTS, event, namespace=namespace)
-        self._told[uid] = message
+        self._last_messages[uid] = message
 
 
-def _takes(node: Node, free: dict[str, int], pod: Pod) -> bool:
-    """Whether the pod fits on a node; if so, it is counted there."""
+def _try_allocate(node: Node, free: dict[str, int], pod: Pod) -> bool:
+    """Subtract the pod's requests from `free` if it fits on the node, and return whether it did."""
     if problems(pod, node, free):
         return False
     free["pods"] -= 1
@@ -149,12 +166,12 @@ def _takes(node: Node, free: dict[str, int], pod: Pod) -> bool:
     return True
 
 
-def _free(node: Node, pods: Sequence[Pod]) -> dict[str, int]:
+def _compute_free(node: Node, pods: Sequence[Pod]) -> dict[str, int]:
     allocatable = node.status.allocatable or {}
     free = {name: parse(name, allocatable.get(name, "0")) for name in (*RESOURCES, "pods")}
     for pod in pods:
-        over = pod.status.phase in {"Succeeded", "Failed"}
-        if pod.spec.node_name == node.metadata.name and not over:
+        ended = pod.status.phase in {"Succeeded", "Failed"}
+        if pod.spec.node_name == node.metadata.name and not ended:
             free["pods"] -= 1
             for name, amount in requests(pod).items():
                 free[name] -= amount

@@ -1,9 +1,11 @@
-"""The event log and requests in memory: behaves like the NATS adapter with a JetStream server.
+"""An in-memory event log and request transport that behave like the NATS adapter.
 
-``MemoryBroker`` stands for the servers, ``connect()`` returns a connection. Faults are injected by
-calling these objects: cut and mend a connection, choose the fate of an append, trim, truncate,
-replace or remove a stream. Nothing is random, and the only clock is the given one. Every call
-yields to other tasks, as a network request would.
+`MemoryBroker` plays the JetStream servers, and its `connect()` method returns a connection. Tests
+inject faults through these objects. They can break and restore a connection, choose the outcome of
+an append, and trim, truncate, replace or remove a stream.
+
+Nothing is random, and time comes only from the given clock. Every call yields to other tasks, as a
+network request would.
 """
 
 from __future__ import annotations
@@ -34,39 +36,43 @@ Reply = Callable[[str, bytes], Awaitable[bytes]]
 
 
 class Fate(Enum):
-    """What happens to an append."""
+    """The simulated outcome of an append, for fault injection."""
 
     DELIVERED = auto()
     UNSENT = auto()
-    """It is not sent: ``Unavailable``."""
+    """The request is not sent, and the caller gets `Unavailable`."""
     LOST = auto()
-    """It is sent and lost: ``Uncertain``."""
+    """The request is lost in transit, and the caller gets `Uncertain`."""
     ANSWER_LOST = auto()
-    """It is stored, but the answer is lost: ``Uncertain``."""
+    """The messages are stored but the response is lost, and the caller gets `Uncertain`."""
 
 
 class Observer(Protocol):
-    """Is called by a broker for each change, synchronously; it must not raise."""
+    """A listener that a broker calls synchronously for each change, and that must not raise."""
 
     def stored(self, stream: Stream, message: Stored) -> None:
-        """A message was stored."""
+        """Handle a message that was just stored."""
 
     def trimmed(self, stream: Stream, first: int) -> None:
-        """Messages before ``first`` were removed regularly."""
+        """Handle a regular trim of the messages before sequence `first`."""
 
     def lost(self, stream: Stream, last: int) -> None:
-        """Messages after ``last`` were lost; all of them if the stream was replaced or removed."""
+        """Handle the loss of the messages after sequence `last`.
+
+        `last` is 0 if the stream was replaced or removed.
+        """
 
 
 class MemoryBroker:
-    """The servers: two streams and the connections to them."""
+    """An in-memory stand-in for the NATS servers, with both streams and all connections."""
 
     def __init__(
         self, clock: Clock, *, identity: str = "memory", max_payload: int = MAX_PAYLOAD
     ) -> None:
         self.clock = clock
         self.max_payload = max_payload
-        self.max_messages = 1 << 60  # of both streams
+        # The storage limit, as the total number of messages in both streams.
+        self.max_messages = 1 << 60
         self.streams: dict[Stream, MemoryStream] = {
             name: MemoryStream(name, f"{identity}-{name.lower()}") for name in Stream
         }
@@ -75,13 +81,19 @@ class MemoryBroker:
         self.observers: list[Observer] = []
 
     def connect(self) -> MemoryLog:
-        """A new connection."""
+        """Open a new connection to this broker."""
         connection = MemoryLog(self)
         self.connections.append(connection)
         return connection
 
     def store(self, messages: Messages, expected_last: int | None = None) -> int:
-        """Store an append. Raises AppendRejected, LogFull, Unavailable (no such stream)."""
+        """Append messages directly to their stream, and return the last sequence.
+
+        Raises:
+            AppendRejected: The stream does not end at `expected_last`.
+            LogFull: The streams would exceed `max_messages`.
+            Unavailable: The stream does not exist.
+        """
         name = check_append(messages, self.max_payload)
         stream = self.streams.get(name)
         if stream is None:
@@ -101,23 +113,22 @@ class MemoryBroker:
         return stream.last
 
     def trim(self, name: Stream, first: int) -> None:
-        """Remove messages before sequence ``first``."""
+        """Remove the messages before sequence `first`."""
         self.streams[name].trim(first)
         for observer in self.observers:
             observer.trimmed(name, self.streams[name].first)
 
     def lose_tail(self, name: Stream, last: int) -> None:
-        """Lose the messages after ``last``, as by a crash and restart; all readers compare their
-        position.
+        """Simulate a crash and restart that loses the messages after sequence `last`.
+
+        All connected readers then check their position against the stream.
         """
         self.streams[name].lose_tail(last)
         self._notify_lost(name, last)
         self.serve()
 
     def rewrite_tail(self, name: Stream, last: int, messages: Messages) -> None:
-        """Lose the messages after ``last``, and store others in their place before any reader
-        looks.
-        """
+        """Replace the messages after sequence `last` before any reader can notice the loss."""
         stream, time_ns = self.streams[name], int(self.clock.now() * 1_000_000_000)
         stream.lose_tail(last)
         for subject, data in messages:
@@ -125,15 +136,16 @@ class MemoryBroker:
         self.serve()
 
     def damage(self, name: Stream, last: int) -> None:
-        """Lose the messages after ``last`` but keep their sequences: the files of a stopped server
-        were truncated.
+        """Simulate truncated server files, which lose the messages after sequence `last`.
+
+        The stream still counts the sequences of the lost messages.
         """
         stream = self.streams[name]
         stream.missing |= set(range(last + 1, stream.last + 1))
         self.serve()
 
     def replace(self, name: Stream, identity: str) -> None:
-        """Replace a stream by an empty one."""
+        """Replace a stream with an empty stream that has the given identity."""
         self.streams[name] = MemoryStream(name, identity)
         self._notify_lost(name, 0)
         self.serve()
@@ -145,7 +157,7 @@ class MemoryBroker:
         self.serve()
 
     def serve(self, name: Stream | None = None) -> None:
-        """Send new messages to all readers, or to those of the stream ``name``."""
+        """Deliver new messages to all readers, or only to the readers of stream `name`."""
         for connection in self.connections:
             for reader in connection.readers:
                 if name is None or reader.name is name:
@@ -157,12 +169,12 @@ class MemoryBroker:
 
 
 class MemoryLog:
-    """``EventLog`` and ``Requests`` of ``mcs.ports`` over one connection to a broker."""
+    """A connection to a `MemoryBroker` that implements `EventLog`, `Storage` and `Requests`."""
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.broker = broker
         self.fate: Callable[[Messages], Fate] = lambda _: Fate.DELIVERED
-        """Chooses what happens to each append."""
+        """A hook that chooses the outcome of each append."""
         self.connected = True
         self.closed = False
         self.disconnects = 0
@@ -171,14 +183,14 @@ class MemoryLog:
         self._numbers = itertools.count()
 
     def cut(self) -> None:
-        """Break the connection; appends in flight become ``Uncertain``."""
+        """Break the connection, so that appends in flight raise `Uncertain`."""
         self.disconnects += self.connected
         self.connected = False
         for reader in self.readers:
             reader.connected = False
 
     def mend(self) -> None:
-        """Restore the connection; readers continue where they were."""
+        """Restore the connection, and let readers resume from their positions."""
         if self.closed:
             return
         self.connected = True
@@ -187,7 +199,7 @@ class MemoryLog:
             reader.serve()
 
     async def close(self) -> None:
-        """Close the connection for good."""
+        """Close the connection permanently."""
         self.closed = True
         self.cut()
         self.answering.clear()
@@ -197,7 +209,7 @@ class MemoryLog:
             self.broker.connections.remove(self)
 
     async def append(self, messages: Messages, *, expected_last: int | None = None) -> int:
-        """See ``mcs.ports.EventLog.append``."""
+        """Append messages atomically, with the outcome that `fate` chooses."""
         check_append(messages, self.broker.max_payload)
         self._check_connected()
         fate = self.fate(messages)
@@ -213,7 +225,7 @@ class MemoryLog:
         return last
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> MemoryReader:
-        """See ``mcs.ports.EventLog.read``."""
+        """Open a reader for the messages after sequence `after`, optionally filtered by subject."""
         reader = MemoryReader(
             lambda: self.broker.streams.get(stream), name=stream, after=after, subject=subject
         )
@@ -226,61 +238,61 @@ class MemoryLog:
         return reader
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """See ``mcs.ports.EventLog.info``."""
-        found = await self._stream(stream)
-        if (hole := found.hole()) is not None:
+        """Return the sequence range and identity of a stream."""
+        stored = await self._stream(stream)
+        if (hole := stored.hole()) is not None:
             raise hole
-        return StreamInfo(first=found.first, last=found.last, identity=found.identity)
+        return StreamInfo(first=stored.first, last=stored.last, identity=stored.identity)
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """See ``mcs.ports.EventLog.get``."""
-        found = (await self._stream(stream)).get(sequence)
-        return found if found is not None and matches(subject, found.subject) else None
+        """Return the message at `sequence`, or None if it is missing or is not on `subject`."""
+        message = (await self._stream(stream)).get(sequence)
+        return message if message is not None and matches(subject, message.subject) else None
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """See ``mcs.ports.EventLog.last``."""
+        """Return the last message on `subject`, or None."""
         return (await self._stream(stream)).last_on(subject)
 
     async def trim(self, stream: Stream, first: int) -> None:
-        """See ``mcs.ports.Storage.trim``."""
+        """Remove the messages before sequence `first`."""
         await self._stream(stream)
         self.broker.trim(stream, first)
 
     async def used(self, stream: Stream) -> int:
-        """See ``mcs.ports.Storage.used``."""
+        """Return the total payload size of a stream's messages in bytes."""
         return sum(len(stored.data) for stored in (await self._stream(stream)).messages)
 
     async def ask(self, subject: str, data: bytes = b"", *, timeout_s: float = 2.0) -> bytes:
-        """See ``mcs.ports.Requests.ask``."""
+        """Send a request to all matching subscribers, and return the first response."""
         if len(data) > self.broker.max_payload:
             raise TooLarge(f"{len(data)} bytes exceed the limit")
         self._check_connected()
         await asyncio.sleep(0)
-        answered: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        answerers = [
+        response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        responders = [
             (connection, reply)
             for connection in self.broker.connections
             if connection.connected
             for pattern, reply in connection.answering.values()
             if matches(pattern, subject)
         ]
-        if not answerers:
+        if not responders:
             raise NoResponders(f"{subject} has no responders")
-        for connection, reply in answerers:
-            # The answer is computed to its end, even if the request times out.
-            task = asyncio.create_task(_answer(connection, reply, subject, data, answered))
+        for connection, reply in responders:
+            # As with NATS, the handler runs to completion even if the request times out.
+            task = asyncio.create_task(_send_response(connection, reply, subject, data, response))
             self.broker.tasks.add(task)
             task.add_done_callback(self.broker.tasks.discard)
         try:
             async with asyncio.timeout(timeout_s):
-                answer = await answered
+                answer = await response
         except TimeoutError:
             raise Unavailable(f"no reply on {subject} within {timeout_s:g} s") from None
         self._check_connected()
         return answer
 
     async def answer(self, subject: str, reply: Reply) -> Callable[[], Awaitable[None]]:
-        """See ``mcs.ports.Requests.answer``."""
+        """Respond to requests on `subject` with `reply`, and return a function to unsubscribe."""
         self._check_connected()
         number = next(self._numbers)
         self.answering[number] = (subject, reply)
@@ -304,20 +316,20 @@ class MemoryLog:
             raise Unavailable("not connected")
 
 
-async def _answer(
+async def _send_response(
     connection: MemoryLog,
     reply: Reply,
     subject: str,
     data: bytes,
-    answered: asyncio.Future[bytes],
+    response: asyncio.Future[bytes],
 ) -> None:
-    """Send the answer, unless another one was first or the connection has broken."""
+    """Run a request handler and deliver its response, unless it is late or disconnected."""
     try:
         answer = await reply(subject, data)
-    except Exception as error:  # noqa: BLE001 (any error is an answer)
-        if connection.connected and not answered.done():
+    except Exception as error:  # noqa: BLE001 (every error becomes an error response)
+        if connection.connected and not response.done():
             text = f"{subject}: the request failed: {type(error).__name__}"
-            answered.set_exception(Refused(text))
+            response.set_exception(Refused(text))
     else:
-        if connection.connected and not answered.done():
-            answered.set_result(answer)
+        if connection.connected and not response.done():
+            response.set_result(answer)

@@ -1,4 +1,4 @@
-"""Runs the work of a forked process in this one, at once."""
+"""A stand-in for `os.fork` that runs the work immediately in the current process."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from mcs.errors import Unavailable
 
 
 class InlineFork:
-    """``Fork`` of ``mcs.ports``, without a fork."""
+    """An implementation of the `Fork` port that does not fork."""
 
     def start(self, work: Callable[[], bytes]) -> Awaitable[bytes]:
-        """See ``mcs.ports.Fork.start``."""
+        """Run `work` immediately, and return an awaitable for its result."""
         try:
             result: bytes | None = work()
-        except Exception:  # noqa: BLE001 (a forked process loses its error, too)
+        except Exception:  # noqa: BLE001 (a real fork does not return its exception either)
             result = None
-        return _given(result)
+        return _return_result(result)
 
 
-async def _given(result: bytes | None) -> bytes:
+async def _return_result(result: bytes | None) -> bytes:
     if result is None:
         raise Unavailable("the work ended without a result")
     return result

@@ -1,4 +1,4 @@
-"""Wraps a port so that each call passes through one method: to count, delay, refuse or fail it."""
+"""A wrapper that routes all calls of a port through one method, to count, delay or fail them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 
 class Call(NamedTuple):
-    """A call of a port's method; awaiting ``proceed()`` carries it out."""
+    """An intercepted call of a port's method, which is executed by awaiting `proceed()`."""
 
     method: str
     arguments: tuple[Any, ...]
@@ -19,10 +19,10 @@ class Call(NamedTuple):
 
 
 class Intercepted(ABC):
-    """A port with all coroutine methods of ``port``, each of which goes through ``intercept``.
+    """A base class for port wrappers that pass every coroutine method call to `intercept`.
 
-    Everything else is the port's own attribute, unless a subclass defines it. Type checkers do not
-    see that a subclass implements the port's protocol: ``cast`` it where it is made.
+    All other attributes come from the wrapped port, unless a subclass defines them. Type checkers
+    cannot see that a subclass implements the port's protocol, so `cast` it where it is created.
     """
 
     def __init__(self, port: object) -> None:
@@ -30,7 +30,7 @@ class Intercepted(ABC):
 
     @abstractmethod
     async def intercept(self, call: Call) -> Any:
-        """Carry out a call, or not; returns the caller's result."""
+        """Handle a call, usually by awaiting `call.proceed()`, and return the caller's result."""
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._port, name)

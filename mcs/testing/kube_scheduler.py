@@ -1,8 +1,9 @@
-"""A small kube-scheduler: binds pods of ``default-scheduler`` to the node with most free cpu.
+"""A minimal kube-scheduler that binds `default-scheduler` pods to the node with most free CPU.
 
-It checks readiness, cordons, taints, node selectors, cpu, memory and the number of pods, with code
-of its own, so that it can disagree with mcs. For a pod that fits nowhere it preempts less important
-ones; else that gets kube-scheduler's message, and is tried again after every change.
+It checks node readiness, cordons, taints, node selectors, CPU, memory and the pod count. It does
+not use the scheduling code of mcs, so the two can disagree. If a pod fits nowhere, pods of lower
+priority are preempted where that helps. Until it fits, the pod gets kube-scheduler's Unschedulable
+message and is retried after every change.
 """
 
 from __future__ import annotations
@@ -25,8 +26,10 @@ RETRY_S: Final = 1.0
 
 
 class KubeScheduler:
-    """Schedules the pods of one cluster; ``run`` until cancelled. ``delay_s``: how long it takes to
-    notice a change, as a real one does whose pods back off.
+    """A simulated kube-scheduler for one cluster.
+
+    Attributes:
+        delay_s: The delay before reacting to a change, which simulates scheduling back-off.
     """
 
     delay_s = 0.0
@@ -35,9 +38,10 @@ class KubeScheduler:
         self._cluster = cluster
         self._clock = clock
         self._changed = asyncio.Event()
-        self._pods = self._informer(PODS)
-        self._nodes = self._informer(NODES)
-        self._bound: dict[str, str] = {}  # uid to node: bound, but not yet seen as bound
+        self._pods = self._create_informer(PODS)
+        self._nodes = self._create_informer(NODES)
+        # Node names by uid, for pods whose binding the informer has not seen yet.
+        self._bound: dict[str, str] = {}
 
     async def run(self) -> None:
         """Schedule pods until cancelled."""
@@ -51,10 +55,10 @@ class KubeScheduler:
                 if self.delay_s:
                     await self._clock.sleep(self.delay_s)
                 self._changed.clear()
-                for pod in self._waiting():
+                for pod in self._pending_pods():
                     await self._schedule(pod)
 
-    def _informer(self, kind: Kind[T]) -> Informer[T, T]:
+    def _create_informer(self, kind: Kind[T]) -> Informer[T, T]:
         return Informer(
             self._cluster,
             kind,
@@ -64,10 +68,10 @@ class KubeScheduler:
         )
 
     def _all_pods(self) -> list[Pod]:
-        return [pod for named in self._pods.objects.values() for pod in named.values()]
+        return [pod for by_name in self._pods.objects.values() for pod in by_name.values()]
 
-    def _waiting(self) -> list[Pod]:
-        found = [
+    def _pending_pods(self) -> list[Pod]:
+        pending = [
             pod
             for pod in self._all_pods()
             if pod.spec.scheduler_name == NAME
@@ -77,7 +81,7 @@ class KubeScheduler:
             and pod.metadata.uid not in self._bound
         ]
         return sorted(
-            found,
+            pending,
             key=lambda pod: (
                 -(pod.spec.priority or 0),
                 pod.metadata.creation_timestamp or "",
@@ -89,18 +93,19 @@ class KubeScheduler:
         reasons: Counter[str] = Counter()
         best: tuple[int, str] | None = None
         for node in self._nodes.objects.get("", {}).values():
-            free = self._free(node)
-            found = problems(pod, node, free)
-            reasons.update(found)
+            free = self._compute_free(node)
+            failures = problems(pod, node, free)
+            reasons.update(failures)
             choice = (-free["cpu"], node.metadata.name)
-            if not found and (best is None or choice < best):
+            if not failures and (best is None or choice < best):
                 best = choice
         try:
             if best is None:
-                await self._refuse(pod, reasons, await self._preempt(pod))
+                await self._mark_unschedulable(pod, reasons, await self._preempt(pod))
             else:
                 await self._bind(pod, best[1])
-        except ClusterError:  # deleted, already bound, or the API server is down: retry
+        except ClusterError:
+            # The pod was deleted or already bound, or the API server is down. Try again later.
             await self._clock.sleep(RETRY_S)
             self._changed.set()
 
@@ -116,38 +121,46 @@ class KubeScheduler:
         self._bound[uid] = node
 
     async def _preempt(self, pod: Pod) -> str:
-        """Delete the least important pods that leave enough room, unless some are leaving already.
-        Returns their node, if there is one.
+        """Delete the lowest-priority pods whose removal lets `pod` fit.
+
+        Nothing is deleted while earlier victims on the nominated node are still terminating.
+
+        Returns:
+            The name of the nominated node, or an empty string if preemption does not help.
         """
-        found = []
+        options = []
         for node in self._nodes.objects.get("", {}).values():
-            name, free = node.metadata.name, self._free(node)
-            lower = [each for each in self._on(name) if _priority(each) < _priority(pod)]
-            leaving = any(each.metadata.deletion_timestamp for each in lower)
-            if leaving and name == pod.status.nominated_node_name:
+            name, free = node.metadata.name, self._compute_free(node)
+            lower = [other for other in self._pods_on(name) if _priority(other) < _priority(pod)]
+            terminating = any(other.metadata.deletion_timestamp for other in lower)
+            if terminating and name == pod.status.nominated_node_name:
                 return name
-            for each in lower:
-                _use(free, each, -1)
+            for other in lower:
+                _allocate(free, other, -1)
             if lower and not problems(pod, node, free):
-                _use(free, pod)
+                # As in kube-scheduler, add the pods back from the highest priority down. Those
+                # that no longer fit are the victims.
+                _allocate(free, pod)
                 victims = []
-                for each in sorted(lower, key=_priority, reverse=True):
-                    _use(free, each)
+                for other in sorted(lower, key=_priority, reverse=True):
+                    _allocate(free, other)
                     if min(free.values()) < 0:
-                        _use(free, each, -1)
-                        victims.append(each)
-                found.append((max(map(_priority, victims), default=0), len(victims), name, victims))
-        if not found:
+                        _allocate(free, other, -1)
+                        victims.append(other)
+                options.append(
+                    (max(map(_priority, victims), default=0), len(victims), name, victims)
+                )
+        if not options:
             return ""
-        *_, name, victims = min(found, key=lambda each: each[:3])
-        for each in victims:
-            metadata = each.metadata
+        *_, name, victims = min(options, key=lambda option: option[:3])
+        for other in victims:
+            metadata = other.metadata
             await self._cluster.delete(
                 PODS, metadata.name, namespace=metadata.namespace, uid=metadata.uid
             )
         return name
 
-    async def _refuse(self, pod: Pod, reasons: Counter[str], nominated: str) -> None:
+    async def _mark_unschedulable(self, pod: Pod, reasons: Counter[str], nominated: str) -> None:
         count = len(self._nodes.objects.get("", {}))
         counts = ", ".join(f"{number} {reason}" for reason, number in sorted(reasons.items()))
         condition = {
@@ -170,32 +183,32 @@ class KubeScheduler:
             type=Patch.STRATEGIC,
         )
 
-    def _free(self, node: Node) -> dict[str, int]:
+    def _compute_free(self, node: Node) -> dict[str, int]:
         allocatable = node.status.allocatable or {}
         free = {name: parse(name, allocatable.get(name, "0")) for name in (*RESOURCES, "pods")}
-        for pod in self._on(node.metadata.name):
-            _use(free, pod)
+        for pod in self._pods_on(node.metadata.name):
+            _allocate(free, pod)
         return free
 
-    def _on(self, node: str) -> list[Pod]:
-        """The pods on a node that have not ended."""
-        found = []
+    def _pods_on(self, node: str) -> list[Pod]:
+        """Return the pods on a node that have not ended."""
+        pods = []
         for pod in self._all_pods():
             uid = pod.metadata.uid
             if pod.spec.node_name:
                 self._bound.pop(uid, None)
-            home = pod.spec.node_name or self._bound.get(uid)
-            if home == node and pod.status.phase not in {"Succeeded", "Failed"}:
-                found.append(pod)
-        return found
+            assigned = pod.spec.node_name or self._bound.get(uid)
+            if assigned == node and pod.status.phase not in {"Succeeded", "Failed"}:
+                pods.append(pod)
+        return pods
 
 
 def _priority(pod: Pod) -> int:
     return pod.spec.priority or 0
 
 
-def _use(free: dict[str, int], pod: Pod, sign: int = 1) -> None:
-    """Subtract what a pod uses; with ``sign`` -1, give it back."""
+def _allocate(free: dict[str, int], pod: Pod, sign: int = 1) -> None:
+    """Subtract a pod's requests from `free`, or add them back if `sign` is -1."""
     free["pods"] -= sign
     for name, amount in requests(pod).items():
         free[name] -= sign * amount

@@ -1,10 +1,11 @@
-"""Kubelets without containers: an annotation sets how long a pod runs.
+"""A simulated kubelet that runs no containers, and takes a pod's run time from an annotation.
 
-One ``Kubelet`` serves all nodes of a small cluster. A pod runs for ``mcs.demo/run-for`` seconds
-(without it, until it is annotated or deleted), and exits with ``mcs.demo/exit-code`` (0). A deleted
-pod gets its grace period, at most ``MAX_STOP_S``, and is then removed. Phase, conditions and
-container statuses are those of a real kubelet. So are the ways in which a pod cannot start
-(``Trouble``).
+One `Kubelet` serves all nodes of a small cluster. A pod runs for `mcs.demo/run-for` seconds and
+exits with `mcs.demo/exit-code` (default 0). Without a run time, it runs until it is annotated or
+deleted. A deleted pod is removed after its grace period, which is capped at `MAX_STOP_S`.
+
+Phases, conditions and container statuses match those of a real kubelet, and so do the startup
+failures in `Trouble`.
 """
 
 from __future__ import annotations
@@ -23,25 +24,32 @@ from mcs.testing.pod_status import pod_status
 
 RUN_FOR: Final = "mcs.demo/run-for"
 EXIT_CODE: Final = "mcs.demo/exit-code"
-START_S: Final = 0.1  # from bound to Running
+# The time from a pod's binding until it is Running.
+START_S: Final = 0.1
 MAX_STOP_S: Final = 1.0
 RETRY_S: Final = 0.5
-SIGTERM: Final = 143  # 128 + 15: what a container ended by SIGTERM exits with
+# The exit code of a container that was terminated by SIGTERM (128 + 15).
+SIGTERM: Final = 143
 UNKNOWN: Final = {"exitCode": 137, "reason": "ContainerStatusUnknown", "startedAt": None}
-"""How a container ends that never ran."""
+"""The terminated state of a container that never ran."""
 
 
 class Trouble(Enum):
-    """Why pods cannot start."""
+    """A simulated failure that prevents pods from starting."""
 
-    CONFIG = "config"  # a Secret is missing: container statuses say so
-    MOUNT = "mount"  # a ConfigMap is missing: only Events say so
-    REFUSED = "refused"  # the kubelet ends the pod as Failed
+    # A Secret is missing, which the container statuses report.
+    CONFIG = "config"
+    # A ConfigMap volume is missing, which only Events report.
+    MOUNT = "mount"
+    # The kubelet rejects the pod and marks it as Failed.
+    REFUSED = "refused"
 
 
 class Kubelet:
-    """Runs the pods on ``nodes``; ``run`` until cancelled. While there is ``trouble``, no pod
-    starts.
+    """A simulated kubelet for the pods on `nodes`.
+
+    Attributes:
+        trouble: The failure to inject. No pod starts while it is set.
     """
 
     trouble: Trouble | None = None
@@ -50,66 +58,69 @@ class Kubelet:
         self._cluster = cluster
         self._clock = clock
         self._nodes = nodes
-        self._lives: dict[str, asyncio.Task[None]] = {}
+        self._tasks: dict[str, asyncio.Task[None]] = {}
         self._stopping: set[str] = set()
-        self._exits: dict[str, dict[str, Any]] = {}  # terminated states; they never change
-        self._reported: set[str] = set()  # uids whose end was reported
-        self._started: set[str] = set()  # uids whose containers run, reported or not
+        # The terminated container state of each pod by uid, which never changes once it is set.
+        self._exits: dict[str, dict[str, Any]] = {}
+        # The uids of the pods whose termination has been reported.
+        self._reported: set[str] = set()
+        # The uids of the pods whose containers have started, whether or not that was reported.
+        self._started: set[str] = set()
         self._reflector = Reflector(cluster, PODS, clock, self)
 
     async def run(self) -> None:
-        """Start, end and remove pods until cancelled."""
+        """Start, terminate and remove pods until cancelled."""
         try:
             await self._reflector.run()
         finally:
-            for task in self._lives.values():
+            for task in self._tasks.values():
                 task.cancel()
-            await asyncio.gather(*self._lives.values(), return_exceptions=True)
+            await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
     def replace(self, pods: Sequence[Pod]) -> None:
         """Handle a full list of pods."""
-        named = {pod.metadata.uid for pod in pods}
-        for uid in [uid for uid in self._lives if uid not in named]:
-            self._end(uid)
+        listed = {pod.metadata.uid for pod in pods}
+        for uid in [uid for uid in self._tasks if uid not in listed]:
+            self._forget(uid)
         for pod in pods:
             self.update(pod)
 
     def update(self, pod: Pod) -> None:
-        """Start a new pod; stop one that is being deleted."""
+        """Start a pod that is new, or stop a pod that is being deleted."""
         uid = pod.metadata.uid
         if pod.spec.node_name not in self._nodes:
             return
         if pod.metadata.deletion_timestamp is not None:
             if uid not in self._stopping:
-                if uid in self._lives:
-                    self._lives[uid].cancel()
+                if uid in self._tasks:
+                    self._tasks[uid].cancel()
                 self._stopping.add(uid)
-                self._lives[uid] = asyncio.create_task(self._stop(pod))
-        elif pod.status.phase in {"Pending", "Running"} and self._starts(pod):
-            self._lives[uid] = asyncio.create_task(self._live(pod))
+                self._tasks[uid] = asyncio.create_task(self._stop(pod))
+        elif pod.status.phase in {"Pending", "Running"} and self._should_start(pod):
+            self._tasks[uid] = asyncio.create_task(self._run_pod(pod))
 
     def delete(self, pod: Pod) -> None:
         """Forget a deleted pod."""
-        self._end(pod.metadata.uid)
+        self._forget(pod.metadata.uid)
 
-    def _end(self, uid: str) -> None:
+    def _forget(self, uid: str) -> None:
         self._stopping.discard(uid)
         self._exits.pop(uid, None)
         self._reported.discard(uid)
         self._started.discard(uid)
-        task = self._lives.pop(uid, None)
+        task = self._tasks.pop(uid, None)
         if task is not None:
             task.cancel()
 
-    def _starts(self, pod: Pod) -> bool:
-        """Whether the pod is new here, or ran without an end until it was annotated."""
-        uid, life = pod.metadata.uid, self._lives.get(pod.metadata.uid)
+    def _should_start(self, pod: Pod) -> bool:
+        """Return whether the pod is new, or was running indefinitely and now has a run time."""
+        uid, task = pod.metadata.uid, self._tasks.get(pod.metadata.uid)
         annotated = RUN_FOR in (pod.metadata.annotations or {})
-        return life is None or (annotated and life.done() and uid not in self._exits)
+        return task is None or (annotated and task.done() and uid not in self._exits)
 
-    async def _live(self, pod: Pod) -> None:
+    async def _run_pod(self, pod: Pod) -> None:
         annotations = pod.metadata.annotations or {}
-        begun = self._clock.now() + START_S
+        started_s = self._clock.now() + START_S
         if pod.status.phase == "Pending":
             await self._clock.sleep(START_S / 2)
             while self.trouble is not None:
@@ -120,12 +131,13 @@ class Kubelet:
             await self._clock.sleep(START_S / 2)
             running = {"running": {"startedAt": started}}
             await self._report(pod, "Running", running, started)
-        else:  # it was already running when this kubelet started
+        else:
+            # The pod was already running, so its run time counts from its original start.
             started = pod.status.start_time or timestamp(self._clock.now())
-            begun = unix(started)
+            started_s = unix(started)
         if RUN_FOR not in annotations:
             return
-        left_s = begun + float(annotations[RUN_FOR]) - self._clock.now()
+        left_s = started_s + float(annotations[RUN_FOR]) - self._clock.now()
         await self._clock.sleep(max(0.0, left_s))
         await self._finish(pod, int(annotations.get(EXIT_CODE, "0")), started)
 
@@ -135,12 +147,13 @@ class Kubelet:
         waiting = {"reason": "ContainerCreating"}
         if trouble is Trouble.REFUSED:
             await self._patch(pod, {"phase": "Failed", "reason": "OutOfcpu", "startTime": now})
-            await asyncio.Event().wait()  # it never runs; its deletion ends this
+            # The pod never runs. Deleting it cancels this task.
+            await asyncio.Event().wait()
         if trouble is Trouble.CONFIG:
             waiting = {"reason": "CreateContainerConfigError", "message": 'secret "x" not found'}
         await self._report(pod, "Pending", {"waiting": waiting}, now)
         if trouble is Trouble.MOUNT:
-            event, namespace = _failed_mount(pod, now), pod.metadata.namespace
+            event, namespace = _failed_mount_event(pod, now), pod.metadata.namespace
             await self._retry(lambda: self._cluster.create(EVENTS, event, namespace=namespace))
 
     async def _stop(self, pod: Pod) -> None:
@@ -164,7 +177,8 @@ class Kubelet:
 
     async def _finish(self, pod: Pod, code: int, started: str | None) -> None:
         uid, now = pod.metadata.uid, timestamp(self._clock.now())
-        if uid in self._reported:  # it ended before it was stopped
+        # The pod may have finished on its own before it was deleted.
+        if uid in self._reported:
             return
         times = {"startedAt": started or now, "finishedAt": now}
         reason = "Error" if code else "Completed"
@@ -192,7 +206,7 @@ class Kubelet:
         )
 
     async def _retry(self, write: Callable[[], Awaitable[object]]) -> None:
-        # retry unless the pod is gone or replaced
+        """Retry a write until it succeeds, or until the pod is gone or has been replaced."""
         while True:
             try:
                 await write()
@@ -203,12 +217,12 @@ class Kubelet:
                 await self._clock.sleep(RETRY_S)
 
 
-def _failed_mount(pod: Pod, now: str) -> dict[str, Any]:
+def _failed_mount_event(pod: Pod, now: str) -> dict[str, Any]:
     metadata = pod.metadata
-    about = {"kind": "Pod", "name": metadata.name, "uid": metadata.uid}
+    reference = {"kind": "Pod", "name": metadata.name, "uid": metadata.uid}
     return {
         "metadata": {"generateName": "failed-mount-", "namespace": metadata.namespace},
-        "involvedObject": {**about, "namespace": metadata.namespace},
+        "involvedObject": {**reference, "namespace": metadata.namespace},
         "type": "Warning",
         "reason": "FailedMount",
         "message": 'MountVolume.SetUp failed for volume "v" : configmap "x" not found',

@@ -1,4 +1,4 @@
-"""Whether a pod fits on a node, for the small kube-scheduler; shares no code with mcs."""
+"""Node filters for the simulated kube-scheduler, independent of the scheduling code of mcs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ RESOURCES: Final = ("cpu", "memory")
 
 
 def problems(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
-    """Why the pod does not fit, in kube-scheduler's words; only the first kind of reason."""
+    """Return kube-scheduler's reasons why a pod does not fit on a node, or an empty list.
+
+    Only the first filter that fails is reported.
+    """
     conditions = {each.type: each.status for each in node.status.conditions or ()}
     labels = node.metadata.labels or {}
     if node.spec.unschedulable:
@@ -24,24 +27,28 @@ def problems(pod: Pod, node: Node, free: dict[str, int]) -> list[str]:
         return ["node(s) were not ready"]
     if any(labels.get(key) != value for key, value in (pod.spec.node_selector or {}).items()):
         return ["node(s) didn't match Pod's node affinity/selector"]
-    lacking = [] if free["pods"] >= 1 else ["Too many pods"]
-    asked = requests(pod)
-    return lacking + [
-        f"Insufficient {name}" for name in RESOURCES if asked[name] > max(free[name], 0)
+    shortages = [] if free["pods"] >= 1 else ["Too many pods"]
+    requested = requests(pod)
+    return shortages + [
+        f"Insufficient {name}" for name in RESOURCES if requested[name] > max(free[name], 0)
     ]
 
 
 def requests(pod: Pod) -> dict[str, int]:
-    """The sum of the containers' requests (``mcs.kubernetes.pods.resource_requests`` has the full
-    rule).
+    """Return the sum of the CPU and memory requests of a pod's regular containers.
+
+    This is a simplification. `mcs.kubernetes.pods.resource_requests` implements the full rule.
     """
     totals = {}
     for name in RESOURCES:
-        asked = [
-            parse(name, str(((each.resources and each.resources.requests) or {}).get(name, 0)))
-            for each in pod.spec.containers
+        amounts = [
+            parse(
+                name,
+                str(((container.resources and container.resources.requests) or {}).get(name, 0)),
+            )
+            for container in pod.spec.containers
         ]
-        totals[name] = sum(asked)
+        totals[name] = sum(amounts)
     return totals
 
 

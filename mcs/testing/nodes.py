@@ -1,4 +1,4 @@
-"""Creates nodes as a kubelet registers them."""
+"""Creation of Node objects as a kubelet would register them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from mcs.testing.api_server.object_rules import timestamp
 async def add_node(
     cluster: Cluster, name: str, allocatable: Mapping[str, str], *, clock: Clock, pool: str = ""
 ) -> None:
-    """Create a Ready node with these allocatable amounts (``cpu``, ``memory``, ``pods``), in a node
-    pool if that has a name.
+    """Create a Ready node with the given allocatable `cpu`, `memory` and `pods`.
+
+    If `pool` is not empty, the node is labeled as a member of that node pool.
     """
     labels = {"kubernetes.io/hostname": name} | ({Keys().key("nodepool"): pool} if pool else {})
     ready = {

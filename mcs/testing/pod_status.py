@@ -11,8 +11,14 @@ from mcs.kubernetes.kinds import Pod
 def pod_status(
     pod: Pod, phase: str, state: Mapping[str, Any], started: str | None, now: str
 ) -> dict[str, Any]:
-    """Phase, conditions and container statuses; ``state``: of each container; ``now``: the time of
-    the change.
+    """Build a pod status with the phase, conditions and container statuses.
+
+    Args:
+        pod: The pod.
+        phase: The pod's phase.
+        state: The state of every container, such as `{"running": {...}}`.
+        started: The pod's start time, if it has one.
+        now: The transition time of the conditions.
     """
     ready = "True" if phase == "Running" else "False"
     conditions = [("Initialized", "True"), ("Ready", ready), ("ContainersReady", ready)]

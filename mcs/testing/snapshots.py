@@ -1,6 +1,6 @@
-"""Snapshots in memory: behaves like the NATS object store.
+"""An in-memory snapshot store that behaves like the NATS object store.
 
-Several connections may share one ``bucket``. To damage a snapshot, change the bucket.
+Several connections can share one `bucket`. To damage a snapshot, modify the bucket.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from mcs.errors import BadSnapshot, Unavailable
 
 
 class MemorySnapshots:
-    """``Snapshots`` of ``mcs.ports`` over a dict, newest last."""
+    """An implementation of the `Snapshots` port on a dictionary that is ordered oldest first."""
 
     def __init__(self, bucket: dict[str, bytes] | None = None) -> None:
         self.bucket: dict[str, bytes] = {} if bucket is None else bucket
@@ -26,12 +26,12 @@ class MemorySnapshots:
         self.connected = True
 
     async def names(self) -> list[str]:
-        """See ``mcs.ports.Snapshots.names``."""
+        """Return the names of all snapshots, the most recently saved first."""
         await self._request()
         return list(reversed(self.bucket))
 
     async def load(self, name: str) -> bytes:
-        """See ``mcs.ports.Snapshots.load``."""
+        """Return the content of a snapshot, or raise `BadSnapshot` if it does not exist."""
         await self._request()
         data = self.bucket.get(name)
         if data is None:
@@ -39,19 +39,19 @@ class MemorySnapshots:
         return data
 
     async def save(self, name: str, data: bytes) -> None:
-        """See ``mcs.ports.Snapshots.save``."""
+        """Save or replace a snapshot, which makes it the newest one."""
         await self._request()
         self.bucket.pop(name, None)
         self.bucket[name] = data
         await self._request()
 
     async def delete(self, name: str) -> None:
-        """See ``mcs.ports.Snapshots.delete``."""
+        """Delete a snapshot if it exists."""
         await self._request()
         self.bucket.pop(name, None)
 
     async def _request(self) -> None:
-        """A call takes a while, and needs a connection at both ends of it."""
+        """Simulate a round trip, which yields to other tasks and fails if the connection is cut."""
         for _ in range(2):
             if not self.connected:
                 raise Unavailable("not connected")

@@ -1,7 +1,7 @@
-"""A JetStream stream in memory, and its readers.
+"""An in-memory JetStream stream and its readers.
 
-Messages are sent to readers at once, as far as their buffer allows, so that a reader still gets
-what was sent before a trim.
+Messages are delivered to readers immediately, up to the size of their buffers. So, as with NATS, a
+reader still receives the messages that were delivered before a trim.
 """
 
 from __future__ import annotations
@@ -16,12 +16,14 @@ from mcs.events.subjects import matches
 from mcs.ports import Stored, Stream
 
 WINDOW: Final = 3000
-"""Size of a reader's buffer, in messages."""
+"""The size of a reader's buffer, in messages."""
 
 
 class MemoryStream:
-    """Messages with consecutive sequences. ``missing``: sequences that a damaged server counts, but
-    whose messages it does not have.
+    """An in-memory stream of messages with consecutive sequences.
+
+    Attributes:
+        missing: The sequences that a damaged server still counts although their messages are lost.
     """
 
     def __init__(self, name: Stream, identity: str) -> None:
@@ -33,46 +35,46 @@ class MemoryStream:
 
     @property
     def last(self) -> int:
-        """Sequence of the last message ever stored (0: none)."""
+        """The sequence of the last message, even if it was trimmed, or 0 if there never was one."""
         return self.first + len(self.messages) - 1
 
     def add(self, subject: str, data: bytes, time_ns: int) -> int:
-        """Store a message; returns its sequence. Timestamps never decrease."""
+        """Store a message with a timestamp that never decreases, and return its sequence."""
         if self.messages:
             time_ns = max(time_ns, self.messages[-1].time_ns)
         self.messages.append(Stored(self.last + 1, subject, time_ns, bytes(data)))
         return self.last
 
     def get(self, sequence: int) -> Stored | None:
-        """One message, or None."""
+        """Return the message at `sequence`, or None."""
         if not self.first <= sequence <= self.last or sequence in self.missing:
             return None
         return self.messages[sequence - self.first]
 
     def last_on(self, subject: str) -> Stored | None:
-        """The last message on a subject (wildcards allowed), or None."""
-        there = (each for each in reversed(self.messages) if each.sequence not in self.missing)
-        return next((each for each in there if matches(subject, each.subject)), None)
+        """Return the last message on `subject`, which may contain wildcards, or None."""
+        present = (
+            message for message in reversed(self.messages) if message.sequence not in self.missing
+        )
+        return next((message for message in present if matches(subject, message.subject)), None)
 
     def trim(self, first: int) -> None:
-        """Remove messages before ``first``."""
+        """Remove the messages before sequence `first`."""
         count = max(0, min(first, self.last + 1) - self.first)
         del self.messages[:count]
         self.first += count
 
     def lose_tail(self, last: int) -> None:
-        """Lose the messages after ``last``, as by a power failure before they were synced to
-        disk.
-        """
+        """Drop the messages after sequence `last`, as a power failure drops unsynced writes."""
         del self.messages[max(0, last - self.first + 1) :]
 
     @property
     def lacks(self) -> int:
-        """Number of missing messages."""
-        return sum(each >= self.first for each in self.missing)
+        """The number of messages that are missing from the stream's sequence range."""
+        return sum(sequence >= self.first for sequence in self.missing)
 
     def hole(self) -> LogLost | None:
-        """The error of a stream with missing messages, or None."""
+        """Return a `LogLost` error if messages are missing from the stream, and otherwise None."""
         if not self.lacks:
             return None
         return LogLost(
@@ -82,7 +84,7 @@ class MemoryStream:
 
 
 class MemoryReader:
-    """See ``mcs.ports.Reader``."""
+    """An implementation of the `Reader` port for a `MemoryStream`."""
 
     def __init__(
         self,
@@ -98,44 +100,44 @@ class MemoryReader:
         self._identity: str | None = None
         self._newest: Stored | None = None
         self._position = after
-        self._held: deque[Stored] = deque()
+        self._buffer: deque[Stored] = deque()
         self._arrived = asyncio.Event()
         self._failure: LogError | None = None
         self.connected = True
 
     @property
     def position(self) -> int:
-        """See ``mcs.ports.Reader.position``."""
-        return self._held[0].sequence - 1 if self._held else self._position
+        """The sequence up to which `next` has returned every matching message."""
+        return self._buffer[0].sequence - 1 if self._buffer else self._position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """See ``mcs.ports.Reader.next``."""
+        """Wait for messages and return up to `limit`, or an empty list after `timeout_s`."""
         try:
             async with asyncio.timeout(timeout_s):
-                while not self._held and self._failure is None:
+                while not self._buffer and self._failure is None:
                     self._arrived.clear()
                     await self._arrived.wait()
         except TimeoutError:
             return []
-        if not self._held:
+        if not self._buffer:
             assert self._failure is not None
             raise self._failure
-        taken = [self._held.popleft() for _ in range(min(limit, len(self._held)))]
+        batch = [self._buffer.popleft() for _ in range(min(limit, len(self._buffer)))]
         self.serve()
-        return taken
+        return batch
 
     @property
     def ended(self) -> bool:
-        """Whether it was closed or has failed."""
+        """Whether the reader was closed or has failed."""
         return self._failure is not None
 
     async def close(self) -> None:
-        """See ``mcs.ports.Reader.close``."""
+        """Discard the buffered messages, and make `next` raise `Unavailable`."""
         self.fail(Unavailable("the reader was closed"))
-        self._held.clear()
+        self._buffer.clear()
 
     def fail(self, failure: LogError) -> None:
-        """End: ``next`` returns the buffered messages, then raises."""
+        """Make `next` raise `failure` after it has returned the buffered messages."""
         self._failure = self._failure or failure
         self._arrived.set()
 
@@ -147,20 +149,20 @@ class MemoryReader:
         if stream is None:
             self.fail(NoStream(f"there is no stream {self.name}; `mcs streams apply` makes it"))
             return
-        if (lost := self._lost(stream)) is not None:
+        if (lost := self._detect_loss(stream)) is not None:
             self.fail(lost)
             return
-        while len(self._held) < WINDOW:
+        while len(self._buffer) < WINDOW:
             message = stream.get(self._position + 1)
             if message is None:
                 break
             self._position += 1
             if matches(self._subject, message.subject):
                 self._newest = message
-                self._held.append(message)
+                self._buffer.append(message)
                 self._arrived.set()
 
-    def _lost(self, stream: MemoryStream) -> LogLost | None:
+    def _detect_loss(self, stream: MemoryStream) -> LogLost | None:
         if self._identity is None:
             self._identity = stream.identity
         if stream.identity != self._identity:
@@ -169,15 +171,15 @@ class MemoryReader:
             text = f"ends at {stream.last}, before position {self._position}; {LOST}"
         elif stream.first > self._position + 1:
             text = f"begins at {stream.first}, after position {self._position} + 1"
-        elif self._rewritten(stream):
-            text = f"{self._position} is not what was read; {LOST}"
+        elif self._was_rewritten(stream):
+            text = f"{self._position} differs from the message that was read; {LOST}"
         else:
             return stream.hole() if stream.missing else None
         return LogLost(f"{self.name} {text}")
 
-    def _rewritten(self, stream: MemoryStream) -> bool:
+    def _was_rewritten(self, stream: MemoryStream) -> bool:
         newest = self._newest
         if newest is None or newest.sequence < stream.first:
             return False
-        found = stream.get(newest.sequence)
-        return found is not newest and found != newest
+        stored = stream.get(newest.sequence)
+        return stored is not newest and stored != newest

@@ -1,8 +1,8 @@
-"""An event loop on virtual time: nothing waits, and the same program always runs in the same order.
+"""An event loop on simulated time, which never sleeps and runs a program deterministically.
 
-Where the selector of an event loop would sleep until the next timer, this one advances the time. So
-hours pass in as long as their events take to compute. There is no I/O: a loop in which every task
-waits for another one raises ``Stuck``.
+Where a normal event loop would sleep until the next timer, this loop advances its clock instead. So
+simulated hours take only as long as their computation. The loop does no I/O, and raises `Stuck` if
+every task is waiting and no timer is pending.
 """
 
 from __future__ import annotations
@@ -15,24 +15,22 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 EPOCH_S: Final = 1_767_225_600.0
-"""Unix time at which virtual time begins: 2026-01-01T00:00:00Z."""
+"""The Unix time at which simulated time begins, 2026-01-01T00:00:00Z."""
 
 
 class Stuck(RuntimeError):
-    """Every task waits, and there is no timer."""
+    """A deadlock in simulated time, where every task is waiting and no timer is pending."""
 
 
 class _Selector(selectors.BaseSelector):
-    """Selects nothing, without waiting; ``advance`` is called with the time that would have
-    passed.
-    """
+    """A selector that never blocks, and instead calls `advance` with the time it would sleep."""
 
     def __init__(self) -> None:
         self.advance: Callable[[float], None] = lambda _: None
         self._keys: dict[Any, selectors.SelectorKey] = {}
 
     def register(self, fileobj: Any, events: int, data: Any = None) -> selectors.SelectorKey:
-        """Register a file object; only the loop's own wake-up socket comes here."""
+        """Register a file object, which is only ever the loop's own wake-up socket."""
         key = selectors.SelectorKey(fileobj, fileobj, events, data)
         self._keys[fileobj] = key
         return key
@@ -42,20 +40,20 @@ class _Selector(selectors.BaseSelector):
         return self._keys.pop(fileobj)
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        """Advance the time. Raises Stuck."""
+        """Advance the time by `timeout`, or raise `Stuck` if there is no timeout."""
         if timeout is None:
-            raise Stuck("every task waits for another one, and there is no timer")
+            raise Stuck("deadlock: every task is waiting, and no timer is pending")
         if timeout > 0:
             self.advance(timeout)
         return []
 
     def get_map(self) -> Mapping[Any, selectors.SelectorKey]:
-        """All registered file objects."""
+        """Return all registered file objects."""
         return self._keys
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """An asyncio event loop whose time starts at 0 and never waits."""
+    """An asyncio event loop whose time starts at 0 and jumps ahead instead of sleeping."""
 
     def __init__(self) -> None:
         self._now_s = 0.0
@@ -64,7 +62,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         super().__init__(selector)
 
     def time(self) -> float:
-        """Virtual seconds since the loop was created."""
+        """Return the simulated seconds since the loop was created."""
         return self._now_s
 
     def _advance(self, seconds: float) -> None:
@@ -72,22 +70,26 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 class VirtualClock:
-    """``ports.Clock`` on the time of the running loop."""
+    """An implementation of the `Clock` port that uses the time of the running event loop."""
 
     def now(self) -> float:
-        """See ``mcs.ports.Clock.now``."""
+        """Return the simulated Unix time, which starts at `EPOCH_S`."""
         return EPOCH_S + asyncio.get_running_loop().time()
 
     def monotonic(self) -> float:
-        """See ``mcs.ports.Clock.monotonic``."""
+        """Return the time of the running event loop."""
         return asyncio.get_running_loop().time()
 
     async def sleep(self, seconds: float) -> None:
-        """See ``mcs.ports.Clock.sleep``."""
+        """Wait for the given number of simulated seconds."""
         await asyncio.sleep(seconds)
 
 
 def run_virtually(main: Coroutine[Any, Any, T]) -> T:
-    """Run ``main`` to its end on virtual time. Raises Stuck, and the errors of ``main``."""
+    """Run the coroutine `main` on simulated time, and return its result.
+
+    Raises:
+        Stuck: Every task is waiting, and no timer is pending.
+    """
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)

@@ -1,4 +1,4 @@
-"""The admission webhook of mcs for an in-memory API server: without HTTP."""
+"""The admission webhook of mcs, adapted to the in-memory API server so that it needs no HTTP."""
 
 from __future__ import annotations
 
@@ -14,18 +14,24 @@ from mcs.testing.api_server.cluster import Mutator
 
 
 def admission(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
-    """A mutator for elected pods in enabled namespaces, to add to ``MemoryCluster.mutators``.
-    ``home``: the cluster's name, if elected pods may run in it; ``user``: who creates all pods.
+    """Create a mutator for `MemoryCluster.mutators` that turns elected pods into proxies.
+
+    The mutator ignores namespaces for which mcs is not enabled.
+
+    Args:
+        keys: The annotation and label keys.
+        home: The name of the cluster, if elected pods may run locally.
+        user: The name of the user who creates all pods.
     """
     creator = Creator(username=user)
 
-    async def admit(pod: dict[str, Any], space: Namespace) -> Sequence[Mapping[str, object]]:
-        labels = space.metadata.labels or {}
+    async def admit(pod: dict[str, Any], namespace: Namespace) -> Sequence[Mapping[str, object]]:
+        labels = namespace.metadata.labels or {}
         if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
             return ()
-        answer = mutate(pod, keys, namespace=space.metadata.name, creator=creator, home=home)
-        if isinstance(answer, Refused):
-            raise Forbidden(answer.message, code=answer.code)
-        return answer.operations
+        result = mutate(pod, keys, namespace=namespace.metadata.name, creator=creator, home=home)
+        if isinstance(result, Refused):
+            raise Forbidden(result.message, code=result.code)
+        return result.operations
 
     return admit

@@ -1,7 +1,7 @@
-"""Runs a small workflow of pods, like Argo Workflows.
+"""A minimal workflow engine that runs steps as pods, like Argo Workflows.
 
-A step's pod is created when all steps that it comes ``after`` have succeeded, and fewer than
-``parallel`` pods are active. A failed step omits those after it.
+A step's pod is created once all the steps in its `after` list have succeeded and fewer than
+`parallel` pods are active. If a step fails, the steps that depend on it are omitted.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ ENDED: Final = frozenset({"Succeeded", "Failed"})
 
 @dataclass(frozen=True, kw_only=True)
 class Step:
-    """One pod of a workflow: it requests ``cpu`` and runs for ``run_for_s`` seconds."""
+    """A workflow step, whose pod requests `cpu` and runs for `run_for_s` seconds."""
 
     name: str
     run_for_s: float = 10.0
@@ -34,8 +34,14 @@ class Step:
 
 @dataclass(frozen=True, kw_only=True)
 class Outcome:
-    """The end of a step: its pod's phase, ``Omitted`` or ``Gone``. Times are seconds since the
-    start.
+    """The result of a workflow step.
+
+    Attributes:
+        step: The name of the step.
+        phase: The final phase of the step's pod, `Gone` if the pod was deleted, or `Omitted` if a
+            dependency did not succeed.
+        begun_s: When the step began, in seconds since the workflow started.
+        ended_s: When the step ended, in seconds since the workflow started.
     """
 
     step: str
@@ -53,17 +59,19 @@ async def run_steps(
     namespace: str = "default",
     parallel: int = 0,
 ) -> list[Outcome]:
-    """Run all steps, at most ``parallel`` at a time (0: no limit); returns outcomes in order of
-    steps.
+    """Run a workflow, and return the outcomes in the order of `steps`.
+
+    At most `parallel` steps run at a time, where 0 means no limit.
 
     Raises:
-        ClusterError: a pod could not be created.
+        ClusterError: A pod could not be created.
     """
-    ends: dict[str, asyncio.Future[str]] = {}  # the phases in which pods end, by name
+    # A future for the final phase of each pod, by pod name.
+    final_phases: dict[str, asyncio.Future[str]] = {}
 
-    def changed(before: Pod | None, after: Pod | None) -> None:
+    def on_change(before: Pod | None, after: Pod | None) -> None:
         phase = after.status.phase if after is not None else "Gone"
-        end = ends.get((after or before or Pod()).metadata.name)
+        end = final_phases.get((after or before or Pod()).metadata.name)
         if end is not None and not end.done() and phase in {*ENDED, "Gone"}:
             end.set_result(phase)
 
@@ -72,21 +80,21 @@ async def run_steps(
         PODS,
         clock,
         keep=lambda pod: pod,
-        on_change=changed,
+        on_change=on_change,
         labels=f"{RUN}={run}",
         fields=f"metadata.namespace={namespace}",
     )
     outcomes: dict[str, asyncio.Task[Outcome]] = {}
-    gate = asyncio.Semaphore(parallel or max(1, len(steps)))
+    slots = asyncio.Semaphore(parallel or max(1, len(steps)))
     start = clock.monotonic()
 
-    async def one(step: Step) -> Outcome:
+    async def run_step(step: Step) -> Outcome:
         before = [await outcomes[name] for name in step.after]
         if any(outcome.phase != "Succeeded" for outcome in before):
             return Outcome(step=step.name, phase="Omitted")
-        async with gate:
+        async with slots:
             begun = clock.monotonic() - start
-            end = ends[f"{run}-{step.name}"] = asyncio.get_running_loop().create_future()
+            end = final_phases[f"{run}-{step.name}"] = asyncio.get_running_loop().create_future()
             await cluster.create(PODS, _manifest(step, run), namespace=namespace)
             phase = await end
         ended = clock.monotonic() - start
@@ -96,7 +104,7 @@ async def run_steps(
         watching = group.create_task(informer.run())
         await informer.synced.wait()
         async with asyncio.TaskGroup() as running:
-            outcomes |= {step.name: running.create_task(one(step)) for step in steps}
+            outcomes |= {step.name: running.create_task(run_step(step)) for step in steps}
         watching.cancel()
     return [outcomes[step.name].result() for step in steps]
 

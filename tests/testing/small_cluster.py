@@ -11,7 +11,8 @@ from mcs.testing.nodes import add_node
 from mcs.testing.virtual_time import VirtualClock
 from tools.polling import eventually
 
-PATIENCE_S = 1_000.0  # of virtual time
+# The timeout for waiting on a pod, in simulated time.
+PATIENCE_S = 1_000.0
 
 
 class SmallCluster:

@@ -8,7 +8,7 @@ from mcs.testing.autoscaler import Autoscaler, Machines
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
 
 
-async def test_no_machine_is_ordered_for_a_pod_that_preempts_others():
+async def test_no_node_is_provisioned_for_a_pod_that_preempts_others():
     cluster = MemoryCluster("c1", SystemClock())
     for name, nominated in (("waits", None), ("preempts", "n1")):
         asks = {"requests": {"cpu": "1"}}

@@ -1,4 +1,4 @@
-"""Faults of the log in memory."""
+"""Tests of fault injection in the in-memory log."""
 
 import asyncio
 
@@ -38,7 +38,7 @@ def broker(clock):
     return MemoryBroker(clock, identity="test")
 
 
-async def test_messages_have_the_given_clocks_time_which_never_goes_back(broker, clock):
+async def test_message_timestamps_follow_the_clock_but_never_decrease(broker, clock):
     log = broker.connect()
     for seconds in (1_000.5, 2_000.25, 1_500.0):
         clock.seconds = seconds
@@ -47,7 +47,7 @@ async def test_messages_have_the_given_clocks_time_which_never_goes_back(broker,
     assert times == [1_000_500_000_000, 2_000_250_000_000, 2_000_250_000_000]
 
 
-async def test_identities_are_not_random(broker):
+async def test_stream_identities_are_deterministic(broker):
     assert (await broker.connect().info(OBS)).identity == "test-observations"
 
 
@@ -59,7 +59,7 @@ async def test_identities_are_not_random(broker):
         (Fate.ANSWER_LOST, Uncertain, 1),
     ],
 )
-async def test_an_append_has_the_chosen_fate(broker, fate, error, stored):
+async def test_an_append_has_the_injected_outcome(broker, fate, error, stored):
     log = broker.connect()
     log.fate = lambda _: fate
     with pytest.raises(error):
@@ -73,7 +73,7 @@ async def test_an_append_has_the_chosen_fate(broker, fate, error, stored):
         assert await log.append(FRAME, expected_last=0) == 1
 
 
-async def test_a_cut_makes_an_append_in_flight_uncertain(broker):
+async def test_a_disconnect_makes_an_append_in_flight_uncertain(broker):
     log = broker.connect()
     appending = asyncio.create_task(log.append(FRAME))
     await asyncio.sleep(0)
@@ -86,7 +86,7 @@ async def test_a_cut_makes_an_append_in_flight_uncertain(broker):
         await log.info(DEC)
 
 
-async def test_a_reader_continues_when_its_connection_is_mended(broker):
+async def test_a_reader_resumes_when_its_connection_is_restored(broker):
     log, other = broker.connect(), broker.connect()
     reader = await log.read(DEC)
     log.cut()
@@ -96,13 +96,13 @@ async def test_a_reader_continues_when_its_connection_is_mended(broker):
     assert [m.sequence for m in await reader.next()] == [1]
 
 
-async def test_a_cut_does_not_affect_other_connections(broker):
+async def test_a_disconnect_does_not_affect_other_connections(broker):
     log, other = broker.connect(), broker.connect()
     log.cut()
     assert await other.append(FRAME) == 1
 
 
-async def test_a_lost_end_fails_only_readers_beyond_it(broker):
+async def test_losing_the_last_messages_fails_only_readers_that_are_past_them(broker):
     log = broker.connect()
     behind = await log.read(DEC)
     first = await behind.next(timeout_s=0)
@@ -121,7 +121,7 @@ async def test_a_lost_end_fails_only_readers_beyond_it(broker):
     assert await fresh.next(timeout_s=0.01) == []
 
 
-async def test_a_request_over_a_cut_connection_fails(broker):
+async def test_a_request_fails_if_the_responder_disconnects(broker):
     asker, answerer = broker.connect(), broker.connect()
 
     async def reply(_, data):

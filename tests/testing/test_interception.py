@@ -33,7 +33,7 @@ async def test_calls_can_be_forwarded_changed_or_rejected():
         await port.get("secret")
 
 
-async def test_other_attributes_are_those_of_the_port():
+async def test_other_attributes_are_passed_through_from_the_port():
     port = Refusing(Port())
 
     assert port.name == "p"

@@ -56,7 +56,7 @@ async def test_an_unschedulable_pod_gets_a_message():
     assert world.clock.monotonic() > 10
 
 
-async def test_each_reason_is_counted():
+async def test_the_unschedulable_message_counts_nodes_by_reason():
     world = SmallCluster()
     async with world.running():
         await world.cluster.patch(NODES, "node-0", {"spec": {"unschedulable": True}})
@@ -124,7 +124,7 @@ async def test_pods_with_higher_priority_are_bound_first():
         assert not await bound(world, "low")
 
 
-async def test_the_least_important_pods_leave_for_one_that_fits_nowhere():
+async def test_the_lowest_priority_pods_are_preempted_for_a_pod_that_fits_nowhere():
     world = SmallCluster(nodes=2, cpu="400m")
     async with world.running():
         for number, priority in enumerate((5, 5, 5, 1)):

@@ -25,7 +25,7 @@ async def gone(world, name):
     return all(pod.metadata.name != name for pod in await world.pods())
 
 
-async def test_a_pod_runs_for_its_time():
+async def test_a_pod_runs_for_its_annotated_duration():
     world = SmallCluster()
     async with world.running():
         await world.create("a", annotations={RUN_FOR: "10"})
@@ -40,7 +40,7 @@ async def test_a_pod_runs_for_its_time():
     assert {c.type: c.status for c in ended.status.conditions}["Ready"] == "False"
 
 
-async def test_an_exit_code_fails_the_pod():
+async def test_a_nonzero_exit_code_fails_the_pod():
     world = SmallCluster()
     async with world.running():
         await world.create("a", annotations={RUN_FOR: "1", EXIT_CODE: "3"})
@@ -49,7 +49,7 @@ async def test_an_exit_code_fails_the_pod():
     assert state(ended)["terminated"]["exitCode"] == 3
 
 
-async def test_a_pod_without_a_time_runs_until_it_is_deleted():
+async def test_a_pod_without_a_duration_runs_until_it_is_deleted():
     world = SmallCluster()
     async with world.running():
         await world.create("a")
@@ -136,7 +136,7 @@ async def test_an_outage_only_delays_status_updates():
     ("trouble", "reason"),
     [(Trouble.CONFIG, "CreateContainerConfigError"), (Trouble.MOUNT, "ContainerCreating")],
 )
-async def test_a_pod_starts_once_its_trouble_is_over(trouble, reason):
+async def test_a_pod_starts_once_the_injected_failure_is_cleared(trouble, reason):
     world = SmallCluster()
     world.kubelet.trouble = trouble
     async with world.running():
@@ -152,7 +152,7 @@ async def test_a_pod_starts_once_its_trouble_is_over(trouble, reason):
     )
 
 
-async def test_a_refused_pod_fails_and_one_deleted_before_its_start_has_no_times():
+async def test_a_rejected_pod_fails_and_a_pod_deleted_before_starting_has_unknown_status():
     world = SmallCluster()
     world.kubelet.trouble = Trouble.REFUSED
     async with world.running():

@@ -98,13 +98,13 @@ async def test_the_server_ends_with_its_killed_parent(tmp_path):
 
 
 def thread_states(pid):
-    """One letter for each state in which a thread of the process is, as ``ps`` shows it."""
+    """Return the states of a process's threads, as the letters that `ps` shows."""
     threads = Path(f"/proc/{pid}/task").glob("*/stat")
     return {thread.read_text().rpartition(")")[2].split()[0] for thread in threads}
 
 
 def is_alive(pid):
-    """Whether a process runs; one that waits to be reaped does not."""
+    """Return whether a process is running and is not a zombie."""
     try:
         return "\nState:\tZ" not in Path(f"/proc/{pid}/status").read_text()
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Connections to snapshots in memory break and are mended."""
+"""Tests of disconnects and shared buckets in the in-memory snapshot store."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from mcs.errors import Unavailable
 from mcs.testing.snapshots import MemorySnapshots
 
 
-async def test_a_cut_connection_fails_until_it_is_mended():
+async def test_a_broken_connection_fails_until_it_is_restored():
     subject = MemorySnapshots()
     await subject.save("a", b"1")
     subject.cut()

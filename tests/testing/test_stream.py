@@ -1,4 +1,4 @@
-"""Subjects and patterns, and the edges of a stream in memory."""
+"""Tests of subject patterns, trimming and truncation in the in-memory stream."""
 
 import pytest
 
@@ -43,7 +43,7 @@ def test_a_trim_keeps_the_sequences(first, left):
 
 
 @pytest.mark.parametrize(("last", "left"), [(0, []), (2, [1, 2]), (3, [1, 2, 3]), (9, [1, 2, 3])])
-def test_sequences_of_a_lost_end_are_used_again(last, left):
+def test_sequences_of_lost_messages_are_reused(last, left):
     stream = stream_of(3)
     stream.lose_tail(last)
     assert [message.sequence for message in stream.messages] == left

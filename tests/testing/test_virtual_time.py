@@ -24,7 +24,7 @@ def test_timers_fire_in_order_without_real_time():
     assert [at for _, at in wakeups] == pytest.approx([0.001, 3600, 7200])
 
 
-def test_timeouts_work():
+def test_asyncio_timeouts_use_simulated_time():
     async def main():
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(300):

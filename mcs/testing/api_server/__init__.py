@@ -1,6 +1,6 @@
-"""A Kubernetes API server in memory: storage, validation, admission and watches."""
+"""An in-memory Kubernetes API server with storage, validation, admission and watches."""
 
 from typing import Any
 
 Json = dict[str, Any]
-"""An object as the API server stores it."""
+"""A Kubernetes object in the form in which the API server stores it."""

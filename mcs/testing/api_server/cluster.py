@@ -1,17 +1,19 @@
-"""A small Kubernetes API server in memory, for tests: implements ``ports.Cluster``.
+"""A small in-memory Kubernetes API server for tests, which implements `ports.Cluster`.
 
-It behaves like a real one wherever mcs could notice: the same errors, graceful deletion,
-finalizers, separate status updates, watches that expire. Controllers, kubelets and schedulers are
-not part of it.
+It matches a real API server in everything that mcs can observe, including errors, graceful
+deletion, finalizers, the status subresource and expiring watches. It contains no controllers,
+kubelets or schedulers.
 
-With the same ``Random``, ``Clock`` and calls it always gives the same answers. Every request yields
-to other tasks once, so that races can show.
+Given the same `Random`, `Clock` and calls, it always returns the same responses. Every request
+yields to other tasks once, so that tests can expose races.
 
-Extension points: ``mutators`` take the place of mutating webhooks, ``validators`` of quotas and
-admission policies. ``before`` and ``after`` are called around each request, and may delay it or
-raise (``after``: it was carried out, but the answer is lost). ``break_watches``, ``end_watches``,
-``compact``, ``stop`` and ``start`` inject faults. ``observers`` are called for every write;
-``objects`` reads without a request.
+Tests can extend the server in these ways:
+
+- `mutators` act as mutating webhooks, and `validators` as quotas and admission policies.
+- `before` and `after` are called around each request, and may delay it or raise. An exception from
+  `after` simulates a request that took effect but whose response was lost.
+- `break_watches`, `end_watches`, `compact`, `stop` and `start` inject faults.
+- `observers` are called for every write, and `objects` reads the store without a request.
 """
 
 from __future__ import annotations
@@ -38,18 +40,20 @@ T = TypeVar("T", bound=Object)
 
 
 Mutator = Callable[[Json, Namespace], Awaitable[Sequence[Mapping[str, Any]]]]
-"""Called for each new pod, as a mutating webhook is; gives JSON patch operations, or raises the
-``ClusterError`` that the creator shall see.
+"""A mutating webhook for new pods.
+
+It returns JSON Patch operations, or raises the `ClusterError` that the pod's creator should get.
 """
 Interference = Callable[[Request], Awaitable[None]]
+"""A hook that runs before or after a request, and may delay it or raise an error."""
 
 VERSION: Final = "v1.36.3"
 HISTORY: Final = 10_000
-_FIRST_NAMESPACES: Final = ("default", "kube-system", "kube-node-lease")
+_INITIAL_NAMESPACES: Final = ("default", "kube-system", "kube-node-lease")
 
 
 class MemoryCluster:
-    """One Kubernetes cluster's API server; implements ``ports.Cluster``."""
+    """An in-memory API server for one Kubernetes cluster, which implements `ports.Cluster`."""
 
     def __init__(
         self, name: str, clock: Clock, random: Random | None = None, *, history: int = HISTORY
@@ -64,19 +68,19 @@ class MemoryCluster:
         self.validators = self._registry.validators
         self.observers = self._store.observers
         self._stopped = False
-        for namespace in _FIRST_NAMESPACES:
+        for namespace in _INITIAL_NAMESPACES:
             self._registry.add(NAMESPACES, {"metadata": {"name": namespace}})
 
     # -- faults -------------------------------------------------------------------------------
 
     @property
     def watches(self) -> int:
-        """Number of open watches."""
+        """The number of open watches."""
         return len(self._store.watchers)
 
     @property
     def revision(self) -> int:
-        """The resource version of the last write."""
+        """The resourceVersion of the last write."""
         return self._store.revision
 
     @property
@@ -85,19 +89,19 @@ class MemoryCluster:
         return self._stopped
 
     def break_watches(self) -> None:
-        """Break the connections of all watches; events in transit are lost."""
+        """Break the connections of all watches, dropping the events that are in transit."""
         self._end_watches(Unreachable("connection reset by peer"))
 
     def end_watches(self) -> None:
-        """End all watches without an error, as a server's time-out does."""
+        """End all watches without an error, as a server-side timeout does."""
         self._end_watches(None)
 
     def compact(self) -> None:
-        """Drop the history: a watch that has not read all of it gets ``Expired``."""
+        """Drop the change history, so that a watch from an older resourceVersion gets `Expired`."""
         self._store.compact()
 
     def dump(self) -> list[bytes]:
-        """Every object as JSON, in a fixed order."""
+        """Return every stored object as JSON, in a deterministic order."""
         return self._store.everything()
 
     def bookmark(self) -> None:
@@ -106,30 +110,30 @@ class MemoryCluster:
             watcher.bookmark(self._store.revision)
 
     def stop(self) -> None:
-        """Go down and keep the data: requests raise ``Unreachable``, watches break."""
+        """Simulate an outage that keeps the data, breaks watches and fails all requests."""
         self._stopped = True
         self.break_watches()
 
     def start(self) -> None:
-        """Come back after ``stop``, with an empty watch cache."""
+        """Restart the server after `stop`, with an empty watch cache."""
         self._stopped = False
         self.compact()
 
     def objects(self, kind: Kind[Any]) -> list[Json]:
-        """All objects of a kind as they are stored; do not change them."""
+        """Return the stored manifests of a kind, which the caller must not modify."""
         return [entry.manifest for _, entry in self._store.all(kind.path())]
 
     # -- ports.Cluster -------------------------------------------------------------------------
 
     async def version(self) -> str:
-        """``gitVersion``."""
+        """Return the simulated `gitVersion`."""
         async with self._serve(Request("version", NAMESPACES, "", "")):
             return VERSION
 
     async def list(
         self, kind: Kind[T], *, namespace: str = "", labels: str = "", fields: str = ""
     ) -> Listed[T]:
-        """All objects of a kind, by namespace and name."""
+        """List the objects of a kind that match the selectors, sorted by namespace and name."""
         async with self._serve(Request("list", kind.whole, namespace, "")):
             matches = selector(kind.name, namespace, labels, fields)
             entries = [
@@ -148,7 +152,7 @@ class MemoryCluster:
         labels: str = "",
         fields: str = "",
     ) -> AsyncIterator[AsyncIterator[Watched[T]]]:
-        """Changes after ``since``."""
+        """Watch for changes after the resourceVersion `since`."""
         async with self._serve(Request("watch", kind.whole, namespace, "")):
             matches = selector(kind.name, namespace, labels, fields)
             watcher = self._store.watch(kind.path(), since, matches)
@@ -159,12 +163,12 @@ class MemoryCluster:
                 self._store.watchers.remove(watcher)
 
     async def get(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
-        """One object."""
+        """Return an object as a typed struct."""
         async with self._serve(Request("get", kind, namespace, name)):
             return _decode(kind, self._registry.entry(kind, namespace, name).data)
 
     async def read(self, kind: Kind[T], name: str, *, namespace: str = "") -> dict[str, object]:
-        """One object whole."""
+        """Return an object with all of its fields, as JSON-like data."""
         async with self._serve(Request("get", kind, namespace, name)):
             data = self._registry.entry(kind, namespace, name).data
             return msgspec.json.decode(data, type=dict[str, object])
@@ -188,10 +192,9 @@ class MemoryCluster:
                 return kind.type()
             body = self._registry.admissible(kind, namespace, body)
             if kind is PODS:
-                body = await self._mutated(body, namespace)
-            self._registry.check_namespace(
-                kind, namespace
-            )  # it may have gone while webhooks thought
+                body = await self._run_mutators(body, namespace)
+            # The namespace may have been deleted while the webhooks were running.
+            self._registry.check_namespace(kind, namespace)
             return _decode(kind, self._registry.add(kind, body, dry_run=dry_run).data)
 
     async def patch(
@@ -228,7 +231,7 @@ class MemoryCluster:
         resource_version: str = "",
         grace_s: int | None = None,
     ) -> None:
-        """Ask for deletion."""
+        """Request the deletion of an object, honoring grace periods and finalizers."""
         async with self._serve(Request("delete", kind, namespace, name)):
             entry = self._registry.entry(kind, namespace, name)
             metadata = entry.manifest["metadata"]
@@ -237,7 +240,7 @@ class MemoryCluster:
             self._registry.delete(kind, entry, grace_s)
 
     async def exchange(self, request: HttpRequest) -> Exchange:
-        """See ``mcs.ports.Cluster.exchange``: nothing runs here that could answer."""
+        """Raise `Unreachable`, because there are no containers to serve logs or run commands."""
         raise Unreachable("no containers run here", where=f"{request.target} at memory:{self.name}")
 
     # -- requests ------------------------------------------------------------------------------
@@ -248,13 +251,13 @@ class MemoryCluster:
         await asyncio.sleep(0)
         if self.before is not None:
             await self.before(request)
-        self._check_up(request)
+        self._check_running(request)
         yield
         if self.after is not None:
             await self.after(request)
-        self._check_up(request)
+        self._check_running(request)
 
-    def _check_up(self, request: Request) -> None:
+    def _check_running(self, request: Request) -> None:
         if self._stopped:
             where = f"{request.verb} {request.kind.plural} at memory:{self.name}"
             raise Unreachable("connection refused", where=where)
@@ -264,11 +267,11 @@ class MemoryCluster:
             watcher.end(error, lose=error is not None)
         self._store.watchers.clear()
 
-    async def _mutated(self, pod: Json, namespace: str) -> Json:
-        home = _decode(NAMESPACES, self._registry.entry(NAMESPACES, "", namespace).data)
+    async def _run_mutators(self, pod: Json, namespace: str) -> Json:
+        namespace_object = _decode(NAMESPACES, self._registry.entry(NAMESPACES, "", namespace).data)
         for mutator in self.mutators:
             copy = msgspec.json.decode(msgspec.json.encode(pod))
-            operations = await mutator(copy, home)
+            operations = await mutator(copy, namespace_object)
             if operations:
                 changed = msgspec.json.decode(msgspec.json.encode(pod))
                 pod = pod_rules.with_defaults(apply_json(changed, operations))

@@ -1,8 +1,8 @@
-"""What an API server does to any object before it stores it: metadata that only it may set, names,
-preconditions, finalizers, and the isolation of the status subresource.
+"""The rules that an API server applies to every object before storing it.
 
-The rules are those of Kubernetes' generic registry (apiserver ``registry/rest``) and of
-apimachinery's ``ValidateObjectMeta``, as far as we could meet them.
+They cover server-managed metadata, names, preconditions, finalizers and the isolation of the status
+subresource. They follow the generic registry of Kubernetes (`registry/rest` in apiserver) and
+`ValidateObjectMeta` in apimachinery, for the cases that mcs can encounter.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from mcs.testing.api_server import Json
 MAX_ANNOTATIONS: Final = 262_144
 MAX_NAME: Final = 253
 SUFFIX: Final = 5
-ALPHABET: Final = "bcdfghjklmnpqrstvwxz2456789"  # of generated names; no vowels, no words
+# The characters of `generateName` suffixes. Vowels are left out so that no words are formed.
+ALPHABET: Final = "bcdfghjklmnpqrstvwxz2456789"
 WITH_CONTENT: Final = frozenset({"ConfigMap", "Secret", "ResourceClaimTemplate"})
 WITH_STATUS: Final = frozenset({"Pod", "Node", "Namespace"})
 _SYSTEM_FIELDS: Final = (
@@ -33,27 +34,30 @@ _QUALIFIED = re.compile(r"([a-z0-9.-]+/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])
 
 
 def timestamp(unix_s: float) -> str:
-    """RFC 3339 in whole seconds, as in metadata."""
+    """Format a Unix time as RFC 3339 in whole seconds, as in object metadata."""
     return datetime.fromtimestamp(int(unix_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def unix(text: str) -> int:
-    """The opposite of ``timestamp``."""
+    """Parse an RFC 3339 timestamp into Unix seconds."""
     return int(datetime.fromisoformat(text).timestamp())
 
 
 def invalid(kind: Kind[Any], name: str, text: str) -> Invalid:
-    """422 in the API server's words."""
+    """Create an `Invalid` error (HTTP 422) with the wording of a real API server."""
     return Invalid(f'{kind.name} "{name}" is invalid: {text}', code=422, reason="Invalid")
 
 
 def resource(kind: Kind[Any]) -> str:
-    """The word for a kind in messages: ``pods``, ``leases.coordination.k8s.io``."""
+    """Return a kind's resource name for messages, such as `leases.coordination.k8s.io`."""
     return f"{kind.plural}.{kind.group}" if kind.group else kind.plural
 
 
 def conflict(word: str, name: str, text: str) -> Conflict:
-    """409 in the API server's words; ``word`` is the resource, perhaps with a subresource."""
+    """Create a `Conflict` error (HTTP 409) with the wording of a real API server.
+
+    `word` is the resource name, optionally with a subresource, such as `pods/binding`.
+    """
     return Conflict(
         f'Operation cannot be fulfilled on {word} "{name}": {text}',
         code=409,
@@ -62,7 +66,7 @@ def conflict(word: str, name: str, text: str) -> Conflict:
 
 
 def check_preconditions(kind: Kind[Any], metadata: Json, uid: str, resource_version: str) -> None:
-    """Raise Conflict unless the stored object is the one that is meant."""
+    """Raise `Conflict` if the stored object does not match the given uid or resourceVersion."""
     name = metadata["name"]
     for field, wanted, actual in (
         ("UID", uid, metadata["uid"]),
@@ -78,13 +82,13 @@ def check_preconditions(kind: Kind[Any], metadata: Json, uid: str, resource_vers
 
 
 def wipe(metadata: Json) -> None:
-    """Remove what only the API server may set (before admission sees a new object)."""
+    """Remove the metadata fields that only the API server may set, in place."""
     for field in _SYSTEM_FIELDS:
         metadata.pop(field, None)
 
 
 def check_metadata(kind: Kind[Any], metadata: Json) -> None:
-    """Raise Invalid unless name, annotations and finalizers are acceptable."""
+    """Raise `Invalid` if the name, annotations or finalizers are not valid."""
     name = metadata.get("name") or ""
     if not name:
         raise invalid(kind, "", "metadata.name: Required value: name or generateName is required")
@@ -107,46 +111,50 @@ def check_metadata(kind: Kind[Any], metadata: Json) -> None:
 
 
 def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> Json:
-    """The object to store when ``old`` is patched to ``new``.
+    """Validate an update from `old` to `new`, and return the object to store.
 
     Raises:
-        Conflict: the patch carried another uid or resourceVersion.
-        Invalid: metadata that cannot be.
+        Conflict: The patch specified a different uid or resourceVersion.
+        Invalid: The new metadata is invalid, or an immutable field was changed.
     """
-    was, metadata = old["metadata"], dict(new.get("metadata") or {})
-    name = was["name"]
-    if metadata.get("resourceVersion", was["resourceVersion"]) != was["resourceVersion"]:
+    old_metadata, metadata = old["metadata"], dict(new.get("metadata") or {})
+    name = old_metadata["name"]
+    if (
+        metadata.get("resourceVersion", old_metadata["resourceVersion"])
+        != old_metadata["resourceVersion"]
+    ):
         raise conflict(
             resource(kind),
             name,
             "the object has been modified; please apply your changes to the latest version and "
             "try again",
         )
-    if metadata.get("uid", was["uid"]) != was["uid"]:
-        # a real one answers 422 (immutable field), which the port translates to Conflict
+    if metadata.get("uid", old_metadata["uid"]) != old_metadata["uid"]:
+        # A real API server responds with 422 (immutable field), which the adapter translates to
+        # Conflict.
         raise Conflict(
             str(invalid(kind, name, "metadata.uid: Invalid value: field is immutable")),
             code=422,
             reason="Invalid",
         )
     for field in ("name", "namespace"):
-        if metadata.get(field) != was.get(field):
+        if metadata.get(field) != old_metadata.get(field):
             raise Invalid(
                 f"the {field} of the object ({metadata.get(field)}) does not match the {field} "
-                f"on the URL ({was.get(field)})",
+                f"on the URL ({old_metadata.get(field)})",
                 code=400,
                 reason="BadRequest",
             )
     wipe(metadata)
-    metadata |= {field: was[field] for field in _SYSTEM_FIELDS if field in was}
+    metadata |= {field: old_metadata[field] for field in _SYSTEM_FIELDS if field in old_metadata}
     result = {**new, "metadata": {key: metadata[key] for key in metadata if metadata[key] != []}}
     if kind.name in WITH_STATUS:
-        _isolate(old, result, subresource)
+        _isolate_status(old, result, subresource)
     if kind.name in WITH_CONTENT:
         _check_content(kind, old, result)
     check_metadata(kind, result["metadata"])
-    added = set(metadata.get("finalizers") or ()) - set(was.get("finalizers") or ())
-    if added and "deletionTimestamp" in was:
+    added = set(metadata.get("finalizers") or ()) - set(old_metadata.get("finalizers") or ())
+    if added and "deletionTimestamp" in old_metadata:
         raise invalid(
             kind,
             name,
@@ -156,22 +164,26 @@ def prepare_update(kind: Kind[Any], old: Json, new: Json, subresource: str) -> J
     return result
 
 
-def _isolate(old: Json, new: Json, subresource: str) -> None:
-    """A write to the object leaves its status, one to its status leaves everything but metadata."""
+def _isolate_status(old: Json, new: Json, subresource: str) -> None:
+    """Keep the old status in a normal update, and the old spec in a status update."""
     kept = ("spec",) if subresource == "status" else ("status",)
     for part in kept:
         new.pop(part, None)
         if part in old:
             new[part] = old[part]
-    if subresource == "status":  # as pods do it: old kubelets corrupted them
+    # Kubernetes ignores ownerReferences in pod status updates, because old kubelets corrupted them.
+    if subresource == "status":
         new["metadata"].pop("ownerReferences", None)
         if "ownerReferences" in old["metadata"]:
             new["metadata"]["ownerReferences"] = old["metadata"]["ownerReferences"]
 
 
 def _check_content(kind: Kind[Any], old: Json, new: Json) -> None:
-    """The type of a Secret never changes, nor does the spec of a claim template, and what is
-    immutable stays so with all its content.
+    """Raise `Invalid` if an update changes immutable content.
+
+    A Secret's type and a ResourceClaimTemplate's spec are always immutable. An object that is
+    marked
+    `immutable` must keep that flag and all of its data.
     """
     fields = ("immutable", "data", "binaryData") if old.get("immutable") else ()
     spec = ("spec",) if kind.name == "ResourceClaimTemplate" else ()
@@ -182,7 +194,10 @@ def _check_content(kind: Kind[Any], old: Json, new: Json) -> None:
 
 
 def ends_with_update(old: Json, new: Json) -> bool:
-    """Whether this update removes the object: deletion asked for, no grace left, no finalizer."""
+    """Return whether an update completes a pending deletion by leaving no finalizers.
+
+    The object must also have no grace period left.
+    """
     metadata = old["metadata"]
     return (
         "deletionTimestamp" in metadata

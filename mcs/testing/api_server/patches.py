@@ -1,7 +1,8 @@
-"""The three patch formats of an API server: merge (RFC 7396), JSON (RFC 6902), strategic merge.
+"""JSON Merge Patch (RFC 7396), JSON Patch (RFC 6902) and strategic merge patch.
 
-Strategic merge needs the merge keys of lists, which are fixed by Kubernetes' types; the table has
-those of the kinds that mcs uses. Other lists are replaced as a whole, as in a real API server.
+A strategic merge needs the merge key of each list, which the Kubernetes types define. The table in
+this module has the keys for the kinds that mcs uses. Other lists are replaced as a whole, as in a
+real API server.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from mcs.errors import Invalid
 from mcs.ports import Patch
 from mcs.testing.api_server import Json
 
-_PRIMITIVE: Final = ""  # a list of plain values, merged as a set
+# The merge key for a list of primitive values, which is merged as a set.
+_PRIMITIVE: Final = ""
 _MERGE_KEYS: Final[Mapping[str, str]] = {
     "metadata.finalizers": _PRIMITIVE,
     "metadata.ownerReferences": "uid",
@@ -38,10 +40,10 @@ _DELETE_PRIMITIVES: Final = "$deleteFromPrimitiveList/"
 
 
 def patched(document: Json, patch: Any, type: Patch) -> Json:
-    """A changed copy of ``document``.
+    """Return a copy of `document` with the patch applied.
 
     Raises:
-        Invalid: the patch is malformed, or does not fit the document.
+        Invalid: The patch is malformed or cannot be applied to the document.
     """
     copy: Json = _copy(document)
     change = _copy(patch)
@@ -54,19 +56,19 @@ def patched(document: Json, patch: Any, type: Patch) -> Json:
     if type is Patch.MERGE:
         merged: Json = _merge(copy, change)
         return merged
-    return _strategic(copy, change, "")
+    return _merge_strategic(copy, change, "")
 
 
 def apply_json(document: Json, operations: Sequence[Mapping[str, Any]]) -> Json:
-    """``document`` changed in place by RFC 6902 operations.
+    """Apply JSON Patch (RFC 6902) operations to `document` in place, and return the result.
 
     Raises:
-        Invalid: an operation that does not fit, or a failed test.
+        Invalid: An operation cannot be applied, or a `test` operation failed.
     """
     root: Json = {"": document}
     for operation in operations:
         try:
-            _operate(root, operation)
+            _apply_operation(root, operation)
         except (KeyError, IndexError, ValueError, TypeError) as error:
             raise Invalid(
                 "the server rejected our request due to an error in our request",
@@ -76,57 +78,57 @@ def apply_json(document: Json, operations: Sequence[Mapping[str, Any]]) -> Json:
     return root[""]  # type: ignore[no-any-return] # a patch may put anything at the root
 
 
-def _operate(root: Json, operation: Mapping[str, Any]) -> None:
+def _apply_operation(root: Json, operation: Mapping[str, Any]) -> None:
     path = operation["path"]
     match operation["op"]:
         case "add":
             _add(root, path, operation["value"])
         case "remove":
-            _take(root, path)
+            _pop(root, path)
         case "replace":
-            _take(root, path)
+            _pop(root, path)
             _add(root, path, operation["value"])
         case "move":
-            _add(root, path, _take(root, operation["from"]))
+            _add(root, path, _pop(root, operation["from"]))
         case "copy":
-            _add(root, path, _copy(_value(root, operation["from"])))
+            _add(root, path, _copy(_get(root, operation["from"])))
         case "test":
-            if _value(root, path) != operation["value"]:
+            if _get(root, path) != operation["value"]:
                 raise ValueError(path)
         case other:
             raise ValueError(other)
 
 
-def _parent(root: Json, path: str) -> tuple[Any, str]:
+def _resolve_parent(root: Json, path: str) -> tuple[Any, str]:
     *parts, last = [part.replace("~1", "/").replace("~0", "~") for part in path.split("/")]
-    place: Any = root
+    container: Any = root
     for part in parts:
-        place = place[int(part)] if isinstance(place, list) else place[part]
-    if not isinstance(place, dict | list):
+        container = container[int(part)] if isinstance(container, list) else container[part]
+    if not isinstance(container, dict | list):
         raise TypeError(path)
-    return place, last
+    return container, last
 
 
 def _add(root: Json, path: str, value: Any) -> None:
-    place, last = _parent(root, path)
-    if isinstance(place, dict):
-        place[last] = value
+    container, last = _resolve_parent(root, path)
+    if isinstance(container, dict):
+        container[last] = value
     elif last == "-":
-        place.append(value)
-    elif not 0 <= int(last) <= len(place):
+        container.append(value)
+    elif not 0 <= int(last) <= len(container):
         raise IndexError(path)
     else:
-        place.insert(int(last), value)
+        container.insert(int(last), value)
 
 
-def _take(root: Json, path: str) -> Any:
-    place, last = _parent(root, path)
-    return place.pop(last if isinstance(place, dict) else int(last))
+def _pop(root: Json, path: str) -> Any:
+    container, last = _resolve_parent(root, path)
+    return container.pop(last if isinstance(container, dict) else int(last))
 
 
-def _value(root: Json, path: str) -> Any:
-    place, last = _parent(root, path)
-    return place[last if isinstance(place, dict) else int(last)]
+def _get(root: Json, path: str) -> Any:
+    container, last = _resolve_parent(root, path)
+    return container[last if isinstance(container, dict) else int(last)]
 
 
 def _merge(document: Any, patch: Any) -> Any:
@@ -141,7 +143,7 @@ def _merge(document: Any, patch: Any) -> Any:
     return result
 
 
-def _strategic(document: Any, patch: Json, path: str) -> Json:
+def _merge_strategic(document: Any, patch: Json, path: str) -> Json:
     if patch.get("$patch") == "replace":
         return {key: value for key, value in patch.items() if key != "$patch"}
     result: Json = document if isinstance(document, dict) else {}
@@ -150,21 +152,23 @@ def _strategic(document: Any, patch: Json, path: str) -> Json:
             name = key.removeprefix(_DELETE_PRIMITIVES)
             result[name] = [item for item in result.get(name) or [] if item not in value]
         elif key.startswith(_SET_ORDER) or key == "$patch":
-            continue  # order of elements decides nothing for us
+            # Nothing in mcs depends on the order of list elements.
+            continue
         elif value is None:
             result.pop(key, None)
         elif isinstance(value, dict):
-            result[key] = _strategic(result.get(key), value, _join(path, key))
+            result[key] = _merge_strategic(result.get(key), value, _join(path, key))
         elif isinstance(value, list) and _join(path, key) in _MERGE_KEYS:
-            result[key] = _lists(result.get(key) or [], value, _join(path, key))
+            result[key] = _merge_lists(result.get(key) or [], value, _join(path, key))
             if not result[key]:
-                del result[key]  # as ``omitempty`` has it
+                # A real API server drops empty lists because of `omitempty`.
+                del result[key]
         else:
             result[key] = value
     return result
 
 
-def _lists(old: list[Any], change: list[Any], path: str) -> list[Any]:
+def _merge_lists(old: list[Any], change: list[Any], path: str) -> list[Any]:
     merge_key = _MERGE_KEYS[path]
     if merge_key == _PRIMITIVE:
         return change + [item for item in old if item not in change]
@@ -177,7 +181,7 @@ def _lists(old: list[Any], change: list[Any], path: str) -> list[Any]:
         if item.get("$patch") == "delete":
             result.pop(item[merge_key], None)
         else:
-            result[item[merge_key]] = _strategic(result.get(item[merge_key]), item, path)
+            result[item[merge_key]] = _merge_strategic(result.get(item[merge_key]), item, path)
     return list(result.values())
 
 

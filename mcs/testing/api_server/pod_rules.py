@@ -1,8 +1,8 @@
-"""Defaults, admission plugins, validation and binding of pods.
+"""Defaulting, admission plugins, validation and binding of pods.
 
-After ``pkg/apis/core/v1/defaults.go``, ``pkg/apis/core/validation`` and the pod registry's
-strategies of Kubernetes, as far as mcs or its tests could notice; compared with a real API server
-in ``tests/contracts/test_cluster.py``.
+The rules follow `pkg/apis/core/v1/defaults.go`, `pkg/apis/core/validation` and the pod registry's
+strategies in Kubernetes, as far as mcs or its tests can observe them. The contract tests in
+`tests/contracts` compare them with a real API server.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from mcs.testing.api_server import Json
 from mcs.testing.api_server.object_rules import conflict, invalid
 
 GRACE_S: Final = 30
-_EVICTION_S: Final = 300  # what the DefaultTolerationSeconds plugin gives a pod on a bad node
-_BAD_NODE: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+# How long the DefaultTolerationSeconds plugin lets a pod stay on a not-ready or unreachable node.
+_EVICTION_S: Final = 300
+_NODE_FAILURE_TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _DEFAULTS: Final[Json] = {
     "restartPolicy": "Always",
     "terminationGracePeriodSeconds": GRACE_S,
@@ -44,18 +45,18 @@ _STATUS_LISTS: Final = ("initContainerStatuses", "containerStatuses", "ephemeral
 
 
 def with_defaults(pod: Json) -> Json:
-    """A pod's manifest with all defaults and the changes of built-in admission plugins."""
+    """Return a pod manifest with all defaults and the changes of built-in admission plugins."""
     spec = {**_DEFAULTS, **(pod.get("spec") or {})}
     for field in _CONTAINER_LISTS:
         if field in spec:
-            spec[field] = [_container(container) for container in spec[field]]
+            spec[field] = [_with_container_defaults(container) for container in spec[field]]
     return with_tolerations({**pod, "spec": spec})
 
 
 def with_tolerations(pod: Json) -> Json:
-    """A pod with the tolerations that the DefaultTolerationSeconds plugin adds on each write."""
+    """Return a pod with the tolerations that DefaultTolerationSeconds adds on every write."""
     tolerations = list(pod["spec"].get("tolerations") or ())
-    for key in _BAD_NODE:
+    for key in _NODE_FAILURE_TAINTS:
         if not any(
             item.get("key", key) == key and item.get("effect", "NoExecute") == "NoExecute"
             for item in tolerations
@@ -66,7 +67,7 @@ def with_tolerations(pod: Json) -> Json:
 
 
 def new_status(pod: Json) -> Json:
-    """The status of a new pod; it replaces any status in the request."""
+    """Return the initial status of a new pod, which replaces any status in the request."""
     gated = bool(pod["spec"].get("schedulingGates"))
     condition = {
         "type": "PodScheduled",
@@ -79,7 +80,7 @@ def new_status(pod: Json) -> Json:
 
 
 def check_new(pod: Json) -> None:
-    """Raise Invalid for a spec that an API server refuses."""
+    """Raise `Invalid` if a real API server would reject the spec of a new pod."""
     name, spec = pod["metadata"].get("name", ""), pod["spec"]
     if not spec.get("containers"):
         raise invalid(PODS, name, "spec.containers: Required value")
@@ -95,19 +96,28 @@ def check_new(pod: Json) -> None:
 
 
 def check_update(old: Json, new: Json) -> None:
-    """Raise Invalid if an update changes an immutable field of a pod's spec."""
-    name, was, now = old["metadata"]["name"], old["spec"], new["spec"]
-    changed = {key for key in was.keys() | now.keys() if was.get(key) != now.get(key)}
-    gates, old_gates = now.get("schedulingGates") or [], was.get("schedulingGates") or []
+    """Raise `Invalid` if an update changes an immutable field of a pod's spec."""
+    name, old_spec, new_spec = old["metadata"]["name"], old["spec"], new["spec"]
+    changed = {
+        key for key in old_spec.keys() | new_spec.keys() if old_spec.get(key) != new_spec.get(key)
+    }
+    gates, old_gates = new_spec.get("schedulingGates") or [], old_spec.get("schedulingGates") or []
     if any(gate not in old_gates for gate in gates):
         raise invalid(
             PODS, name, "spec.schedulingGates: Forbidden: only deletion is allowed, but found new"
         )
-    loosened = {"nodeSelector", "affinity"} if old_gates else set()
-    tolerations = _without_limits(now)
-    lost = [item for item in _without_limits(was) if item not in tolerations]
-    images = _without_images(was) == _without_images(now)
-    if changed - _MUTABLE - loosened - (set(_CONTAINER_LISTS) if images else set()) or lost:
+    # A gated pod may still change its node selector and affinity.
+    mutable_while_gated = {"nodeSelector", "affinity"} if old_gates else set()
+    tolerations = _tolerations_without_seconds(new_spec)
+    removed = [item for item in _tolerations_without_seconds(old_spec) if item not in tolerations]
+    only_images_differ = _without_images(old_spec) == _without_images(new_spec)
+    if (
+        changed
+        - _MUTABLE
+        - mutable_while_gated
+        - (set(_CONTAINER_LISTS) if only_images_differ else set())
+        or removed
+    ):
         raise invalid(
             PODS,
             name,
@@ -119,8 +129,8 @@ def check_update(old: Json, new: Json) -> None:
         )
 
 
-def _without_limits(spec: Json) -> list[Json]:
-    """The tolerations without their ``tolerationSeconds``, which may change."""
+def _tolerations_without_seconds(spec: Json) -> list[Json]:
+    """Return the tolerations without `tolerationSeconds`, which an update may change."""
     return [
         {key: item[key] for key in item if key != "tolerationSeconds"}
         for item in spec.get("tolerations") or ()
@@ -128,22 +138,29 @@ def _without_limits(spec: Json) -> list[Json]:
 
 
 def check_status(old: Json, new: Json) -> None:
-    """Raise Invalid for a status that the API server refuses (it accepts much that is wrong)."""
-    name, was, now = old["metadata"]["name"], old.get("status") or {}, new.get("status") or {}
-    if was.get("qosClass") and now.get("qosClass") != was["qosClass"]:
+    """Raise `Invalid` if a real API server would reject a pod status update.
+
+    A real API server checks very little, so many inconsistent statuses are accepted.
+    """
+    name, old_status, updated_status = (
+        old["metadata"]["name"],
+        old.get("status") or {},
+        new.get("status") or {},
+    )
+    if old_status.get("qosClass") and updated_status.get("qosClass") != old_status["qosClass"]:
         raise invalid(PODS, name, "status.qosClass: Invalid value: field is immutable")
-    if now.get("observedGeneration", 0) < 0:
+    if updated_status.get("observedGeneration", 0) < 0:
         raise invalid(PODS, name, "status.observedGeneration: Invalid value: must be non-negative")
-    if now.get("podIP"):
-        _check_address(name, "status.podIP", now["podIP"])
-    for number, address in enumerate(now.get("podIPs") or ()):
+    if updated_status.get("podIP"):
+        _check_address(name, "status.podIP", updated_status["podIP"])
+    for number, address in enumerate(updated_status.get("podIPs") or ()):
         _check_address(name, f"status.podIPs[{number}]", address.get("ip", ""))
     policy = old["spec"].get("restartPolicy")
     if policy == "Always":
         return
     for field in _STATUS_LISTS:
-        states = {item["name"]: item.get("state") or {} for item in now.get(field) or ()}
-        for item in was.get(field) or ():
+        states = {item["name"]: item.get("state") or {} for item in updated_status.get(field) or ()}
+        for item in old_status.get(field) or ():
             ended = (item.get("state") or {}).get("terminated")
             state = states.get(item["name"])
             if ended is None or state is None or "terminated" in state:
@@ -158,22 +175,24 @@ def check_status(old: Json, new: Json) -> None:
 
 
 def bound(pod: Json, binding: Json, now: str) -> Json:
-    """The pod with ``binding`` carried out.
+    """Return the pod as it is after `binding` has assigned it to a node.
 
     Raises:
-        Conflict: it is bound already, gated, or being deleted.
-        Invalid: the binding names no node.
+        Conflict: The pod is already bound, has scheduling gates, or is being deleted.
+        Invalid: The binding does not name a node.
     """
     metadata, spec = pod["metadata"], pod["spec"]
     name, target = metadata["name"], binding.get("target") or {}
     if target.get("kind", "Node") not in {"", "Node"} or not target.get("name"):
         raise invalid(PODS, name, "target.name: Required value")
     if "deletionTimestamp" in metadata:
-        raise _late(name, f"pod {name} is being deleted, cannot be assigned to a host")
+        raise _binding_conflict(name, f"pod {name} is being deleted, cannot be assigned to a host")
     if spec.get("nodeName"):
-        raise _late(name, f'pod {name} is already assigned to node "{spec["nodeName"]}"')
+        raise _binding_conflict(
+            name, f'pod {name} is already assigned to node "{spec["nodeName"]}"'
+        )
     if spec.get("schedulingGates"):
-        raise _late(name, f"pod {name} has non-empty .spec.schedulingGates")
+        raise _binding_conflict(name, f"pod {name} has non-empty .spec.schedulingGates")
     status = pod.get("status") or {}
     others = [item for item in status.get("conditions") or () if item["type"] != "PodScheduled"]
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
@@ -189,18 +208,18 @@ def bound(pod: Json, binding: Json, now: str) -> Json:
 
 
 def grace_s(pod: Json, asked: int | None) -> int:
-    """Seconds between a pod's deletion and its end, as the pod registry chooses them."""
+    """Return the grace period in seconds for deleting a pod, as Kubernetes chooses it."""
     if not pod["spec"].get("nodeName") or pod["status"].get("phase") in {"Succeeded", "Failed"}:
         return 0
     wanted = pod["spec"].get("terminationGracePeriodSeconds", 0) if asked is None else asked
     return int(wanted) if wanted >= 0 else 1
 
 
-def _late(name: str, text: str) -> Conflict:
+def _binding_conflict(name: str, text: str) -> Conflict:
     return conflict("pods/binding", name, text)
 
 
-def _container(container: Json) -> Json:
+def _with_container_defaults(container: Json) -> Json:
     result = {**_CONTAINER_DEFAULTS, **container}
     resources = result["resources"]
     if limits := resources.get("limits"):
@@ -209,7 +228,7 @@ def _container(container: Json) -> Json:
 
 
 def _qos_class(spec: Json) -> str:
-    """https://kubernetes.io/docs/concepts/workloads/pods/pod-qos/"""
+    """Return the pod's QoS class (https://kubernetes.io/docs/concepts/workloads/pods/pod-qos/)."""
     resources = [container.get("resources") or {} for container in _containers(spec)]
     amounts = [
         [parse(name, str((each.get(side) or {}).get(name, 0))) for side in ("requests", "limits")]

@@ -1,6 +1,4 @@
-"""Carries out writes on a ``Store``: create, bind, update and delete, with the rules of
-deletion.
-"""
+"""The write operations of the in-memory API server: create, bind, update and delete."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from mcs.testing.api_server.store import Entry, Key, Store
 
 
 class Request(NamedTuple):
-    """A request to the API server; ``body``: the object to be stored, if any."""
+    """A request to the in-memory API server, with the object to store, if any, in `body`."""
 
     verb: str
     kind: Kind[Any]
@@ -30,11 +28,11 @@ class Request(NamedTuple):
 
 
 Validator = Callable[[Request], None]
-"""Called before a write is stored; raises ``Forbidden`` as quotas and policies do."""
+"""A hook that runs before a write is stored, and may raise `Forbidden` like a quota or policy."""
 
 
 class Registry:
-    """All writes to one store."""
+    """The layer that validates write requests and applies them to a `Store`."""
 
     def __init__(self, store: Store, clock: Clock, random: Random) -> None:
         self.validators: list[Validator] = []
@@ -44,20 +42,20 @@ class Registry:
         self._kinds: dict[str, Kind[Any]] = {}
 
     def entry(self, kind: Kind[Any], namespace: str, name: str) -> Entry:
-        """The stored object. Raises NotFound."""
+        """Return a stored object, or raise `NotFound`."""
         entry = self._store.get(key_of(kind, namespace, name))
         if entry is None:
-            word = object_rules.resource(kind)
-            raise NotFound(f'{word} "{name}" not found', code=404, reason="NotFound")
+            resource = object_rules.resource(kind)
+            raise NotFound(f'{resource} "{name}" not found', code=404, reason="NotFound")
         return entry
 
     def validate(self, request: Request) -> None:
-        """Ask every validator; one of them may raise."""
+        """Run all validators on a request, any of which may raise an error."""
         for validator in self.validators:
             validator(request)
 
     def check_namespace(self, kind: Kind[Any], namespace: str) -> None:
-        """Raise NotFound or Forbidden unless objects may be created in the namespace."""
+        """Raise `NotFound` if the namespace is missing, or `Forbidden` if it is terminating."""
         if not kind.namespaced:
             return
         entry = self.entry(NAMESPACES, "", namespace)
@@ -70,7 +68,7 @@ class Registry:
             )
 
     def admissible(self, kind: Kind[Any], namespace: str, body: Json) -> Json:
-        """A new object as admission webhooks get to see it."""
+        """Return a new object with its defaults, in the form that admission webhooks receive."""
         metadata = dict(body.get("metadata") or {})
         object_rules.wipe(metadata)
         if kind.namespaced:
@@ -90,8 +88,11 @@ class Registry:
         return pod_rules.with_defaults(body) if kind is PODS else body
 
     def add(self, kind: Kind[Any], body: Json, *, dry_run: bool = False) -> Entry:
-        """Store a new object that admission has passed, or only check whether that is possible.
-        Raises AlreadyExists, Invalid.
+        """Validate a new object that has passed admission, and store it unless `dry_run` is set.
+
+        Raises:
+            AlreadyExists: An object with this name exists.
+            Invalid: The object is invalid.
         """
         metadata = body["metadata"]
         if not metadata.get("name") and metadata.get("generateName"):
@@ -109,14 +110,22 @@ class Registry:
         self._kinds[kind.path()] = kind
         key = key_of(kind, namespace, name)
         if self._store.get(key) is not None:
-            word = object_rules.resource(kind)
-            raise AlreadyExists(f'{word} "{name}" already exists', code=409, reason="AlreadyExists")
+            resource = object_rules.resource(kind)
+            raise AlreadyExists(
+                f'{resource} "{name}" already exists', code=409, reason="AlreadyExists"
+            )
         metadata["uid"] = str(UUID(int=self._random.getrandbits(128), version=4))
         metadata["creationTimestamp"] = object_rules.timestamp(self._clock.now())
         return Entry(body, msgspec.json.encode(body)) if dry_run else self._store.put(key, body)
 
     def bind(self, kind: Kind[Any], request: Request, binding: Json) -> None:
-        """Bind a pod to a node. Raises NotFound, Conflict."""
+        """Bind a pod to a node.
+
+        Raises:
+            NotFound: The pod does not exist, or the request is not for `pods/binding`.
+            Conflict: A precondition failed, or the pod cannot be bound.
+            Invalid: The binding is malformed.
+        """
         if kind is not PODS or request.subresource != "binding":
             raise NotFound("the server could not find the requested resource", code=404)
         metadata = binding.get("metadata") or {}
@@ -137,10 +146,11 @@ class Registry:
         self._store.put(key_of(kind, request.namespace, request.name), new)
 
     def update(self, kind: Kind[Any], old: Entry, new: Json) -> Entry:
-        """Store a changed object, or remove it when this lets a pending deletion happen."""
+        """Store a modified object, or remove it if the update completes a pending deletion."""
         key = key_of(kind, new["metadata"].get("namespace", ""), new["metadata"]["name"])
         if new == old.manifest:
-            return old  # as a real one: nothing changed, nothing is written
+            # Like a real API server, do not write an update that changes nothing.
+            return old
         if object_rules.ends_with_update(old.manifest, new):
             self._remove(key)
             return Entry(new, msgspec.json.encode(new))
@@ -150,25 +160,28 @@ class Registry:
         """Delete an object, or mark it as being deleted."""
         metadata = entry.manifest["metadata"]
         key = key_of(kind, metadata.get("namespace", ""), metadata["name"])
-        now, left = int(self._clock.now()), metadata.get("deletionGracePeriodSeconds")
+        now, current_grace = int(self._clock.now()), metadata.get("deletionGracePeriodSeconds")
         grace = 0
-        if kind is PODS and left:
-            # already on its way: the grace may only be shortened, and counts from the first request
-            if asked_s is None or asked_s >= left:
+        if kind is PODS and current_grace:
+            # The pod is already terminating. Its grace period can only be shortened, and still
+            # counts from the first delete request.
+            if asked_s is None or asked_s >= current_grace:
                 return
             grace = asked_s if asked_s >= 0 else 1
-            self._mark(key, entry, object_rules.unix(metadata["deletionTimestamp"]) - left, grace)
-        elif kind is PODS and left is None:
+            self._mark_deleted(
+                key, entry, object_rules.unix(metadata["deletionTimestamp"]) - current_grace, grace
+            )
+        elif kind is PODS and current_grace is None:
             grace = pod_rules.grace_s(entry.manifest, asked_s)
-            self._mark(key, entry, now, grace)
-        elif left is None and (metadata.get("finalizers") or kind is NAMESPACES):
-            self._mark(key, entry, now, 0)
+            self._mark_deleted(key, entry, now, grace)
+        elif current_grace is None and (metadata.get("finalizers") or kind is NAMESPACES):
+            self._mark_deleted(key, entry, now, 0)
         if kind is NAMESPACES:
-            self._empty(metadata["name"])
+            self._drain_namespace(metadata["name"])
         elif not grace and not metadata.get("finalizers"):
             self._remove(key)
 
-    def _mark(self, key: Key, entry: Entry, start: int, grace: int) -> None:
+    def _mark_deleted(self, key: Key, entry: Entry, start: int, grace: int) -> None:
         marks = {
             "deletionTimestamp": object_rules.timestamp(start + grace),
             "deletionGracePeriodSeconds": grace,
@@ -182,19 +195,19 @@ class Registry:
         self._store.remove(key)
         namespace = self._store.get(key_of(NAMESPACES, "", key[1]))
         if namespace is not None and "deletionTimestamp" in namespace.manifest["metadata"]:
-            self._empty(key[1])
+            self._drain_namespace(key[1])
 
-    def _empty(self, namespace: str) -> None:
-        """What the namespace controller does, at once: contents first, then the namespace."""
+    def _drain_namespace(self, namespace: str) -> None:
+        """Delete a namespace's objects and then the namespace, as the namespace controller does."""
         for key in self._store.within(namespace):
             entry = self._store.get(key)
             if entry is not None and "deletionTimestamp" not in entry.manifest["metadata"]:
                 self.delete(self._kinds[key[0]], entry, None)
-        home = key_of(NAMESPACES, "", namespace)
-        if not self._store.within(namespace) and self._store.get(home) is not None:
-            self._store.remove(home)
+        namespace_key = key_of(NAMESPACES, "", namespace)
+        if not self._store.within(namespace) and self._store.get(namespace_key) is not None:
+            self._store.remove(namespace_key)
 
 
 def key_of(kind: Kind[Any], namespace: str, name: str) -> Key:
-    """Where an object is stored."""
+    """Return the key under which an object is stored."""
     return (kind.path(), namespace if kind.namespaced else "", name)

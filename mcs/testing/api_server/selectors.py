@@ -1,4 +1,4 @@
-"""Parses label and field selectors into predicates over manifests."""
+"""Parsing of label and field selectors into predicates on manifests."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from mcs.errors import Invalid
 from mcs.testing.api_server import Json
 
 Matches = Callable[[Json], bool]
+"""A predicate that returns whether a manifest matches a selector."""
 
 _BY_METADATA: Final = {
     "metadata.name": ("metadata", "name"),
@@ -34,27 +35,29 @@ _EQUAL = re.compile(r"([^=!\s]+)\s*(==|=|!=)\s*(\S*)\Z")
 
 
 def selector(kind: str, namespace: str, labels: str, fields: str) -> Matches:
-    """The predicate of a list or watch request.
+    """Build the predicate for the namespace and selectors of a list or watch request.
 
     Raises:
-        Invalid: a selector cannot be parsed, or a field cannot be selected.
+        Invalid: A selector cannot be parsed, or uses a field that is not selectable.
     """
-    wanted = [_label(term.strip()) for term in _COMMA.split(labels) if term.strip()]
-    wanted += [_field(kind, term.strip()) for term in fields.split(",") if term.strip()]
+    predicates = [_parse_label_term(term.strip()) for term in _COMMA.split(labels) if term.strip()]
+    predicates += [
+        _parse_field_term(kind, term.strip()) for term in fields.split(",") if term.strip()
+    ]
     if namespace:
-        wanted.append(lambda manifest: manifest["metadata"].get("namespace") == namespace)
-    return lambda manifest: all(matches(manifest) for matches in wanted)
+        predicates.append(lambda manifest: manifest["metadata"].get("namespace") == namespace)
+    return lambda manifest: all(matches(manifest) for matches in predicates)
 
 
-def _label(term: str) -> Matches:
-    if found := _SET.match(term):
-        key, operator, text = found.groups()
+def _parse_label_term(term: str) -> Matches:
+    if match := _SET.match(term):
+        key, operator, text = match.groups()
         values = {value.strip() for value in text.split(",")}
         if operator == "in":
             return lambda manifest: _labels(manifest).get(key) in values
         return lambda manifest: _labels(manifest).get(key) not in values
-    if found := _EQUAL.match(term):
-        key, operator, value = found.groups()
+    if match := _EQUAL.match(term):
+        key, operator, value = match.groups()
         if operator == "!=":
             return lambda manifest: _labels(manifest).get(key) != value
         return lambda manifest: _labels(manifest).get(key) == value
@@ -65,11 +68,11 @@ def _label(term: str) -> Matches:
     return lambda manifest: term in _labels(manifest)
 
 
-def _field(kind: str, term: str) -> Matches:
-    found = _EQUAL.match(term)
-    if found is None:
+def _parse_field_term(kind: str, term: str) -> Matches:
+    match = _EQUAL.match(term)
+    if match is None:
         raise Invalid(f"invalid selector: {term!r}", code=400, reason="BadRequest")
-    key, operator, value = found.groups()
+    key, operator, value = match.groups()
     path = _FIELDS.get(kind, {}).get(key) or _BY_METADATA.get(key)
     if path is None:
         raise Invalid(f"field label not supported: {key}", code=400, reason="BadRequest")

@@ -1,7 +1,8 @@
-"""The storage of an API server: objects, revisions and a limited history of changes.
+"""The storage of the in-memory API server: objects, revisions and a limited change history.
 
-Each write adds one record, which watches receive in order. An object that begins to match a watch's
-selector appears as added, one that no longer matches as deleted, as in a real watch cache.
+Each write adds one record, and watches receive the records in order. As in a real watch cache, an
+object that starts to match a watch's selector appears as added, and an object that stops matching
+appears as deleted.
 """
 
 from __future__ import annotations
@@ -19,17 +20,19 @@ from mcs.testing.api_server import Json
 from mcs.testing.api_server.selectors import Matches
 
 Key = tuple[str, str, str]
-"""Resource (plural and group), namespace, name."""
+"""The storage key of an object: resource (plural and group), namespace and name."""
 
 
 Observer = Callable[[Change, str, Json, Json | None], None]
-"""Called for each write: ADDED, MODIFIED or DELETED, the resource (``Kind.path()``), the object
-(its last state if deleted), and the object before the write. It must not raise.
+"""A callback for each write, which must not raise.
+
+It receives the type of change, the resource (`Kind.path()`), the object (its last state if it was
+deleted), and the object before the write.
 """
 
 
 class Entry(msgspec.Struct, frozen=True):
-    """A stored object; its manifest is never changed in place."""
+    """A stored object, as a manifest that is never modified in place and as encoded JSON."""
 
     manifest: Json
     data: bytes
@@ -43,20 +46,20 @@ class _Record(msgspec.Struct, frozen=True):
     data: bytes
 
 
-def _left(record: _Record) -> bytes:
-    """An object that no longer matches a selector, at the record's revision."""
+def _encode_previous(record: _Record) -> bytes:
+    """Encode the previous state of an object that stopped matching, at the record's revision."""
     assert record.before is not None
-    return _at(record.before.manifest, record.revision)[1]
+    return _with_revision(record.before.manifest, record.revision)[1]
 
 
-def _at(manifest: Json, revision: int) -> tuple[Json, bytes]:
+def _with_revision(manifest: Json, revision: int) -> tuple[Json, bytes]:
     metadata = {**manifest["metadata"], "resourceVersion": str(revision)}
     manifest = {**manifest, "metadata": metadata}
     return manifest, msgspec.json.encode(manifest)
 
 
 class Event(msgspec.Struct, frozen=True):
-    """An event of a watch: the object's JSON, at the record's revision."""
+    """A watch event, with the object encoded as JSON."""
 
     change: Change
     data: bytes
@@ -68,32 +71,35 @@ class Watcher:
     def __init__(self, resource: str, matches: Matches) -> None:
         self._resource = resource
         self._matches = matches
-        self._waiting: deque[Event] = deque()
+        self._unread: deque[Event] = deque()
         self._wake = asyncio.Event()
         self._end: ClusterError | None = None
         self._ended = False
 
     async def next(self) -> Event | None:
-        """The next event; None when the server has closed the watch."""
-        while not self._waiting:
+        """Return the next event, or None once the server has closed the watch."""
+        while not self._unread:
             if self._ended:
                 if self._end is not None:
                     raise self._end
                 return None
             self._wake.clear()
             await self._wake.wait()
-        return self._waiting.popleft()
+        return self._unread.popleft()
 
     def offer(self, record: _Record) -> None:
-        """Add a record if it matches this watch."""
+        """Queue an event for a change record if the object matches or matched this watch."""
         if record.resource != self._resource:
             return
-        was = record.before is not None and self._matches(record.before.manifest)
-        still = record.after is not None and self._matches(record.after.manifest)
-        if was or still:
-            change = Change.DELETED if not still else Change.MODIFIED if was else Change.ADDED
+        matched = record.before is not None and self._matches(record.before.manifest)
+        matches = record.after is not None and self._matches(record.after.manifest)
+        if matched or matches:
+            change = Change.DELETED if not matches else Change.MODIFIED if matched else Change.ADDED
             self._put(
-                Event(change, record.data if still or record.after is None else _left(record))
+                Event(
+                    change,
+                    record.data if matches or record.after is None else _encode_previous(record),
+                )
             )
 
     def bookmark(self, revision: int) -> None:
@@ -102,21 +108,21 @@ class Watcher:
         self._put(Event(Change.BOOKMARK, msgspec.json.encode(mark)))
 
     def end(self, error: ClusterError | None, *, lose: bool = False) -> None:
-        """Close the watch, with ``error`` if there is one; ``lose`` drops unread events."""
+        """Close the watch, optionally with an error, and drop unread events if `lose` is set."""
         if lose:
-            self._waiting.clear()
+            self._unread.clear()
         self._ended = True
         self._end = error
         self._wake.set()
 
     def _put(self, event: Event) -> None:
         if not self._ended:
-            self._waiting.append(event)
+            self._unread.append(event)
             self._wake.set()
 
 
 class Store:
-    """Objects by key, and the history of their changes."""
+    """A store of Kubernetes objects that keeps the last `window` changes for watches."""
 
     def __init__(self, window: int) -> None:
         self.revision = 1
@@ -128,44 +134,44 @@ class Store:
         self._compacted = 0
 
     def get(self, key: Key) -> Entry | None:
-        """The object, or None."""
+        """Return the object with this key, or None."""
         return self._objects.get(key)
 
     def all(self, resource: str) -> Iterator[tuple[Key, Entry]]:
-        """Objects of a resource, ordered by namespace and name."""
+        """Iterate over the objects of a resource, sorted by namespace and name."""
         keys = sorted(key for key in self._objects if key[0] == resource)
         return ((key, self._objects[key]) for key in keys)
 
     def everything(self) -> list[bytes]:
-        """All objects as stored, in a fixed order."""
+        """Return all objects as JSON, in a deterministic order."""
         return [self._objects[key].data for key in sorted(self._objects)]
 
     def within(self, namespace: str) -> list[Key]:
-        """Keys of all objects in a namespace, in order."""
+        """Return the sorted keys of all objects in a namespace."""
         return sorted(key for key in self._objects if key[1] == namespace)
 
     def put(self, key: Key, manifest: Json) -> Entry:
         """Store an object under a new revision."""
         self.revision += 1
-        entry = Entry(*_at(manifest, self.revision))
+        entry = Entry(*_with_revision(manifest, self.revision))
         before = self._objects.get(key)
         self._objects[key] = entry
         self._record(_Record(self.revision, key[0], before, entry, entry.data))
         return entry
 
     def remove(self, key: Key) -> None:
-        """Remove an object; watches get its last state, at the revision of the removal."""
+        """Remove an object, and send its last state to watches under a new revision."""
         self.revision += 1
         entry = self._objects.pop(key)
-        _, data = _at(entry.manifest, self.revision)
+        _, data = _with_revision(entry.manifest, self.revision)
         self._record(_Record(self.revision, key[0], entry, None, data))
 
     def watch(self, resource: str, since: str, matches: Matches) -> Watcher:
-        """Open a watch after revision ``since``.
+        """Open a watch for the changes after revision `since`.
 
         Raises:
-            Expired: the history no longer reaches back to ``since``.
-            Invalid: ``since`` is not a revision.
+            Expired: The history does not reach back to `since`.
+            Invalid: `since` is not a revision number.
         """
         if not since.isdigit():
             raise Invalid(f"invalid resource version {since!r}", code=400, reason="BadRequest")
@@ -183,7 +189,7 @@ class Store:
         return watcher
 
     def compact(self) -> None:
-        """Drop the history; clients that have not read all of it must list again."""
+        """Drop the history, so that clients at an older revision must list again."""
         self._history.clear()
         self._compacted = self.revision
 
@@ -198,11 +204,11 @@ class Store:
     def _notify(self, record: _Record) -> None:
         before = record.before.manifest if record.before is not None else None
         change = Change.ADDED if before is None else Change.MODIFIED
-        now = record.after.manifest if record.after is not None else before
-        assert now is not None
+        current = record.after.manifest if record.after is not None else before
+        assert current is not None
         for observer in self.observers:
             observer(
-                Change.DELETED if record.after is None else change, record.resource, now, before
+                Change.DELETED if record.after is None else change, record.resource, current, before
             )
 
 

@@ -61,7 +61,8 @@ async def test_mutators_see_the_pod_as_admitted_and_change_it():
     assert manifest["metadata"] == {"generateName": "a-", "namespace": "default"}
     assert made.metadata.labels == {"hooked": "yes"}
     assert made.spec.scheduler_name == "mcs"
-    assert len(made.spec.tolerations) == 2  # the plugin put them back
+    # The DefaultTolerationSeconds plugin restored the tolerations.
+    assert len(made.spec.tolerations) == 2
     await create(target, {"metadata": {"name": "l"}}, LEASES)
     assert len(seen) == 1
 
@@ -103,7 +104,7 @@ async def test_validators_see_every_write():
     ]
 
 
-async def test_a_request_with_a_lost_answer_takes_effect():
+async def test_a_request_takes_effect_even_if_its_response_is_lost():
     target = cluster()
 
     async def lose(request):
@@ -132,7 +133,7 @@ async def test_a_lost_request_has_no_effect():
         await target.get(PODS, "a", namespace="default")
 
 
-async def test_a_stop_during_a_webhook_fails_the_request():
+async def test_stopping_the_server_during_a_request_fails_the_request():
     target = cluster()
 
     async def fall(request):
