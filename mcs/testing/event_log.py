@@ -308,7 +308,7 @@ class MemoryLog:
         self._check_connected()
         stream = self.broker.streams.get(name)
         if stream is None:
-            raise NoStream(f"there is no stream {name}; `mcs streams apply` makes it")
+            raise NoStream(f"there is no stream {name}; run `mcs streams apply` to create it")
         return stream
 
     def _check_connected(self) -> None:

@@ -147,7 +147,9 @@ class MemoryReader:
             return
         stream = self._find()
         if stream is None:
-            self.fail(NoStream(f"there is no stream {self.name}; `mcs streams apply` makes it"))
+            self.fail(
+                NoStream(f"there is no stream {self.name}; run `mcs streams apply` to create it")
+            )
             return
         if (lost := self._detect_loss(stream)) is not None:
             self.fail(lost)
@@ -166,7 +168,10 @@ class MemoryReader:
         if self._identity is None:
             self._identity = stream.identity
         if stream.identity != self._identity:
-            text = f"is another stream now: {stream.identity}, not {self._identity}"
+            text = (
+                f"was replaced by another stream: its identity is {stream.identity}, "
+                f"not {self._identity}"
+            )
         elif stream.last < self._position:
             text = f"ends at {stream.last}, before position {self._position}; {LOST}"
         elif stream.first > self._position + 1:
