@@ -1,1 +1,1 @@
-"""Kubernetes manifests for mcs itself, as `mcs manifests` prints them."""
+"""Kubernetes manifests and NATS configuration for running mcs itself."""

@@ -1,4 +1,4 @@
-"""The CustomResourceDefinition of DelegateSets, which a target needs."""
+"""The CustomResourceDefinition of DelegateSets, which every target cluster needs."""
 
 from __future__ import annotations
 
@@ -11,35 +11,40 @@ from mcs.names import Keys
 
 
 def delegate_set_definition(keys: Keys) -> Json:
-    """DelegateSets with a scale, and useful columns in ``kubectl get``."""
+    """Build the DelegateSet CRD, with a scale subresource and columns for `kubectl get`."""
     kind = delegate_sets(keys)
     text, number = {"type": "string"}, {"type": "integer", "format": "int32", "minimum": 0}
     spec = {"cluster": text, "workload": text, "replicas": number}
     columns = {
         "Cluster": ("string", ".spec.cluster", "The source cluster"),
-        "Workload": ("string", ".spec.workload", "What controls the pods there"),
-        "Replicas": ("integer", ".spec.replicas", "How many of them should run here"),
-        "Age": ("date", ".metadata.creationTimestamp", "Since when some run here"),
+        "Workload": ("string", ".spec.workload", "The workload in the source cluster"),
+        "Replicas": ("integer", ".spec.replicas", "The desired number of pods in this cluster"),
+        "Age": ("date", ".metadata.creationTimestamp", "The age of the DelegateSet"),
     }
     schema: Json = {
         "type": "object",
-        "description": "Pods that run here for a workload of another cluster. "
-        "mcs maintains it, for PodDisruptionBudgets that select these pods.",
+        "description": "The pods that run in this cluster for a workload of another cluster. "
+        "mcs maintains this object so that PodDisruptionBudgets can count these pods.",
         "properties": {
             "spec": {"type": "object", "properties": spec},
             "status": {"type": "object", "properties": {"replicas": number}},
         },
     }
     scale = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
-    shown = [
+    printer_columns = [
         {"name": name, "type": type, "jsonPath": path, "description": text}
         for name, (type, path, text) in columns.items()
     ]
-    return definition(kind, schema, subresources={"scale": scale}, additionalPrinterColumns=shown)
+    return build_crd(
+        kind, schema, subresources={"scale": scale}, additionalPrinterColumns=printer_columns
+    )
 
 
-def definition(kind: Kind[Any], schema: Json, **more: object) -> Json:
-    """The CustomResourceDefinition of a kind; ``more``: of its one version."""
+def build_crd(kind: Kind[Any], schema: Json, **version_fields: object) -> Json:
+    """Build the CustomResourceDefinition of a namespaced kind that has a single version.
+
+    Additional keyword arguments become fields of that version.
+    """
     version = {"name": kind.version, "served": True, "storage": True}
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -49,6 +54,6 @@ def definition(kind: Kind[Any], schema: Json, **more: object) -> Json:
             "group": kind.group,
             "scope": "Namespaced",
             "names": {"kind": kind.name, "plural": kind.plural, "singular": kind.name.lower()},
-            "versions": [{**version, "schema": {"openAPIV3Schema": schema}, **more}],
+            "versions": [{**version, "schema": {"openAPIV3Schema": schema}, **version_fields}],
         },
     }

@@ -1,4 +1,4 @@
-"""The kind of a manifest, to read, apply or delete it."""
+"""Derivation of the `Kind` that is needed to read, apply or delete a manifest."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from mcs.kubernetes.kinds import Kind, Unread
 
 
 def kind_of(manifest: Json) -> Kind[Unread]:
-    """The kind of an object that mcs installs. It is namespaced if the manifest names a namespace.
+    """Return the kind of a manifest that mcs installs.
 
-    The plural is formed as Kubernetes forms those of its own kinds.
+    The kind is namespaced if the manifest has a namespace. The plural follows the rule that
+    Kubernetes uses for its built-in kinds.
     """
     name = str(manifest["kind"])
-    word = name.lower()
-    plural = f"{word[:-1]}ies" if word.endswith("y") else f"{word}s"
+    singular = name.lower()
+    plural = f"{singular[:-1]}ies" if singular.endswith("y") else f"{singular}s"
     metadata = cast(Json, manifest["metadata"])
     api = str(manifest["apiVersion"])
     return Kind(Unread, name, plural, api=api, namespaced="namespace" in metadata)

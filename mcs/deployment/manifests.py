@@ -1,4 +1,4 @@
-"""The output of ``mcs manifests``: YAML for ``kubectl apply``."""
+"""The objects that `mcs manifests` prints as YAML for `kubectl apply`."""
 
 from __future__ import annotations
 
@@ -9,39 +9,39 @@ import msgspec
 import yaml
 
 from mcs.deployment.delegate_sets import delegate_set_definition
-from mcs.deployment.protection import disruption_budget, network_policy
-from mcs.deployment.rbac import CERT_CONTROLLER, ROLES, agent_rbac, cert_controller_rbac
+from mcs.deployment.protection import build_disruption_budget, build_network_policy
+from mcs.deployment.rbac import CERT_CONTROLLER, ROLES, build_agent_rbac, build_cert_controller_rbac
 from mcs.deployment.results import result_objects
 from mcs.deployment.rights import AGENT, SECRET
 from mcs.deployment.workloads import (
     DeploymentSettings,
-    deployment,
-    monitoring,
-    namespace_and_service_account,
-    service,
-    service_account,
+    build_deployment,
+    build_monitoring,
+    build_namespace_and_account,
+    build_service,
+    build_service_account,
 )
-from mcs.kubernetes.admission.agent_policies import agent_policies
+from mcs.kubernetes.admission.agent_policies import build_agent_policies
 from mcs.kubernetes.admission.annotation_policies import (
     ANNOTATIONS_POLICY,
     BINDINGS_POLICY,
-    annotations_policy,
-    bindings_policy,
+    build_annotations_policy,
+    build_bindings_policy,
 )
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, changes_policy
-from mcs.kubernetes.admission.fallback_policy import fallback_policy
+from mcs.kubernetes.admission.fallback_policy import build_fallback_policy
 from mcs.kubernetes.admission.gate_policies import (
     GATE_POLICY,
     GATE_WARNING_POLICY,
-    gate_policy,
-    gate_warning_policy,
+    build_gate_policy,
+    build_gate_warning_policy,
 )
 from mcs.kubernetes.admission.policies import (
     DELEGATES_POLICY,
     NODES_POLICY,
     PROXIES_POLICY,
-    delegates_policy,
-    nodes_policy,
+    build_delegates_policy,
+    build_nodes_policy,
     policy_binding,
     proxies_policy,
 )
@@ -55,9 +55,9 @@ UI: Final = "mcs-ui"
 WEBHOOK_PORT: Final = 9443
 
 
-def agent_manifests(settings: DeploymentSettings, *, cluster: str, **more: Any) -> str:
-    """``agent_objects`` as YAML."""
-    return to_yaml(agent_objects(settings, cluster=cluster, **more))
+def agent_manifests(settings: DeploymentSettings, *, cluster: str, **options: Any) -> str:
+    """Return the objects of `build_agent_objects` as YAML."""
+    return to_yaml(agent_objects(settings, cluster=cluster, **options))
 
 
 def agent_objects(
@@ -69,11 +69,17 @@ def agent_objects(
     api_servers: Sequence[str] = (),
     refuse_while_away: bool = False,
 ) -> list[Json]:
-    """Everything that a cluster with these roles needs.
+    """Build all objects that a cluster needs to run the agent.
 
-    ``own_certificate``: `mcs cert-controller` keeps the webhooks' certificate, not cert-manager.
-    ``api_servers``: the only addresses that may reach the webhooks, as CIDRs; none: no limit.
-    ``refuse_while_away``: refuse elected pods that may run in the cluster while no agent answers.
+    Args:
+        settings: The options that all Deployments share.
+        cluster: The name of the cluster in the federation.
+        own_certificate: Whether `mcs cert-controller` manages the webhook certificate. If false,
+            cert-manager manages it.
+        roles: The roles of the cluster: source, target or both.
+        api_servers: The CIDRs that may connect to the webhooks. If empty, any address may connect.
+        refuse_while_away: Whether the API server refuses all elected pods while the agent is
+            unavailable, including pods that could run locally.
     """
     namespace = settings.namespace
     environment = {"MCS_NAMESPACE": namespace}
@@ -82,133 +88,143 @@ def agent_objects(
     environment["MCS_CLUSTER"] = cluster
     if refuse_while_away:
         environment["MCS_REFUSE_WHILE_AWAY"] = "true"
-    agent = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
-    agents = deployment(AGENT, settings, "agent", agent, WEBHOOK_PORT)
-    template = cast(Json, cast(Json, agents["spec"])["template"])
+    agent_environment = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
+    agent_deployment = build_deployment(AGENT, settings, "agent", agent_environment, WEBHOOK_PORT)
+    template = cast(Json, cast(Json, agent_deployment["spec"])["template"])
     cast(Json, template["metadata"])["annotations"] = {**ANSWERS}
     keys = Keys(settings.domain)
     return [
-        *namespace_and_service_account(namespace, AGENT),
+        *build_namespace_and_account(namespace, AGENT),
         *([delegate_set_definition(keys)] if TARGET in roles else []),
-        *agent_rbac(namespace, keys, roles),
-        service(AGENT, namespace, {"webhook": (443, WEBHOOK_PORT)}),
-        *_policies(namespace, keys),
-        _webhooks(
+        *build_agent_rbac(namespace, keys, roles),
+        build_service(AGENT, namespace, {"webhook": (443, WEBHOOK_PORT)}),
+        *_build_policies(namespace, keys),
+        _build_webhooks(
             *(namespace, keys, roles),
             "" if refuse_while_away else cluster,
             own_certificate=own_certificate,
         ),
-        *(_cert_controller(settings, environment) if own_certificate else []),
-        agents,
-        disruption_budget(AGENT, namespace),
-        network_policy(AGENT, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
-        *monitoring(AGENT, settings),
+        *(_build_cert_controller(settings, environment) if own_certificate else []),
+        agent_deployment,
+        build_disruption_budget(AGENT, namespace),
+        build_network_policy(AGENT, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
+        *build_monitoring(AGENT, settings),
     ]
 
 
 def scheduler_manifests(settings: DeploymentSettings) -> str:
-    """``scheduler_objects`` as YAML."""
+    """Return the objects of `build_scheduler_objects` as YAML."""
     return to_yaml(scheduler_objects(settings))
 
 
 def scheduler_objects(settings: DeploymentSettings) -> list[Json]:
-    """The scheduler, which needs no access to Kubernetes."""
+    """Build the objects that run the scheduler, which needs no RBAC permissions."""
     return [
-        *namespace_and_service_account(settings.namespace, SCHEDULER),
-        deployment(SCHEDULER, settings, "scheduler", {}, None),
-        disruption_budget(SCHEDULER, settings.namespace),
-        network_policy(SCHEDULER, settings.namespace),
-        *monitoring(SCHEDULER, settings),
+        *build_namespace_and_account(settings.namespace, SCHEDULER),
+        build_deployment(SCHEDULER, settings, "scheduler", {}, None),
+        build_disruption_budget(SCHEDULER, settings.namespace),
+        build_network_policy(SCHEDULER, settings.namespace),
+        *build_monitoring(SCHEDULER, settings),
     ]
 
 
 def ui_objects(settings: DeploymentSettings) -> list[Json]:
-    """The page. It listens on loopback, so the API server decides who reaches it, by their right to
-    forward ports of pods.
+    """Build the objects that run the web UI.
+
+    The web UI listens on the loopback interface, so only users who have permission to port-forward
+    to its pod can reach it.
     """
     settings = msgspec.structs.replace(settings, replicas=1)
     return [
-        *namespace_and_service_account(settings.namespace, UI),
-        deployment(UI, settings, "ui", {}, None),
-        network_policy(UI, settings.namespace),
-        *monitoring(UI, settings),
+        *build_namespace_and_account(settings.namespace, UI),
+        build_deployment(UI, settings, "ui", {}, None),
+        build_network_policy(UI, settings.namespace),
+        *build_monitoring(UI, settings),
     ]
 
 
 def result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
-    """What a target needs for results, as YAML (see ``mcs.deployment.results``)."""
+    """Return, as YAML, the objects that let Argo Workflows steps write results in a target."""
     return to_yaml(result_objects(namespaces, definitions=definitions))
 
 
-def _cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
-    """The process that may change the webhooks' certificate and registration."""
+def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
+    """Build the objects that run `mcs cert-controller`.
+
+    Only this process may change the certificate and the registration of the webhooks.
+    """
     settings = msgspec.structs.replace(settings, replicas=1, nats="", nats_secret="")
     return [
-        service_account(settings.namespace, CERT_CONTROLLER),
-        *cert_controller_rbac(settings.namespace),
-        deployment(CERT_CONTROLLER, settings, "cert-controller", environment, None),
-        network_policy(CERT_CONTROLLER, settings.namespace),
+        build_service_account(settings.namespace, CERT_CONTROLLER),
+        *build_cert_controller_rbac(settings.namespace),
+        build_deployment(CERT_CONTROLLER, settings, "cert-controller", environment, None),
+        build_network_policy(CERT_CONTROLLER, settings.namespace),
     ]
 
 
-def _webhooks(
+def _build_webhooks(
     namespace: str, keys: Keys, roles: Sequence[str], cluster: str, *, own_certificate: bool
 ) -> Json:
-    """The webhooks. The cert-controller adds the CA bundle and secret paths, or cert-manager the CA
-    bundle; what is applied again must keep them.
+    """Build the MutatingWebhookConfiguration without the fields that a controller fills in.
+
+    The cert-controller adds the CA bundle and the secret paths, and cert-manager adds only the CA
+    bundle. These fields are omitted so that applying the manifests again does not overwrite them.
     """
-    at = Service(namespace=namespace, name=AGENT)
+    address = Service(namespace=namespace, name=AGENT)
     target = TARGET in roles
-    made = webhook_configuration(
-        *(at, b"", keys),
+    configuration = webhook_configuration(
+        *(address, b"", keys),
         source=SOURCE in roles,
         target=target,
         home=cluster if target else "",
     )
-    for each in cast(list[Json], made["webhooks"]):
-        client = cast(Json, each["clientConfig"])
+    for webhook in cast(list[Json], configuration["webhooks"]):
+        client = cast(Json, webhook["clientConfig"])
         client.pop("caBundle")
         if own_certificate:
             cast(Json, client["service"]).pop("path")
     if not own_certificate:
         injected = {"cert-manager.io/inject-ca-from": f"{namespace}/{SECRET}"}
-        cast(Json, made["metadata"])["annotations"] = injected
-    return made
+        cast(Json, configuration["metadata"])["annotations"] = injected
+    return configuration
 
 
-def _policies(namespace: str, keys: Keys) -> list[Json]:
-    """The admission policies, the same for all roles: a cluster may get another one."""
+def _build_policies(namespace: str, keys: Keys) -> list[Json]:
+    """Build the admission policies and their bindings.
+
+    The policies are the same for all cluster roles, because a cluster may gain a role later.
+    """
     user = f"system:serviceaccount:{namespace}:{AGENT}"
     return [
         proxies_policy(),
         policy_binding(PROXIES_POLICY),
-        delegates_policy(user, keys),
+        build_delegates_policy(user, keys),
         policy_binding(DELEGATES_POLICY),
-        nodes_policy(),
+        build_nodes_policy(),
         policy_binding(NODES_POLICY),
         changes_policy(keys),
         policy_binding(CHANGES_POLICY),
-        annotations_policy(user, keys),
+        build_annotations_policy(user, keys),
         policy_binding(ANNOTATIONS_POLICY),
-        bindings_policy(user, keys),
+        build_bindings_policy(user, keys),
         policy_binding(BINDINGS_POLICY),
-        gate_policy(user, keys),
+        build_gate_policy(user, keys),
         policy_binding(GATE_POLICY),
-        gate_warning_policy(keys),
+        build_gate_warning_policy(keys),
         policy_binding(GATE_WARNING_POLICY, "Warn"),
-        *fallback_policy(keys),
-        *agent_policies(namespace, user, keys),
+        *build_fallback_policy(keys),
+        *build_agent_policies(namespace, user, keys),
     ]
 
 
 class _Dumper(yaml.SafeDumper):
-    """Writes shared values in full, without YAML anchors."""
+    """A YAML dumper that repeats shared values instead of using anchors and aliases."""
 
     def ignore_aliases(self, _data: object) -> bool:
-        """Always."""
+        """Return True, so that no value is written as an alias."""
         return True
 
 
 def to_yaml(objects: Iterable[Json]) -> str:
-    """Objects as YAML for ``kubectl apply``."""
+    """Format objects as a multi-document YAML text for `kubectl apply`."""
     return yaml.dump_all(objects, Dumper=_Dumper, explicit_start=True, sort_keys=False, width=100)

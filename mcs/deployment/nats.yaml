@@ -1,5 +1,5 @@
-# One nats-server in Kubernetes, with the configuration that `mcs nats init` wrote to a Secret.
-# `mcs manifests nats` prints it, and `mcs install` applies it.
+# A single nats-server, which reads its configuration from the Secret that `mcs nats init` writes.
+# `mcs manifests nats` prints these objects, and `mcs install` applies them.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -16,7 +16,8 @@ spec:
   ports:
     - {name: nats, port: 4222, targetPort: nats}
 ---
-# Probes come from the node, which no policy keeps away. Port 8222 needs no login.
+# The monitoring port 8222 has no authentication, so this policy closes it. Probes still work,
+# because a NetworkPolicy never blocks traffic from the pod's own node.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -37,7 +38,8 @@ metadata:
   labels: {app.kubernetes.io/name: nats}
 spec:
   serviceName: nats
-  podManagementPolicy: Parallel  # otherwise a pod that does not start is never replaced
+  # With the default policy, a pod that fails to start is never replaced.
+  podManagementPolicy: Parallel
   replicas: 1
   selector:
     matchLabels: {app.kubernetes.io/name: nats}

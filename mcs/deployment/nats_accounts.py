@@ -1,11 +1,13 @@
-"""The accounts of nats-server: who may write and read which subject of a federation.
+"""The nats-server accounts, which define the subjects that each member may read and write.
 
-The streams are in the account LOG, where only schedulers log in. Each cluster has an account of its
-own, operators have one, and auditors. They reach the log by service imports of the subjects in
-``publish_rights``, and nothing else. Requests between clusters pass through the account REQUESTS: a
-cluster asks in its own name only, and receives only what is addressed to it (ADR 0029).
+The streams are in the account LOG, to which only schedulers and administrators log in. Each cluster
+has its own account, all operators share one account, and all auditors share another. These accounts
+reach the log only through service imports of the subjects in `list_publish_subjects`.
 
-A member logs in with a TLS client certificate, whose DNS name is that of its user.
+Requests between clusters pass through the account REQUESTS. A cluster can send requests only under
+its own name, and receives only the requests that are addressed to it (ADR 0029).
+
+A member logs in with a TLS client certificate whose DNS name is the member's user name.
 """
 
 from __future__ import annotations
@@ -23,56 +25,64 @@ from mcs.kubernetes.json_data import Json
 from mcs.names import cluster_name
 
 LOG: Final = "LOG"
-REQUESTS: Final = "REQUESTS"
-SYSTEM: Final = "SYSTEM"
-RELOAD: Final = "$SYS.REQ.SERVER.*.RELOAD"
+REQUESTS_ACCOUNT: Final = "REQUESTS"
+SYSTEM_ACCOUNT: Final = "SYSTEM"
+RELOAD_SUBJECT: Final = "$SYS.REQ.SERVER.*.RELOAD"
 STATISTICS: Final = "$SYS.REQ.SERVER.PING.STATSZ"
-"""How full and how busy each server is; operators may ask."""
+"""The subject on which operators request the storage use and load of each server."""
 
 _API: Final = "$JS.API"
 _STREAMS: Final = ("OBSERVATIONS", "DECISIONS")
 _SNAPSHOTS: Final = "OBJ_mcs-snapshots"
 _EVERY_STREAM: Final = (*_STREAMS, _SNAPSHOTS)
 MAX_PAYLOAD: Final = 1024 * 1024
-MAX_CONNECTIONS: Final = 16  # an agent has one, its successor another
-PEOPLES_CONNECTIONS: Final = 256  # of all operators, and of all auditors; a command has one
-MAX_SUBSCRIPTIONS: Final = 1024  # an agent has some twenty
+MAX_CONNECTIONS: Final = 16
+"""The connection limit of a cluster's account. Each agent process has one connection."""
+MAX_SHARED_ACCOUNT_CONNECTIONS: Final = 256
+"""The connection limit of the operators' and the auditors' account. A command uses one."""
+MAX_SUBSCRIPTIONS: Final = 1024
+"""The subscription limit of an account. An agent has about twenty subscriptions."""
 _LIMITS: Final[Json] = {
     "max_connections": MAX_CONNECTIONS,
     "max_subscriptions": MAX_SUBSCRIPTIONS,
     "max_payload": MAX_PAYLOAD,
     "max_leafnodes": 0,
 }
-"""For each account but LOG, so that a member that floods the server does not use it up."""
+"""Limits for the member accounts other than LOG, so that no member can exhaust the server."""
 
-CONSUMER: Final = "mcs-"
-"""How the names of those consumers begin that clusters may use. All members share these names, and
-who knows one reads with its rights. mcs chooses random ones; others, such as `debug`, are of people
-who may read the whole log.
+CONSUMER_PREFIX: Final = "mcs-"
+"""The prefix of the consumer names that clusters may use.
+
+All members share one namespace of consumer names, and any member that knows a name can read from
+that consumer. mcs therefore chooses random names with this prefix. Consumers with other names, such
+as `debug`, belong to people who may read the whole log.
 """
-_NAMED: Final = "mcs.consumer"
-_VERBS: Final = {"CREATE": ".>", "DELETE": "", "MSG.NEXT": ""}
-_TO_NAMED: Final[Json] = {
+_SPLIT_API: Final = "mcs.consumer"
+_CONSUMER_OPERATIONS: Final = {"CREATE": ".>", "DELETE": "", "MSG.NEXT": ""}
+_SPLIT_CONSUMER_NAME: Final[Json] = {
     **{
         f"{_API}.CONSUMER.{verb}.*.*{end}": (
-            f"{_NAMED}.{verb}.{{{{splitFromLeft(2,{len(CONSUMER)})}}}}.$1.$2{end}"
+            f"{_SPLIT_API}.{verb}.{{{{splitFromLeft(2,{len(CONSUMER_PREFIX)})}}}}.$1.$2{end}"
         )
-        for verb, end in _VERBS.items()
+        for verb, end in _CONSUMER_OPERATIONS.items()
     },
-    f"{_NAMED}.>": "mcs.refused.>",  # from a client that splits the name itself
+    # A client that splits the name itself could forge the prefix, so its request is discarded.
+    f"{_SPLIT_API}.>": "mcs.refused.>",
 }
-"""A cluster's account adds the consumer's name, split after its first letters, to the subject of a
-request, so that a right can demand these letters: a wildcard stands for a whole name (ADR 0042).
+"""Subject mappings that add the consumer name, split after its prefix, to a cluster's requests.
+
+A NATS wildcard matches only a whole token. The split makes the prefix a token of its own, which an
+import can then require (ADR 0042).
 """
-_FROM_NAMED: Final[Json] = {
-    f"{_NAMED}.{verb}.{CONSUMER}.*.*.*{end}": f"{_API}.CONSUMER.{verb}.$2.$3{end}"
-    for verb, end in _VERBS.items()
+_RESTORE_CONSUMER_NAME: Final[Json] = {
+    f"{_SPLIT_API}.{verb}.{CONSUMER_PREFIX}.*.*.*{end}": f"{_API}.CONSUMER.{verb}.$2.$3{end}"
+    for verb, end in _CONSUMER_OPERATIONS.items()
 }
-"""The account LOG takes it out again."""
+"""Subject mappings with which the account LOG restores the original JetStream API subject."""
 
 
 class Role(StrEnum):
-    """What a member of the federation is to the log."""
+    """The role of a federation member, which determines its NATS permissions."""
 
     CLUSTER = "cluster"
     SCHEDULER = "scheduler"
@@ -82,23 +92,28 @@ class Role(StrEnum):
 
 
 class Member(msgspec.Struct, frozen=True, order=True):
-    """One that logs in to NATS. A cluster's ``name`` is that of its agent; of the others, it
-    distinguishes people or processes with equal rights.
+    """A cluster, process or person that logs in to NATS.
+
+    Attributes:
+        role: The role that determines the member's permissions.
+        name: For a cluster, the cluster name that its agent uses. For other roles, a name that
+            distinguishes people or processes with the same permissions.
+        id: The ID of the member's credentials. It keeps the credentials of a removed member from
+            being valid for a later member with the same name.
     """
 
     role: Role
     name: str
     id: str = ""
-    """Of its credentials: once removed, they are not valid for a later member of that name."""
 
     @property
     def user(self) -> str:
-        """The user of nats-server, which is the DNS name (subjectAltName) in its certificate."""
+        """The nats-server user, which is the DNS name (subjectAltName) in the certificate."""
         return ".".join(filter(None, (self.id, self.name, self.role, "mcs")))
 
     @property
     def account(self) -> str:
-        """The account of nats-server that it logs in to."""
+        """The nats-server account that the member logs in to."""
         match self.role:
             case Role.CLUSTER:
                 return self.name
@@ -109,7 +124,7 @@ class Member(msgspec.Struct, frozen=True, order=True):
 
 
 def member_named(user: str) -> Member | None:
-    """The member with this ``user``; None if it is no name of ours."""
+    """Return the member for a nats-server user name, or None if the name is not from mcs."""
     *id, name, role, domain = ["", "", "", *user.split(".")]
     if domain != "mcs" or not name or role not in set(Role):
         return None
@@ -117,7 +132,10 @@ def member_named(user: str) -> Member | None:
 
 
 def suffices(member: Member, needed: Member) -> bool:
-    """Whether ``member`` has the rights of ``needed``, whose name matters if it is a cluster."""
+    """Return whether `member` has the permissions of `needed`.
+
+    The names of the members matter only if `needed` is a cluster.
+    """
     match needed.role:
         case Role.AUDITOR:
             return member.role is not Role.CLUSTER
@@ -127,16 +145,19 @@ def suffices(member: Member, needed: Member) -> bool:
             return member.role is role
 
 
-def server_settings(members: Iterable[Member], certificates: str) -> Json:
-    """nats-server's configuration, but for where it listens and stores.
+def build_server_settings(members: Iterable[Member], certificates: str) -> Json:
+    """Build the nats-server configuration, except for its port and its storage.
 
-    ``certificates``: the folder that has ``ca.crt``, which signed the members' certificates, and
-    the server's own ``tls.crt`` and ``tls.key``.
+    Args:
+        members: All members of the federation.
+        certificates: The directory with the server's `tls.crt` and `tls.key`, and with the `ca.crt`
+            that signed the members' certificates.
     """
-    known = accounts(members)
-    digest = hashlib.sha256(json.dumps(known, sort_keys=True).encode()).hexdigest()
+    all_accounts = build_accounts(members)
+    digest = hashlib.sha256(json.dumps(all_accounts, sort_keys=True).encode()).hexdigest()
     return {
-        "server_tags": [f"mcs-{digest[:16]}"],  # a running server tells which members it knows
+        # A running server reports this tag, which shows whether it has loaded these members.
+        "server_tags": [f"mcs-{digest[:16]}"],
         "max_payload": MAX_PAYLOAD,
         "tls": {
             "ca_file": f"{certificates}/ca.crt",
@@ -144,100 +165,111 @@ def server_settings(members: Iterable[Member], certificates: str) -> Json:
             "key_file": f"{certificates}/tls.key",
             "verify_and_map": True,
         },
-        "system_account": SYSTEM,
-        "accounts": known,
+        "system_account": SYSTEM_ACCOUNT,
+        "accounts": all_accounts,
     }
 
 
-def accounts(members: Iterable[Member]) -> Json:
-    """The value of ``accounts`` in nats-server's configuration. It is JSON, which nats-server reads
-    as well; the Helm chart takes it under ``config.merge``.
+def build_accounts(members: Iterable[Member]) -> Json:
+    """Build the `accounts` section of the nats-server configuration.
+
+    nats-server accepts JSON as configuration. The Helm chart takes the section under
+    `config.merge`.
 
     Raises:
-        BadName: a member's name is no RFC 1123 label.
+        BadName: The name of a member is not an RFC 1123 label.
     """
-    known = sorted(set(members))
-    clusters = [cluster_name(each.name) for each in known if each.role is Role.CLUSTER]
+    sorted_members = sorted(set(members))
+    clusters = [cluster_name(each.name) for each in sorted_members if each.role is Role.CLUSTER]
     requests = subjects.control("*", "*", "*")
-    made: dict[str, Json] = {
+    by_name: dict[str, Json] = {
         LOG: {
             "jetstream": "enabled",
             "users": [],
-            "exports": _log_exports(),
-            "mappings": _FROM_NAMED,
+            "exports": _build_log_exports(),
+            "mappings": _RESTORE_CONSUMER_NAME,
             "imports": [
-                _import(REQUESTS, subjects.control("*", subjects.SCHEDULER, "*")),
-                _import(SYSTEM, RELOAD),
+                _build_import(REQUESTS_ACCOUNT, subjects.control("*", subjects.SCHEDULER, "*")),
+                _build_import(SYSTEM_ACCOUNT, RELOAD_SUBJECT),
             ],
         },
-        SYSTEM: {"exports": _system_exports()},
-        REQUESTS: {
+        SYSTEM_ACCOUNT: {"exports": _build_system_exports()},
+        REQUESTS_ACCOUNT: {
             "exports": [{"service": requests}],
             "mappings": {requests: subjects.incoming(subjects.control("$1", "$2", "$3"))},
             "imports": [
-                _import(LOG, _incoming(subjects.SCHEDULER)),
-                *(_import(name, _incoming(name)) for name in clusters),
+                _build_import(LOG, _build_incoming_subject(subjects.SCHEDULER)),
+                *(_build_import(name, _build_incoming_subject(name)) for name in clusters),
             ],
         },
     }
     for role in (Role.OPERATOR, Role.AUDITOR):
         account = Member(role, "").account
-        limits = _LIMITS | {"max_connections": PEOPLES_CONNECTIONS}
-        imports = [_import(LOG, subject) for subject in publish_rights(role)]
-        made[account] = {"users": [], "imports": imports, "limits": limits}
-    operators = cast(list[Json], made[Member(Role.OPERATOR, "").account]["imports"])
-    operators.append(_import(SYSTEM, STATISTICS))
+        limits = _LIMITS | {"max_connections": MAX_SHARED_ACCOUNT_CONNECTIONS}
+        imports = [_build_import(LOG, subject) for subject in list_publish_subjects(role)]
+        by_name[account] = {"users": [], "imports": imports, "limits": limits}
+    operators = cast(list[Json], by_name[Member(Role.OPERATOR, "").account]["imports"])
+    operators.append(_build_import(SYSTEM_ACCOUNT, STATISTICS))
     for name in clusters:
-        made[name] = {
+        by_name[name] = {
             "users": [],
-            "exports": [{"service": _incoming(name), "accounts": [REQUESTS]}],
+            "exports": [{"service": _build_incoming_subject(name), "accounts": [REQUESTS_ACCOUNT]}],
             "imports": [
-                *(_import(LOG, _named(each)) for each in publish_rights(Role.CLUSTER, name)),
-                _import(REQUESTS, subjects.control("*", name, "*")),
+                *(
+                    _build_import(LOG, _restrict_to_mcs_consumers(each))
+                    for each in list_publish_subjects(Role.CLUSTER, name)
+                ),
+                _build_import(REQUESTS_ACCOUNT, subjects.control("*", name, "*")),
             ],
-            "mappings": _TO_NAMED,
+            "mappings": _SPLIT_CONSUMER_NAME,
             "limits": _LIMITS,
         }
-    for member in known:
+    for member in sorted_members:
+        # Every member name must be a DNS label, because it becomes part of a certificate.
         cluster_name(member.name)
         user: Json = {"user": member.user}
         if member.account == LOG:
-            user["permissions"] = _permissions(member.role)
-        users = made[member.account]["users"]
+            user["permissions"] = _build_log_user_permissions(member.role)
+        users = by_name[member.account]["users"]
         assert isinstance(users, list)
         users.append(user)
-    return dict(made)
+    return dict(by_name)
 
 
-def publish_rights(role: Role, cluster: str = "") -> list[str]:
-    """The subjects of the account LOG on which a member may publish. Those under ``$JS.API`` read:
-    the last token names what, or the whole stream.
+def list_publish_subjects(role: Role, cluster: str = "") -> list[str]:
+    """Return the subjects of the account LOG on which a member with this role may publish.
+
+    Publishing under `$JS.API` is how a member reads. The end of such a subject names the subjects
+    that the member may read, or the whole stream.
     """
     match role:
         case Role.CLUSTER:
             observed = ("cluster", "capacity", "proxy", "delegate.*")
             return [
                 *(subjects.observation(cluster, channel) for channel in observed),
-                *_read("OBSERVATIONS", [subjects.observation("*", "cluster")]),
-                *_read("OBSERVATIONS", [subjects.observation("*", f"delegate.{cluster}")]),
-                *_read("OBSERVATIONS", [subjects.observation(cluster, ">")]),
-                *_read("DECISIONS", [subjects.GLOBAL_DECISIONS]),
-                *_read("DECISIONS", [subjects.decision(cluster, "*")]),
-                *_read("DECISIONS", [subjects.decision("*", cluster)]),
-                *_common_reads(_STREAMS),
+                *_list_read_subjects("OBSERVATIONS", [subjects.observation("*", "cluster")]),
+                *_list_read_subjects(
+                    "OBSERVATIONS", [subjects.observation("*", f"delegate.{cluster}")]
+                ),
+                *_list_read_subjects("OBSERVATIONS", [subjects.observation(cluster, ">")]),
+                *_list_read_subjects("DECISIONS", [subjects.GLOBAL_DECISIONS]),
+                *_list_read_subjects("DECISIONS", [subjects.decision(cluster, "*")]),
+                *_list_read_subjects("DECISIONS", [subjects.decision("*", cluster)]),
+                *_list_common_read_subjects(_STREAMS),
             ]
         case Role.OPERATOR:
-            return [subjects.operator("*"), *publish_rights(Role.AUDITOR)]
+            return [subjects.operator("*"), *list_publish_subjects(Role.AUDITOR)]
         case Role.AUDITOR:
             return [
-                *_read("OBSERVATIONS", [">"]),
-                *_read("DECISIONS", [">"]),
+                *_list_read_subjects("OBSERVATIONS", [">"]),
+                *_list_read_subjects("DECISIONS", [">"]),
                 *(f"{_API}.CONSUMER.CREATE.{stream}.*" for stream in _STREAMS),
                 *(f"{_API}.STREAM.MSG.GET.{stream}" for stream in _EVERY_STREAM),
-                *_common_reads(_EVERY_STREAM),
+                *_list_common_read_subjects(_EVERY_STREAM),
             ]
-        case Role.ADMIN:  # creates, backs up and restores the streams; reloads the server
-            return [f"{_API}.>", "$JS.SNAPSHOT.>", RELOAD]
+        # An administrator creates, backs up and restores the streams, and reloads the server.
+        case Role.ADMIN:
+            return [f"{_API}.>", "$JS.SNAPSHOT.>", RELOAD_SUBJECT]
         case Role.SCHEDULER:
             return [
                 subjects.DECISIONS,
@@ -246,28 +278,31 @@ def publish_rights(role: Role, cluster: str = "") -> list[str]:
                 subjects.control(subjects.SCHEDULER, "_standby", "*"),
                 "$O.mcs-snapshots.>",
                 *(f"{_API}.STREAM.PURGE.{stream}" for stream in _EVERY_STREAM),
-                *publish_rights(Role.AUDITOR),
+                *list_publish_subjects(Role.AUDITOR),
             ]
 
 
-def _read(stream: str, filters: Iterable[str]) -> list[str]:
-    """Rights to read some subjects of a stream: by consumers, or the last message of each."""
+def _list_read_subjects(stream: str, filters: Iterable[str]) -> list[str]:
+    """Return the API subjects for reading parts of a stream by consumer or by direct get."""
     return [
-        right
-        for each in filters
-        for right in (
-            f"{_API}.CONSUMER.CREATE.{stream}.*.{each}",
-            f"{_API}.DIRECT.GET.{stream}.{each}",
+        subject
+        for subject_filter in filters
+        for subject in (
+            f"{_API}.CONSUMER.CREATE.{stream}.*.{subject_filter}",
+            f"{_API}.DIRECT.GET.{stream}.{subject_filter}",
         )
     ]
 
 
-def _common_reads(streams: Iterable[str]) -> list[str]:
-    """What each reader needs: the streams' ends, and messages of the consumers that it created,
-    whose random names it alone knows. Without INFO, the server would add its own API to the account
-    and answer each request twice.
+def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
+    """Return the API subjects that every reader needs.
+
+    A reader gets information about the streams, and pulls from and deletes its own consumers. Only
+    the reader knows the random names of those consumers.
     """
     return [
+        # Without this import, the server would add its own JetStream API to the account and respond
+        # to each request twice.
         f"{_API}.INFO",
         *(f"{_API}.STREAM.INFO.{stream}" for stream in streams),
         *(f"{_API}.CONSUMER.MSG.NEXT.{stream}.*" for stream in _STREAMS),
@@ -275,51 +310,63 @@ def _common_reads(streams: Iterable[str]) -> list[str]:
     ]
 
 
-def _permissions(role: Role) -> Json:
-    """For users of the account LOG itself. They subscribe to random inboxes, and with wildcards:
-    members may name a subject to which the log delivers in this account, and the server does so
-    where a client subscribes to exactly that subject.
+def _build_log_user_permissions(role: Role) -> Json:
+    """Build the permissions of a user that logs in to the account LOG itself.
+
+    These users subscribe only to random inboxes and to wildcard subjects. Another member can choose
+    the subject on which the log delivers messages in this account, but the server delivers them
+    only if a client subscribes to exactly that subject.
     """
     requests = subjects.control(subjects.SCHEDULER, "*", "*")
-    answers = [requests, subjects.incoming(requests)] if role is Role.SCHEDULER else []
+    request_subjects = [requests, subjects.incoming(requests)] if role is Role.SCHEDULER else []
     return {
-        "publish": {"allow": [*publish_rights(role), "_INBOX.>"]},
-        "subscribe": {"allow": ["_INBOX.>", *answers]},
-        "allow_responses": bool(answers),
+        "publish": {"allow": [*list_publish_subjects(role), "_INBOX.>"]},
+        "subscribe": {"allow": ["_INBOX.>", *request_subjects]},
+        "allow_responses": bool(request_subjects),
     }
 
 
-def _log_exports() -> list[Json]:
-    """The same for any members: each account imports what it may use."""
-    answered: Json = {"service": _incoming(subjects.SCHEDULER), "accounts": [REQUESTS]}
+def _build_log_exports() -> list[Json]:
+    """Build the exports of the account LOG.
+
+    The exports do not depend on the members, because each account imports only the subjects that it
+    may use.
+    """
+    scheduler_requests: Json = {
+        "service": _build_incoming_subject(subjects.SCHEDULER),
+        "accounts": [REQUESTS_ACCOUNT],
+    }
     kinds = ("INFO", "STREAM.>", "DIRECT.GET.>", "CONSUMER.CREATE.>", "CONSUMER.DELETE.>")
-    singles = [subjects.OBSERVATIONS, *(f"{_API}.{kind}" for kind in kinds)]
-    exports: list[Json] = [{"service": each} for each in singles]
-    exports += [{"service": f"{_NAMED}.{verb}.>"} for verb in ("CREATE", "DELETE")]
-    pulls = (f"{_API}.CONSUMER.MSG.NEXT.>", f"{_NAMED}.MSG.NEXT.>")  # each has many answers
-    exports += [{"service": each, "response_type": "stream"} for each in pulls]
-    return [*exports, answered]
+    single_response = [subjects.OBSERVATIONS, *(f"{_API}.{kind}" for kind in kinds)]
+    exports: list[Json] = [{"service": subject} for subject in single_response]
+    exports += [{"service": f"{_SPLIT_API}.{verb}.>"} for verb in ("CREATE", "DELETE")]
+    # A pull request has many responses, so its export needs the response type `stream`.
+    pulls = (f"{_API}.CONSUMER.MSG.NEXT.>", f"{_SPLIT_API}.MSG.NEXT.>")
+    exports += [{"service": subject, "response_type": "stream"} for subject in pulls]
+    return [*exports, scheduler_requests]
 
 
-def _system_exports() -> list[Json]:
+def _build_system_exports() -> list[Json]:
     operators = Member(Role.OPERATOR, "").account
     return [
-        {"service": RELOAD, "accounts": [LOG]},
-        # Each server answers.
+        {"service": RELOAD_SUBJECT, "accounts": [LOG]},
+        # Every server of a NATS cluster responds to this request.
         {"service": STATISTICS, "accounts": [operators], "response_type": "stream"},
     ]
 
 
-def _incoming(cluster: str) -> str:
+def _build_incoming_subject(cluster: str) -> str:
     return subjects.incoming(subjects.control(cluster, "*", "*"))
 
 
-def _named(subject: str) -> str:
-    """The subject of a right to use any consumer, for those with our names only."""
-    for verb in _VERBS:
-        subject = subject.replace(f"{_API}.CONSUMER.{verb}.", f"{_NAMED}.{verb}.{CONSUMER}.*.")
+def _restrict_to_mcs_consumers(subject: str) -> str:
+    """Rewrite a consumer API subject so that it matches only names with `CONSUMER_PREFIX`."""
+    for verb in _CONSUMER_OPERATIONS:
+        subject = subject.replace(
+            f"{_API}.CONSUMER.{verb}.", f"{_SPLIT_API}.{verb}.{CONSUMER_PREFIX}.*."
+        )
     return subject
 
 
-def _import(account: str, subject: str) -> Json:
+def _build_import(account: str, subject: str) -> Json:
     return {"service": {"account": account, "subject": subject}}

@@ -1,4 +1,7 @@
-"""One nats-server in Kubernetes: the objects in ``nats.yaml``, beside the Secret of `mcs nats`."""
+"""The Kubernetes objects that run a single nats-server, loaded from `nats.yaml`.
+
+`mcs nats` creates the Secret that the server mounts.
+"""
 
 from __future__ import annotations
 
@@ -10,22 +13,25 @@ from mcs.kubernetes.yaml_loading import load_documents
 
 SERVICE: Final = "nats"
 SERVER_POD: Final = "nats-0"
-CHECKSUM: Final = "checksum/config"  # as Helm's charts name it
+CHECKSUM_ANNOTATION: Final = "checksum/config"
+"""The pod annotation that Helm charts conventionally use for a checksum of the configuration."""
 
 
 def nats_objects(*, exposed: bool = False, checksum: str = "") -> list[Json]:
-    """Namespace, Service, NetworkPolicy and StatefulSet.
+    """Build the Namespace, Service, NetworkPolicy and StatefulSet of nats-server.
 
-    ``exposed``: other clusters reach the Service, by a load balancer or a port of each node.
-    ``checksum``: of the Secret ``nats-server``; when it changes, the server restarts.
+    Args:
+        exposed: Whether other clusters can reach the Service, through a load balancer or a node
+            port.
+        checksum: A checksum of the Secret `nats-server`. The server restarts when it changes.
     """
     text = resources.files("mcs.deployment").joinpath("nats.yaml").read_bytes()
     objects = cast(list[Json], load_documents(text))
-    for each in objects:
-        spec = cast(Json, each.get("spec", {}))
-        if each["kind"] == "Service" and exposed:
+    for manifest in objects:
+        spec = cast(Json, manifest.get("spec", {}))
+        if manifest["kind"] == "Service" and exposed:
             spec["type"] = "LoadBalancer"
-        if each["kind"] == "StatefulSet" and checksum:
+        if manifest["kind"] == "StatefulSet" and checksum:
             template = cast(Json, spec["template"])
-            cast(Json, template["metadata"])["annotations"] = {CHECKSUM: checksum}
+            cast(Json, template["metadata"])["annotations"] = {CHECKSUM_ANNOTATION: checksum}
     return objects

@@ -1,6 +1,8 @@
-"""nats-server for a federation: its configuration file, values for the official Helm chart, and the
-Secrets that servers, agents and schedulers mount. All are JSON, which nats-server, Helm and kubectl
-read as they do their own formats.
+"""The nats-server configuration file, Helm values and credential Secrets of a federation.
+
+The Helm values are for the official NATS chart. Servers, agents, schedulers and the web UI mount
+the Secrets. All output is JSON, which nats-server, Helm and kubectl accept in addition to their own
+formats.
 """
 
 from __future__ import annotations
@@ -10,58 +12,63 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from mcs.deployment.nats_accounts import Member, Role, server_settings
+from mcs.deployment.nats_accounts import Member, Role, build_server_settings
 from mcs.kubernetes.json_data import Json
 
 CONFIGURATION: Final = "nats.conf"
 SERVER_SECRET: Final = "nats-server"  # noqa: S105 (a Secret's name)
-MAX_SECRET: Final = 2**20  # bytes of all files, in Kubernetes
+MAX_SECRET: Final = 2**20
+"""The limit that Kubernetes sets for the total size of the files in a Secret."""
 SERVER_NAMESPACE: Final = "mcs-nats"
 MEMBER_NAMESPACE: Final = "mcs-system"
 DEFAULT: Final = "default"
-"""Name of the one scheduler, operator, auditor and admin of a new federation."""
+"""The name of the first scheduler, operator, auditor and administrator of a federation."""
 PROCESS_OF: Final = {Role.CLUSTER: "agent", Role.SCHEDULER: "scheduler", Role.AUDITOR: "ui"}
-"""The process of mcs in a cluster that has the credentials of a member."""
+"""The mcs process that mounts the credentials of a member, by the member's role."""
 SERVER_HOSTS: Final = (
-    *("localhost", "127.0.0.1", "::1"),  # also through `kubectl port-forward`
+    # Clients also use these names through `kubectl port-forward`.
+    *("localhost", "127.0.0.1", "::1"),
     *("nats.mcs-nats", "nats.mcs-nats.svc", "nats.mcs-nats.svc.cluster.local"),
-    "*.nats-headless",  # as the chart's servers call each other
+    # The servers of the Helm chart connect to each other under these names.
+    "*.nats-headless",
 )
-"""Names in the server's certificate, for the set-ups in ``deploy/nats``."""
+"""The host names in the server certificate, which cover the setups in `deploy/nats`."""
 
 
 def first_members(clusters: Iterable[str]) -> list[Member]:
-    """The members of a federation of these clusters: one scheduler, operator, auditor and admin."""
+    """Return the members of a new federation: the clusters, and one member for each other role."""
     others = [Member(role, DEFAULT) for role in Role if role is not Role.CLUSTER]
     return [*others, *(Member(Role.CLUSTER, name) for name in clusters)]
 
 
 def server_configuration(members: Iterable[Member]) -> str:
-    """The file ``nats.conf``. The server runs in the folder with this file and its certificate, and
-    stores its data in ``data`` beside that folder.
+    """Return the content of `nats.conf`.
+
+    The server must run in the directory that contains this file and the server certificate. It
+    stores its data in the sibling directory `data`.
     """
-    return _json(
+    return _render_json(
         {
             "port": 4222,
             "jetstream": {"store_dir": "../data", "sync_interval": "always"},
-            **server_settings(members, "."),
+            **build_server_settings(members, "."),
         }
     )
 
 
 def chart_values(members: Iterable[Member]) -> str:
-    """Values for the official Helm chart: TLS and accounts, for members and between servers."""
-    # Between servers, only a certificate with the name of a route is accepted: those of members
-    # are from the same authority.
-    settings = server_settings(members, "")
+    """Return values for the official NATS Helm chart that configure TLS and the accounts."""
+    settings = build_server_settings(members, "")
     del settings["tls"]
+    # The same CA signs the certificates of servers and members. A server must therefore accept a
+    # route only from a certificate that has the name of a known server.
     routes: Json = {"verify_cert_and_check_known_urls": True}
-    return _json(
+    return _render_json(
         {
             "tlsCA": {"enabled": True, "secretName": SERVER_SECRET},
             "config": {
-                "nats": {"tls": _chart_tls({"verify_and_map": True})},
-                "cluster": {"tls": _chart_tls(routes)},
+                "nats": {"tls": _build_chart_tls({"verify_and_map": True})},
+                "cluster": {"tls": _build_chart_tls(routes)},
                 "merge": settings,
             },
         }
@@ -69,26 +76,26 @@ def chart_values(members: Iterable[Member]) -> str:
 
 
 def server_secret(files: Mapping[str, bytes]) -> str:
-    """The Secret with the server's certificate and configuration."""
-    return _secret(SERVER_SECRET, SERVER_NAMESPACE, files)
+    """Return the manifest of the Secret with the server's certificate and configuration."""
+    return _render_secret(SERVER_SECRET, SERVER_NAMESPACE, files)
 
 
 def member_secret(member: Member, files: Mapping[str, bytes]) -> str:
-    """The Secret with the credentials of a process."""
-    return _secret(secret_name(PROCESS_OF[member.role]), MEMBER_NAMESPACE, files)
+    """Return the manifest of the Secret with the NATS credentials of an mcs process."""
+    return _render_secret(secret_name(PROCESS_OF[member.role]), MEMBER_NAMESPACE, files)
 
 
 def secret_name(process: str) -> str:
-    """The Secret that ``mcs manifests agent|scheduler|ui`` mounts unless another is named."""
+    """Return the name of the Secret from which a process reads NATS credentials by default."""
     return f"mcs-{process}-nats"
 
 
-def _chart_tls(options: Json) -> Json:
+def _build_chart_tls(options: Json) -> Json:
     return {"enabled": True, "secretName": SERVER_SECRET, "merge": options}
 
 
-def _secret(name: str, namespace: str, files: Mapping[str, bytes]) -> str:
-    return _json(
+def _render_secret(name: str, namespace: str, files: Mapping[str, bytes]) -> str:
+    return _render_json(
         {
             "apiVersion": "v1",
             "kind": "Secret",
@@ -98,15 +105,19 @@ def _secret(name: str, namespace: str, files: Mapping[str, bytes]) -> str:
     )
 
 
-def _json(value: Json) -> str:
-    return _lines(value, 4) + "\n"
+def _render_json(value: Json) -> str:
+    return _format_compact_json(value, 4) + "\n"
 
 
-def _lines(value: object, depth: int) -> str:
-    """JSON with a line for each entry down to this depth, so for each account, and no more: the
-    Secret of a large federation would outgrow Kubernetes.
+def _format_compact_json(value: object, depth: int) -> str:
+    """Format JSON with one line per entry down to `depth`, and without whitespace below that.
+
+    Each account gets its own lines. Full indentation would make the Secret of a large federation
+    exceed the size limit of Kubernetes.
     """
     if depth == 0 or not isinstance(value, dict) or not value:
         return json.dumps(value, separators=(",", ":"))
-    entries = (f"{json.dumps(key)}: {_lines(each, depth - 1)}" for key, each in value.items())
+    entries = (
+        f"{json.dumps(key)}: {_format_compact_json(item, depth - 1)}" for key, item in value.items()
+    )
     return "{\n" + ",\n".join(entries) + "\n}"

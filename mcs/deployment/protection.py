@@ -1,4 +1,4 @@
-"""What protects a process in a cluster: a PodDisruptionBudget, and a NetworkPolicy."""
+"""The PodDisruptionBudget and the NetworkPolicy that protect an mcs process in a cluster."""
 
 from __future__ import annotations
 
@@ -9,8 +9,11 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORTS
 
 
-def disruption_budget(name: str, namespace: str) -> Json:
-    """Drains end one pod at a time, and always one that is not ready."""
+def build_disruption_budget(name: str, namespace: str) -> Json:
+    """Build a PodDisruptionBudget that lets a drain evict one pod at a time.
+
+    A pod that is not ready may always be evicted.
+    """
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
@@ -23,7 +26,7 @@ def disruption_budget(name: str, namespace: str) -> Json:
     }
 
 
-def network_policy(
+def build_network_policy(
     name: str,
     namespace: str,
     port: int | None = None,
@@ -31,16 +34,23 @@ def network_policy(
     *,
     kubelets: bool = False,
 ) -> Json:
-    """Others reach the metrics, and ``port``: only ``clients`` (CIDRs), if there are any. With
-    ``kubelets`` also virtual nodes, which ask for a login, and the gateway of Services, which
-    follows the NetworkPolicies of their pods.
+    """Build the NetworkPolicy that limits the incoming connections of an mcs process.
 
-    No selector finds API servers: they are not pods, or hide behind a tunnel. So connections to
-    them, and to NATS, are not limited either.
+    The metrics port is always open. Outgoing connections to API servers and NATS are not limited,
+    because no selector can match an API server that is not a pod or that is behind a tunnel.
+
+    Args:
+        name: The name of the process's Deployment.
+        namespace: The namespace of the Deployment.
+        port: An additional port to open.
+        clients: The CIDRs that may connect to `port`. If empty, any address may connect.
+        kubelets: Whether to open the ports of the virtual nodes and of the gateway. Virtual nodes
+            authenticate their clients, and the gateway enforces the NetworkPolicies of the pods
+            behind it.
     """
     ingress: list[Json] = [{"ports": [{"port": METRICS_PORT}]}]
     if port is not None:
-        allowed = [{"ipBlock": {"cidr": each}} for each in clients]
+        allowed = [{"ipBlock": {"cidr": cidr}} for cidr in clients]
         ingress.append({"ports": [{"port": port}]} | ({"from": allowed} if allowed else {}))
     if kubelets:
         last = KUBELET_PORT + KUBELET_PORTS - 1

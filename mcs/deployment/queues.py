@@ -1,4 +1,4 @@
-"""Kueue's objects for a queue over all clusters, and the agent's right to keep its quota."""
+"""Kueue objects for a queue that spans all clusters, and the RBAC to update its quota."""
 
 from __future__ import annotations
 
@@ -7,42 +7,51 @@ from typing import Final
 
 import msgspec
 
-from mcs.deployment.rbac import bound_role
+from mcs.deployment.rbac import build_role_with_binding
 from mcs.deployment.rights import AGENT
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, KUEUE
+from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, KUEUE_GROUP
 from mcs.names import Keys
 from mcs.quantities import PODS, render
 
-FLAVOR: Final = "any-cluster"
+FLAVOR_NAME: Final = "any-cluster"
 _ROLE: Final = "mcs-agent-queues"
 
 
 class QueueSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """A ClusterQueue and its LocalQueue, both called ``name``; ``agent``: the agent's namespace."""
+    """The options of `mcs manifests kueue`.
+
+    Attributes:
+        name: The name of both the ClusterQueue and its LocalQueue.
+        namespace: The namespace of the LocalQueue.
+        share: The queue's share of the federation's capacity, in percent.
+        agent: The namespace in which the agent runs.
+        domain: The domain of the mcs annotations.
+    """
 
     name: str
     namespace: str
-    share: int = 100  # percent
+    share: int = 100
     agent: str = "mcs-system"
     domain: str = Keys().domain
 
 
 def queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[Json]:
-    """The objects, with the share of ``capacity`` that the queue has now.
+    """Build the Kueue and RBAC objects of a queue whose quota is its share of `capacity`.
 
-    Kueue admits no pod that requests a resource which its queue does not name, so all are named.
+    The quota lists all resources, because Kueue does not admit a pod that requests a resource that
+    is missing from its queue.
     """
     quotas = [
         {"name": name, "nominalQuota": render(name, capacity[name] * settings.share // 100)}
         for name in sorted(capacity)
         if capacity[name] and name != PODS
     ]
-    flavor: Json = {"name": FLAVOR, "resources": quotas}
+    flavor: Json = {"name": FLAVOR_NAME, "resources": quotas}
     names = [quota["name"] for quota in quotas]
     rules: list[Json] = [
         {
-            "apiGroups": [KUEUE],
+            "apiGroups": [KUEUE_GROUP],
             "resources": [CLUSTER_QUEUES.plural],
             "verbs": ["get", "list", "patch"],
         }
@@ -50,8 +59,8 @@ def queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[
     account: Json = {"kind": "ServiceAccount", "name": AGENT, "namespace": settings.agent}
     api = CLUSTER_QUEUES.api
     return [
-        *bound_role(_ROLE, rules, account),
-        {"apiVersion": api, "kind": "ResourceFlavor", "metadata": {"name": FLAVOR}},
+        *build_role_with_binding(_ROLE, rules, account),
+        {"apiVersion": api, "kind": "ResourceFlavor", "metadata": {"name": FLAVOR_NAME}},
         {
             "apiVersion": api,
             "kind": CLUSTER_QUEUES.name,

@@ -1,11 +1,22 @@
-"""RBAC of the agent, from the table ``mcs.deployment.rights``, and of `mcs cert-controller`."""
+"""RBAC objects for the agent and for `mcs cert-controller`.
+
+The rules of the agent come from the table in `mcs.deployment.permissions`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from mcs.deployment.rights import AGENT, RBAC, REGISTRATION, SECRET, Right, Scope, agent_rights
+from mcs.deployment.rights import (
+    ADMISSION_GROUP,
+    AGENT,
+    RBAC_GROUP,
+    SECRET,
+    Permission,
+    PermissionScope,
+    list_agent_permissions,
+)
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.json_data import Json
@@ -17,85 +28,103 @@ CERT_CONTROLLER: Final = "mcs-cert-controller"
 ROLES: Final = (SOURCE, TARGET)
 
 
-def agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = ROLES) -> list[Json]:
-    """Roles and bindings for the agent's service account, for a cluster with these roles.
+def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = ROLES) -> list[Json]:
+    """Build the RBAC roles and bindings of the agent for a cluster with the given `roles`.
 
-    The role for namespaces that opted in is bound nowhere: the agent does that.
+    The ClusterRole for opted-in namespaces has no binding here, because the agent binds it in each
+    such namespace.
     """
     objects: list[Json] = []
-    account = _account(AGENT, namespace)
-    needed = [each for each in agent_rights(keys) if {*each.roles} <= {*roles}]
-    for scope in Scope:
-        rules = [_rule(each) for each in needed if each.scope is scope]
+    account = _build_account_subject(AGENT, namespace)
+    needed = [
+        permission for permission in list_agent_permissions(keys) if {*permission.roles} <= {*roles}
+    ]
+    for scope in PermissionScope:
+        rules = [_build_rule(permission) for permission in needed if permission.scope is scope]
         match scope:
-            case Scope.OPTED_IN:
-                objects.append(_role("ClusterRole", {"name": COPIES_ROLE}, rules))
-            case Scope.CONNECTED if rules:
-                objects.append(_role("ClusterRole", {"name": EXEC_ROLE}, rules))
-            case Scope.CLUSTER:
-                objects += bound_role(AGENT, rules, account)
-            case Scope.HOME:
-                objects += bound_role(AGENT, rules, account, within=namespace)
-            case Scope.NODE_LEASES if rules:
-                objects += bound_role(AGENT, rules, account, within=LEASE_NAMESPACE)
+            case PermissionScope.OPTED_IN:
+                objects.append(_build_role("ClusterRole", {"name": COPIES_ROLE}, rules))
+            case PermissionScope.ADMIN_BOUND if rules:
+                objects.append(_build_role("ClusterRole", {"name": EXEC_ROLE}, rules))
+            case PermissionScope.CLUSTER:
+                objects += build_role_with_binding(AGENT, rules, account)
+            case PermissionScope.OWN_NAMESPACE:
+                objects += build_role_with_binding(AGENT, rules, account, within=namespace)
+            case PermissionScope.NODE_LEASES if rules:
+                objects += build_role_with_binding(AGENT, rules, account, within=LEASE_NAMESPACE)
             case _:
                 pass
     return objects
 
 
-def cert_controller_rbac(namespace: str) -> list[Json]:
-    """Roles and bindings for the account that keeps the webhooks' certificate.
+def build_cert_controller_rbac(namespace: str) -> list[Json]:
+    """Build the RBAC roles and bindings of the controller that manages the webhook certificate.
 
-    The API server exempts registrations of webhooks from admission policies, so no policy could
-    limit this right to the field with the certificate authorities.
+    The controller may patch the whole MutatingWebhookConfiguration. No admission policy can limit
+    it to the CA bundle, because the API server exempts webhook configurations from admission
+    policies.
     """
-    registered = Right(
-        Scope.CLUSTER,
+    update_webhooks = Permission(
+        PermissionScope.CLUSTER,
         ["mutatingwebhookconfigurations"],
         ["get", "patch"],
         "",
-        group=REGISTRATION,
+        group=ADMISSION_GROUP,
         names=[WEBHOOK],
     )
-    kept = Right(Scope.HOME, ["secrets"], ["get", "patch"], "", names=[SECRET])
-    created = Right(Scope.HOME, ["secrets"], ["create"], "")
-    rolled_out = Right(Scope.HOME, ["deployments"], ["get"], "", group="apps", names=[AGENT])
-    home = map(_rule, (kept, created, rolled_out))
-    account = _account(CERT_CONTROLLER, namespace)
+    update_secret = Permission(
+        PermissionScope.OWN_NAMESPACE, ["secrets"], ["get", "patch"], "", names=[SECRET]
+    )
+    create_secret = Permission(PermissionScope.OWN_NAMESPACE, ["secrets"], ["create"], "")
+    read_deployment = Permission(
+        PermissionScope.OWN_NAMESPACE, ["deployments"], ["get"], "", group="apps", names=[AGENT]
+    )
+    namespaced_rules = map(_build_rule, (update_secret, create_secret, read_deployment))
+    account = _build_account_subject(CERT_CONTROLLER, namespace)
     return [
-        *bound_role(CERT_CONTROLLER, [_rule(registered)], account),
-        *bound_role(CERT_CONTROLLER, home, account, within=namespace),
+        *build_role_with_binding(CERT_CONTROLLER, [_build_rule(update_webhooks)], account),
+        *build_role_with_binding(CERT_CONTROLLER, namespaced_rules, account, within=namespace),
     ]
 
 
-def _rule(right: Right) -> Json:
+def _build_rule(permission: Permission) -> Json:
     rule: Json = {
-        "apiGroups": [right.group],
-        "resources": list(right.resources),
-        "verbs": list(right.verbs),
+        "apiGroups": [permission.group],
+        "resources": list(permission.resources),
+        "verbs": list(permission.verbs),
     }
-    return rule | {"resourceNames": list(right.names)} if right.names else rule
+    return rule | {"resourceNames": list(permission.names)} if permission.names else rule
 
 
-def _account(name: str, namespace: str) -> Json:
+def _build_account_subject(name: str, namespace: str) -> Json:
     return {"kind": "ServiceAccount", "name": name, "namespace": namespace}
 
 
-def bound_role(name: str, rules: Iterable[Json], subject: Json, *, within: str = "") -> list[Json]:
-    """A role, bound to ``subject``; ``within``: only in this namespace."""
+def build_role_with_binding(
+    name: str, rules: Iterable[Json], subject: Json, *, within: str = ""
+) -> list[Json]:
+    """Build a role and the binding that grants the role to `subject`.
+
+    The role is a Role in the namespace `within`, or a ClusterRole if `within` is empty.
+    """
     kind = "Role" if within else "ClusterRole"
     metadata: Json = {"name": name, "namespace": within} if within else {"name": name}
     return [
-        _role(kind, metadata, rules),
+        _build_role(kind, metadata, rules),
         {
-            "apiVersion": f"{RBAC}/v1",
+            "apiVersion": f"{RBAC_GROUP}/v1",
             "kind": f"{kind}Binding",
             "metadata": metadata,
-            "roleRef": {"apiGroup": RBAC, "kind": kind, "name": name},
+            "roleRef": {"apiGroup": RBAC_GROUP, "kind": kind, "name": name},
             "subjects": [subject],
         },
     ]
 
 
-def _role(kind: str, metadata: Json, rules: Iterable[Json]) -> Json:
-    return {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": metadata, "rules": list(rules)}
+def _build_role(kind: str, metadata: Json, rules: Iterable[Json]) -> Json:
+    return {
+        "apiVersion": f"{RBAC_GROUP}/v1",
+        "kind": kind,
+        "metadata": metadata,
+        "rules": list(rules),
+    }

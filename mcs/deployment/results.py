@@ -1,34 +1,37 @@
-"""What a target needs so that steps of Argo Workflows can report their outputs there."""
+"""The objects that a target needs so that Argo Workflows steps can report their outputs."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from mcs.deployment.delegate_sets import definition
-from mcs.deployment.rbac import bound_role
-from mcs.deployment.rights import RBAC
+from mcs.deployment.delegate_sets import build_crd
+from mcs.deployment.rbac import build_role_with_binding
+from mcs.deployment.rights import RBAC_GROUP
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.results import RESULTS_ROLE, TASK_RESULTS
 
 
 def result_objects(namespaces: Sequence[str], *, definitions: bool = True) -> list[Json]:
-    """Roles for every service account of ``namespaces``, and ``definitions`` of the kinds, unless
-    the target has them from Argo itself.
+    """Build the RBAC objects and the CRD for Argo's WorkflowTaskResults.
+
+    Args:
+        namespaces: The namespaces whose service accounts may write results.
+        definitions: Whether to include the CRD. Omit it if Argo is installed in the target.
     """
     schema: Json = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     return [
-        *([definition(TASK_RESULTS, schema)] if definitions else []),
-        *(each for namespace in namespaces for each in _role(namespace)),
+        *([build_crd(TASK_RESULTS, schema)] if definitions else []),
+        *(manifest for namespace in namespaces for manifest in _build_results_role(namespace)),
     ]
 
 
-def _role(namespace: str) -> list[Json]:
-    """The right to write results, for whichever service account a workflow uses."""
+def _build_results_role(namespace: str) -> list[Json]:
+    """Build a Role and binding that let every service account of a namespace write results."""
     name = f"system:serviceaccounts:{namespace}"
     rule: Json = {
         "apiGroups": [TASK_RESULTS.group],
         "resources": [TASK_RESULTS.plural],
         "verbs": ["create", "patch"],
     }
-    accounts: Json = {"apiGroup": RBAC, "kind": "Group", "name": name}
-    return bound_role(RESULTS_ROLE, [rule], accounts, within=namespace)
+    accounts: Json = {"apiGroup": RBAC_GROUP, "kind": "Group", "name": name}
+    return build_role_with_binding(RESULTS_ROLE, [rule], accounts, within=namespace)

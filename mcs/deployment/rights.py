@@ -1,7 +1,8 @@
-"""Every right of an agent in its cluster, with its reason and what limits it.
+"""The table of the agent's RBAC permissions, each with its reason and its restrictions.
 
-`docs/rights.md` shows this table. RBAC limits rights to names and namespaces where it can, and the
-admission policies of ``mcs.kubernetes.admission.agent_policies`` limit the others.
+`docs/rights.md` shows the same table. RBAC restricts a permission to names and namespaces where it
+can. The admission policies in `mcs.kubernetes.admission.agent_policies` restrict the remaining
+permissions.
 """
 
 from __future__ import annotations
@@ -28,364 +29,403 @@ from mcs.settings import SOURCE, TARGET
 
 AGENT: Final = "mcs-agent"
 SECRET: Final = "mcs-webhook"  # noqa: S105 (a Secret's name)
-RBAC: Final = "rbac.authorization.k8s.io"
-REGISTRATION: Final = "admissionregistration.k8s.io"
-LEASES: Final = "coordination.k8s.io"
+RBAC_GROUP: Final = "rbac.authorization.k8s.io"
+ADMISSION_GROUP: Final = "admissionregistration.k8s.io"
+COORDINATION_GROUP: Final = "coordination.k8s.io"
 
 _WATCH: Final = ("list", "watch")
 
 
-class Scope(Enum):
-    """Where a right applies."""
+class PermissionScope(Enum):
+    """The namespaces in which a permission applies. The values are headings in `docs/rights.md`."""
 
     CLUSTER = "the whole cluster"
     OPTED_IN = "namespaces that opted in"
-    CONNECTED = "namespaces where an administrator binds it"
-    HOME = "its own namespace"
+    ADMIN_BOUND = "namespaces where an administrator binds it"
+    OWN_NAMESPACE = "its own namespace"
     NODE_LEASES = "kube-node-lease"
 
 
-class Right(NamedTuple):
-    """Verbs on resources of one API group; ``names``: only on objects of these names.
+class Permission(NamedTuple):
+    """An RBAC rule of the agent, with its documentation.
 
-    ``limit``: the admission policy that limits it further. ``roles``: only clusters with all of
-    these need it.
+    Attributes:
+        scope: The namespaces in which the permission applies.
+        resources: The resources, which all belong to `group`.
+        verbs: The allowed verbs.
+        reason: The purpose for which the agent needs the permission.
+        limited_by: The admission policies that restrict the permission, separated by commas.
+        group: The API group of the resources.
+        names: If not empty, the permission applies only to objects with these names.
+        roles: A cluster needs the permission only if it has all of these roles.
     """
 
-    scope: Scope
+    scope: PermissionScope
     resources: Sequence[str]
     verbs: Sequence[str]
-    why: str
-    limit: str = ""
+    reason: str
+    limited_by: str = ""
     group: str = ""
     names: Sequence[str] = ()
     roles: Sequence[str] = ()
 
 
+# Namespaces, which come first in the list, and Roles have their own entries in the table.
 _REPORTED: Final = [kind for kind in REPORTED[1:] if kind is not ROLES]
 
-RIGHTS: Final = (
-    Right(Scope.CLUSTER, ["pods"], ["get", *_WATCH], "pods of mcs, and what all others use"),
-    Right(
-        Scope.CLUSTER,
+PERMISSIONS: Final = (
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods"],
+        ["get", *_WATCH],
+        "track the pods of mcs, and the resources that all other pods use",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         ["pods"],
         ["create", "patch"],
-        "create delegates, and change them as their proxies change",
+        "create delegates, and update them when their proxies change",
         "mcs-agent-pods",
         roles=[TARGET],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["pods"],
         ["delete"],
-        "end delegates and proxies; DaemonSets' pods on virtual nodes",
+        "delete delegates, proxies, and DaemonSet pods on virtual nodes",
         "mcs-agent-pods",
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["pods/status"],
         ["patch"],
-        "show the delegate's status, release proxies; conditions of delegates",
+        "copy status to proxies, release proxies, and set conditions on delegates",
         "mcs-agent-pods",
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["pods/binding"],
         ["create"],
-        "bind proxies, and DaemonSets' pods, to virtual nodes",
+        "bind proxies and DaemonSet pods to virtual nodes",
         "mcs-agent-bindings, mcs-agent-daemon-pods",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["pods/eviction"],
         ["create"],
         "evict a proxy when its delegate is evicted",
         "mcs-agent-evictions",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["events"],
         ["create"],
-        "say what happens to a pod, or why it is not elected",
+        "report what happens to a pod, or why it is not elected",
         "mcs-agent-events",
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["events"],
         ["patch"],
-        "count repeated Events",
+        "increase the count of a repeated Event",
         "mcs-agent-events",
         roles=[SOURCE],
     ),
-    Right(Scope.CLUSTER, ["events"], _WATCH, "report Events about delegates", roles=[TARGET]),
-    Right(Scope.CLUSTER, ["nodes"], ["get", *_WATCH], "capacity"),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER, ["events"], _WATCH, "report Events about delegates", roles=[TARGET]
+    ),
+    Permission(
+        PermissionScope.CLUSTER, ["nodes"], ["get", *_WATCH], "report the capacity of nodes"
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         [kind.plural for kind in DEVICE_KINDS],
         _WATCH,
-        "count devices that claims can get",
+        "count the devices that are available to claims",
         group=DEVICE_KINDS[0].group,
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         [PROPERTIES[0].plural],
         ["list"],
-        "labels by which pods choose this cluster",
+        "read the cluster labels that pods can select",
         group=PROPERTIES[0].group,
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         [KARPENTER_POOLS.plural],
         ["list"],
-        "what Karpenter can still add, where it runs",
+        "report how much capacity Karpenter can still add, if it is installed",
         group=KARPENTER_POOLS.group,
         roles=[TARGET],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["nodes"],
         ["create", "patch", "delete"],
-        "keep a virtual node for each target",
+        "maintain a virtual node for each target",
         "mcs-agent-nodes",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["nodes/status"],
         ["patch"],
         "show whether a target is lost",
         "mcs-agent-nodes",
         roles=[SOURCE],
     ),
-    Right(Scope.CLUSTER, ["namespaces"], ["get", *_WATCH], "which namespaces opted in"),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
+        ["namespaces"],
+        ["get", *_WATCH],
+        "find the namespaces that opted in",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
         ["services"],
         _WATCH,
-        "which Services select pods that run elsewhere, and whether their names are free there",
+        "find Services that select remote pods, and check for name conflicts in the target",
     ),
     *(
-        Right(
-            Scope.CLUSTER,
+        Permission(
+            PermissionScope.CLUSTER,
             [kind.plural for kind in _REPORTED if kind.group == group],
             _WATCH,
-            "reject pods early that name a missing object, or retry them",
+            "reject pods early that refer to a missing object, and retry rejected pods",
             group=group,
             roles=[TARGET],
         )
         for group in sorted({kind.group for kind in _REPORTED})
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         [SERVICE_ACCOUNTS.plural, CLAIMS.plural],
         ["get"],
-        "whether they are open to a pod's cluster",
+        "check that a pod's source cluster may use them",
         roles=[TARGET],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         [ROLES.plural],
         _WATCH,
-        "whether steps of Argo Workflows may write their results",
+        "check that Argo Workflows steps may write their results",
         group=ROLES.group,
         names=[RESULTS_ROLE],
         roles=[TARGET],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["networkpolicies"],
         _WATCH,
-        "whom they let connect to pods that run elsewhere",
+        "check which clients may connect to remote pods",
         group="networking.k8s.io",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         [SLICES.plural],
         _WATCH,
-        "find those that it wrote",
+        "find the EndpointSlices that the agent wrote",
         group=SLICES.group,
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["mutatingwebhookconfigurations"],
         ["get"],
         "check that API servers trust the webhook",
-        group=REGISTRATION,
+        group=ADMISSION_GROUP,
         names=[WEBHOOK],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["rolebindings"],
         ["create"],
         f"bind itself to the role {COPIES_ROLE}",
         "mcs-agent-roles",
-        group=RBAC,
+        group=RBAC_GROUP,
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["rolebindings"],
         ["list", "delete"],
-        "unbind itself where the label was removed",
-        group=RBAC,
+        "remove its binding from namespaces that opted out",
+        group=RBAC_GROUP,
         names=[COPIES_ROLE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["clusterroles"],
         ["bind"],
-        "needed to bind that role, and no other",
-        group=RBAC,
+        "bind this role, and no other role",
+        group=RBAC_GROUP,
         names=[COPIES_ROLE],
     ),
     *(
-        Right(Scope.OPTED_IN, plurals, verbs, why, group=group, roles=roles)
+        Permission(PermissionScope.OPTED_IN, plurals, verbs, reason, group=group, roles=roles)
         for group, plurals in (
             ("", ["configmaps", "secrets"]),
             (CLAIM_TEMPLATES.group, [CLAIM_TEMPLATES.plural]),
         )
-        for verbs, why, roles in (
-            (["get", "list"], "give targets what a pod names; find copies", []),
+        for verbs, reason, roles in (
+            (["get", "list"], "send targets the objects that a pod refers to, and find copies", []),
             (["create", "patch", "delete"], "write copies for delegates", [TARGET]),
         )
     ),
-    Right(
-        Scope.OPTED_IN,
+    Permission(
+        PermissionScope.OPTED_IN,
         ["services"],
         ["create", "patch", "delete"],
-        "let delegates find each other by the Services that select them",
+        "let delegates find each other through the Services that select them",
         "mcs-agent-services",
         roles=[TARGET],
     ),
-    Right(
-        Scope.OPTED_IN,
+    Permission(
+        PermissionScope.OPTED_IN,
         [SLICES.plural],
         ["create", "patch", "delete"],
-        "let Services reach pods that run elsewhere, through the agent",
+        "let Services reach remote pods through the agent",
         "mcs-agent-endpoints",
         group=SLICES.group,
         roles=[SOURCE],
     ),
-    Right(
-        Scope.OPTED_IN,
+    Permission(
+        PermissionScope.OPTED_IN,
         [f"{SLICES.plural}/restricted"],
         ["create"],
-        "the same on OpenShift, which asks for it where an address is a pod's",
+        "create EndpointSlices that contain a pod's address on OpenShift",
         group=SLICES.group,
         roles=[SOURCE],
     ),
-    Right(
-        Scope.OPTED_IN,
+    Permission(
+        PermissionScope.OPTED_IN,
         ["persistentvolumeclaims"],
         ["get"],
-        "say that a pod names a missing claim",
+        "report that a pod refers to a missing claim",
         roles=[SOURCE],
     ),
-    Right(Scope.OPTED_IN, ["pods/log"], ["get"], "kubectl logs of delegates", roles=[TARGET]),
-    Right(
-        Scope.OPTED_IN,
+    Permission(
+        PermissionScope.OPTED_IN,
+        ["pods/log"],
+        ["get"],
+        "serve kubectl logs for delegates",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
         ["pods"],
         ["list"],
-        "kubectl top, and autoscalers, of delegates",
+        "serve metrics of delegates to kubectl top and autoscalers",
         group="metrics.k8s.io",
         roles=[TARGET],
     ),
-    Right(
-        Scope.CONNECTED,
+    Permission(
+        PermissionScope.ADMIN_BOUND,
         ["pods/exec", "pods/attach", "pods/portforward"],
         ["get", "create"],
-        "kubectl exec, attach, cp and port-forward of delegates",
+        "serve kubectl exec, attach, cp and port-forward for delegates",
         roles=[TARGET],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["tokenreviews"],
         ["create"],
-        "who asks a virtual node for logs or metrics",
+        "authenticate clients that request logs or metrics from a virtual node",
         group="authentication.k8s.io",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["subjectaccessreviews"],
         ["create"],
-        "whether that user may",
+        "authorize the clients of a virtual node",
         group="authorization.k8s.io",
         roles=[SOURCE],
     ),
-    Right(
-        Scope.CLUSTER,
+    Permission(
+        PermissionScope.CLUSTER,
         ["configmaps"],
         ["get"],
-        "the authority of API servers' certificates",
+        "read the CA that signs the client certificates of API servers",
         names=[AUTHENTICATION],
         roles=[SOURCE],
     ),
     *(
-        Right(
-            Scope.OPTED_IN,
+        Permission(
+            PermissionScope.OPTED_IN,
             [TASK_RESULTS.plural],
             verbs,
-            why,
+            reason,
             group=TASK_RESULTS.group,
             roles=[role],
         )
-        for role, verbs, why in (
-            (TARGET, ["get"], "read what a delegate wrote about itself"),
-            (SOURCE, ["create", "patch"], "write that beside the delegate's proxy"),
+        for role, verbs, reason in (
+            (TARGET, ["get"], "read the Argo task result that a delegate wrote"),
+            (SOURCE, ["create", "patch"], "write that task result to the source cluster"),
         )
     ),
-    Right(
-        Scope.HOME,
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
         ["secrets"],
         ["get"],
         "serve the webhook with this certificate",
         names=[SECRET],
     ),
-    Right(
-        Scope.HOME,
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
         ["leases"],
         ["get", "patch"],
         "elect a leader among the agents",
-        group=LEASES,
+        group=COORDINATION_GROUP,
         names=[AGENT],
     ),
-    Right(Scope.HOME, ["leases"], ["create"], "create that Lease", group=LEASES),
-    Right(
-        Scope.HOME,
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["leases"],
+        ["create"],
+        "create the Lease for leader election",
+        group=COORDINATION_GROUP,
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
         [PROFILES.plural],
         ["list", "create", "delete"],
-        "show the members of the federation",
+        "publish the members of the federation",
         group=PROFILES.group,
         roles=[SOURCE],
     ),
-    Right(
-        Scope.HOME,
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
         [f"{PROFILES.plural}/status"],
         ["patch"],
-        "show what they have free",
+        "publish the free capacity of each member",
         group=PROFILES.group,
         roles=[SOURCE],
     ),
-    Right(
-        Scope.NODE_LEASES,
+    Permission(
+        PermissionScope.NODE_LEASES,
         ["leases"],
         ["create", "patch"],
         "keep virtual nodes ready",
         "mcs-agent-leases",
-        group=LEASES,
+        group=COORDINATION_GROUP,
         roles=[SOURCE],
     ),
 )
 
 
-def agent_rights(keys: Keys) -> tuple[Right, ...]:
-    """All rights, with those to the kind of objects that belongs to mcs."""
-    sets = delegate_sets(keys)
+def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
+    """Return all permissions of the agent, including the permission for DelegateSets.
+
+    The API group of DelegateSets depends on the domain of `keys`.
+    """
+    kind = delegate_sets(keys)
     verbs = ["get", "list", "create", "patch", "delete"]
-    why = "own delegates, so that disruption budgets count them"
-    own = Right(Scope.CLUSTER, [sets.plural], verbs, why, group=sets.group, roles=[TARGET])
-    return (*RIGHTS, own)
+    reason = "give delegates a controller, so that PodDisruptionBudgets count them"
+    for_delegate_sets = Permission(
+        PermissionScope.CLUSTER, [kind.plural], verbs, reason, group=kind.group, roles=[TARGET]
+    )
+    return (*PERMISSIONS, for_delegate_sets)

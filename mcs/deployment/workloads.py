@@ -1,4 +1,4 @@
-"""Kubernetes objects of a process: namespace, service account, Deployment, Service, monitoring."""
+"""The Namespace, ServiceAccount, Deployment, Service and ServiceMonitor of an mcs process."""
 
 from __future__ import annotations
 
@@ -11,38 +11,51 @@ from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT
 from mcs.names import DEFAULT_DOMAIN
 
 METRICS_PORT: Final = 9090
-_CREDENTIALS: Final = "/etc/mcs/nats"
-_WITHOUT_KUBERNETES: Final = {"scheduler", "ui"}  # they connect to NATS only
+_CREDENTIALS_DIR: Final = "/etc/mcs/nats"
+# These commands connect only to NATS, so their pods need no service account token.
+_NATS_ONLY_COMMANDS: Final = {"scheduler", "ui"}
 RESTRICTED_POD: Final[Json] = {
     "runAsNonRoot": True,
     "runAsUser": 65532,
     "seccompProfile": {"type": "RuntimeDefault"},
 }
+"""The pod security context that the Pod Security level `restricted` requires."""
 RESTRICTED_CONTAINER: Final[Json] = {
     "allowPrivilegeEscalation": False,
     "capabilities": {"drop": ["ALL"]},
 }
-"""The security contexts that strict namespaces ask for (Pod Security, level `restricted`)."""
-_ADDRESS: Final[Json] = {
+"""The container security context that the Pod Security level `restricted` requires."""
+_POD_IP_VARIABLE: Final[Json] = {
     "name": "MCS_NODE_ADDRESS",
     "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}},
 }
 
 
 class DeploymentSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The options of ``mcs manifests``."""
+    """The options of `mcs manifests` that apply to the Deployment of every mcs process.
+
+    Attributes:
+        image: The container image of mcs.
+        namespace: The namespace in which the process runs.
+        nats: The URL of NATS.
+        nats_secret: The name of the Secret with the NATS credentials: `ca.crt`, `tls.crt` and
+            `tls.key`.
+        replicas: The number of pods.
+        domain: The domain of the mcs annotations and labels.
+        service_monitor: Whether to add a ServiceMonitor for the Prometheus Operator.
+    """
 
     image: str
     namespace: str
     nats: str
-    nats_secret: str = ""  # with ca.crt, tls.crt and tls.key
+    nats_secret: str = ""
     replicas: int = 2
     domain: str = DEFAULT_DOMAIN
     service_monitor: bool = False
 
 
-def namespace_and_service_account(namespace: str, name: str) -> list[Json]:
-    """The namespace, and a service account in it."""
+def build_namespace_and_account(namespace: str, name: str) -> list[Json]:
+    """Build a Namespace with the Pod Security level `restricted`, and a ServiceAccount in it."""
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     return [
         {
@@ -50,32 +63,32 @@ def namespace_and_service_account(namespace: str, name: str) -> list[Json]:
             "kind": "Namespace",
             "metadata": {"name": namespace, "labels": labels},
         },
-        service_account(namespace, name),
+        build_service_account(namespace, name),
     ]
 
 
-def service_account(namespace: str, name: str) -> Json:
-    """A service account."""
+def build_service_account(namespace: str, name: str) -> Json:
+    """Build a ServiceAccount manifest."""
     metadata = {"name": name, "namespace": namespace}
     return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
 
 
-def deployment(
+def build_deployment(
     name: str,
     settings: DeploymentSettings,
     command: str,
     environment: dict[str, str],
     webhook_port: int | None,
 ) -> Json:
-    """The Deployment that runs ``mcs COMMAND`` with these environment variables."""
-    mounted = _volumes(settings)
+    """Build the Deployment that runs `mcs COMMAND` with the given environment variables."""
+    mounted = _build_volumes(settings)
     spec: Json = {
         "serviceAccountName": name,
-        "automountServiceAccountToken": command not in _WITHOUT_KUBERNETES,
+        "automountServiceAccountToken": command not in _NATS_ONLY_COMMANDS,
         "securityContext": RESTRICTED_POD,
         "terminationGracePeriodSeconds": 30,
         "containers": [
-            _container(settings, command, environment, webhook_port)
+            _build_container(settings, command, environment, webhook_port)
             | {"volumeMounts": [mount for _, mount in mounted]}
         ],
         "volumes": [volume for volume, _ in mounted],
@@ -96,7 +109,7 @@ def deployment(
     }
 
 
-def _container(
+def _build_container(
     settings: DeploymentSettings,
     command: str,
     environment: dict[str, str],
@@ -114,8 +127,8 @@ def _container(
         "MCS_LOG_FORMAT": "json",
     }
     if settings.nats_secret:
-        variables["MCS_NATS_DIR"] = _CREDENTIALS
-    if command not in _WITHOUT_KUBERNETES and settings.domain != DEFAULT_DOMAIN:
+        variables["MCS_NATS_DIR"] = _CREDENTIALS_DIR
+    if command not in _NATS_ONLY_COMMANDS and settings.domain != DEFAULT_DOMAIN:
         variables["MCS_DOMAIN"] = settings.domain
     return {
         "name": command,
@@ -123,37 +136,41 @@ def _container(
         "args": [command],
         "env": [
             *({"name": key, "value": value} for key, value in variables.items()),
-            *([_ADDRESS] if command == "agent" else []),
+            *([_POD_IP_VARIABLE] if command == "agent" else []),
         ],
         "ports": ports,
-        # On a busy node, after a reboot for example, a start takes minutes and an answer seconds.
-        "startupProbe": _probe("/healthz", every_s=1, failures=180),
-        "livenessProbe": _probe("/healthz", every_s=10, failures=6),
-        "readinessProbe": _probe("/readyz", every_s=5, failures=3),
-        # Enough for thousands of pods. No CPU limit: a throttled webhook delays all pods.
+        # On a busy node, for example after a reboot, the process can take minutes to start and
+        # seconds to respond to a probe.
+        "startupProbe": _build_probe("/healthz", every_s=1, failures=180),
+        "livenessProbe": _build_probe("/healthz", every_s=10, failures=6),
+        "readinessProbe": _build_probe("/readyz", every_s=5, failures=3),
+        # These resources suffice for thousands of pods. There is no CPU limit, because a throttled
+        # webhook would delay all pods.
         "resources": {
             "requests": {"cpu": "100m", "memory": "128Mi"},
-            "limits": {"memory": "1Gi" if command == "ui" else "512Mi"},  # it keeps the past, too
+            # The web UI needs more memory, because it also keeps past states.
+            "limits": {"memory": "1Gi" if command == "ui" else "512Mi"},
         },
         "securityContext": RESTRICTED_CONTAINER | {"readOnlyRootFilesystem": True},
     }
 
 
-def _volumes(settings: DeploymentSettings) -> list[tuple[Json, Json]]:
-    """Each volume with its mount."""
+def _build_volumes(settings: DeploymentSettings) -> list[tuple[Json, Json]]:
+    """Return the volumes of a pod as pairs of volume and volume mount."""
     memory = {"medium": "Memory", "sizeLimit": "16Mi"}
-    found: list[tuple[Json, Json]] = [
-        # OpenSSL reads the webhook's certificate from files.
-        ({"name": "tmp", "emptyDir": memory}, {"name": "tmp", "mountPath": "/tmp"})  # noqa: S108 (a mount of its own)
+    volumes: list[tuple[Json, Json]] = [
+        # OpenSSL can load the webhook certificate only from files, and the root file system is
+        # read-only.
+        ({"name": "tmp", "emptyDir": memory}, {"name": "tmp", "mountPath": "/tmp"})  # noqa: S108 (a private volume)
     ]
     if settings.nats_secret:
         secret = {"secretName": settings.nats_secret}
-        mount: Json = {"name": "nats", "mountPath": _CREDENTIALS, "readOnly": True}
-        found.append(({"name": "nats", "secret": secret}, mount))
-    return found
+        mount: Json = {"name": "nats", "mountPath": _CREDENTIALS_DIR, "readOnly": True}
+        volumes.append(({"name": "nats", "secret": secret}, mount))
+    return volumes
 
 
-def _probe(path: str, *, every_s: int, failures: int) -> Json:
+def _build_probe(path: str, *, every_s: int, failures: int) -> Json:
     return {
         "httpGet": {"path": path, "port": "metrics"},
         "periodSeconds": every_s,
@@ -162,8 +179,8 @@ def _probe(path: str, *, every_s: int, failures: int) -> Json:
     }
 
 
-def service(name: str, namespace: str, ports: dict[str, tuple[int, int]]) -> Json:
-    """A Service; ``ports`` maps each name to the Service's port and the container's."""
+def build_service(name: str, namespace: str, ports: dict[str, tuple[int, int]]) -> Json:
+    """Build a Service. `ports` maps each port name to its Service port and container port."""
     return {
         "apiVersion": "v1",
         "kind": "Service",
@@ -171,20 +188,22 @@ def service(name: str, namespace: str, ports: dict[str, tuple[int, int]]) -> Jso
         "spec": {
             "selector": labels_of(name),
             "ports": [
-                {"name": port, "port": outer, "targetPort": inner}
-                for port, (outer, inner) in ports.items()
+                {"name": port, "port": service_port, "targetPort": container_port}
+                for port, (service_port, container_port) in ports.items()
             ],
         },
     }
 
 
-def monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
-    """A ServiceMonitor and its Service, if asked for."""
+def build_monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
+    """Build a ServiceMonitor and its Service, or nothing if the settings disable monitoring."""
     if not settings.service_monitor:
         return []
     metrics = f"{name}-metrics"
-    target = service(metrics, settings.namespace, {"metrics": (METRICS_PORT, METRICS_PORT)})
-    cast(Json, target["spec"])["selector"] = labels_of(name)
+    metrics_service = build_service(
+        metrics, settings.namespace, {"metrics": (METRICS_PORT, METRICS_PORT)}
+    )
+    cast(Json, metrics_service["spec"])["selector"] = labels_of(name)
     monitor: Json = {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "ServiceMonitor",
@@ -194,9 +213,9 @@ def monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
             "endpoints": [{"port": "metrics", "interval": "15s"}],
         },
     }
-    return [target, monitor]
+    return [metrics_service, monitor]
 
 
 def labels_of(name: str) -> dict[str, str]:
-    """The labels of a process and its objects."""
+    """Return the standard labels for the objects of the mcs process `name`."""
     return {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "mcs"}

@@ -1,4 +1,4 @@
-"""The kind of each object that mcs installs has its path on the API server."""
+"""The kind that is derived from each installed object has the correct API path."""
 
 import yaml
 
@@ -9,7 +9,7 @@ from mcs.deployment.workloads import DeploymentSettings
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
 
 
-def test_paths_are_those_of_kubernetes():
+def test_derived_kinds_have_the_api_paths_of_kubernetes():
     objects = [
         *agent_objects(SETTINGS, cluster="c1"),
         *yaml.safe_load_all(result_manifests(["ml"])),

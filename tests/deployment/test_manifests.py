@@ -1,4 +1,4 @@
-"""Manifests parse, and give the least rights that work."""
+"""The manifests are valid YAML and grant the minimum permissions."""
 
 import msgspec
 import pytest
@@ -32,7 +32,7 @@ def cluster_role(text, name):
 
 
 def container(text, command):
-    """The container of the Deployment that runs this command."""
+    """Return the container of the Deployment that runs this command."""
     specs = [each["spec"]["template"]["spec"] for each in of_kind(text, "Deployment")]
     (found,) = [each for spec in specs for each in spec["containers"] if each["name"] == command]
     return found
@@ -45,7 +45,7 @@ def container(text, command):
         (("target",), ["get", "list", "create", "patch", "delete"]),
     ],
 )
-def test_configmaps_and_secrets_are_reached_by_a_role_that_is_bound_nowhere(roles, verbs):
+def test_the_role_for_configmaps_and_secrets_has_no_binding_in_the_manifests(roles, verbs):
     text = agent_manifests(SETTINGS, cluster="c1", roles=roles)
 
     found = cluster_role(text, "mcs-copies")["rules"]
@@ -56,7 +56,7 @@ def test_configmaps_and_secrets_are_reached_by_a_role_that_is_bound_nowhere(role
     assert "mcs-copies" not in {binding["roleRef"]["name"] for binding in bindings}
 
 
-def test_an_agent_needs_these():
+def test_the_agent_manifests_contain_the_expected_kinds():
     text = agent_manifests(SETTINGS, cluster="c1")
 
     assert sorted(set(kinds(text))) == [
@@ -77,7 +77,7 @@ def test_an_agent_needs_these():
     ]
 
 
-def test_a_mere_target_reviews_evictions_and_results():
+def test_a_target_only_cluster_registers_only_the_eviction_and_result_webhooks():
     text = agent_manifests(SETTINGS, cluster="c1", roles=("target",))
 
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
@@ -89,7 +89,7 @@ def test_a_mere_target_reviews_evictions_and_results():
         assert {"name": "MCS_TARGET", "value": "true"} in container(text, command)["env"]
 
 
-def test_a_scheduler_has_no_rights_and_no_token():
+def test_the_scheduler_has_no_rbac_permissions_and_no_token():
     text = scheduler_manifests(SETTINGS)
 
     assert kinds(text) == [
@@ -104,7 +104,7 @@ def test_a_scheduler_has_no_rights_and_no_token():
 
 
 @pytest.mark.parametrize("clients", [[], ["10.0.0.0/28"]])
-def test_others_reach_only_metrics_and_webhook_and_of_those_named_api_servers_only(clients):
+def test_network_policies_open_only_declared_ports_and_limit_the_webhook_to_api_servers(clients):
     agent = agent_manifests(SETTINGS, cluster="c1", api_servers=clients)
     for text in (agent, scheduler_manifests(SETTINGS)):
         policies = [each["spec"] for each in of_kind(text, "NetworkPolicy")]
@@ -131,13 +131,13 @@ def test_cert_manager_replaces_the_cert_controller():
     assert "cert-controller" not in text
 
 
-def test_the_cert_controllers_bundle_is_not_overwritten_by_applying_again():
+def test_the_manifests_omit_the_ca_bundle_that_the_cert_controller_sets():
     (webhook,) = of_kind(agent_manifests(SETTINGS, cluster="c1"), "MutatingWebhookConfiguration")
 
     assert "caBundle" not in webhook["webhooks"][0]["clientConfig"]
 
 
-def test_each_process_has_an_account_with_the_roles_of_its_name():
+def test_each_process_has_its_own_service_account_and_roles():
     text = agent_manifests(SETTINGS, cluster="c1")
     accounts = {
         each["spec"]["template"]["spec"]["serviceAccountName"]
@@ -165,7 +165,7 @@ def test_pods_run_without_privileges(make):
         assert container["image"] == "r/mcs:1"
 
 
-def test_all_but_the_cert_controller_connect_to_nats():
+def test_all_processes_except_the_cert_controller_connect_to_nats():
     place = {"name": "MCS_NATS", "value": "nats://nats:4222"}
     agent, scheduler = agent_manifests(SETTINGS, cluster="c1"), scheduler_manifests(SETTINGS)
 
@@ -175,7 +175,7 @@ def test_all_but_the_cert_controller_connect_to_nats():
 
 
 @pytest.mark.parametrize("replicas", [1, 2])
-def test_a_drain_ends_one_pod_at_a_time_and_is_never_blocked(replicas):
+def test_the_disruption_budget_lets_a_drain_evict_one_pod_at_a_time(replicas):
     settings = msgspec.structs.replace(SETTINGS, replicas=replicas)
     for text in (scheduler_manifests(settings), agent_manifests(settings, cluster="c1")):
         (budget,) = of_kind(text, "PodDisruptionBudget")
@@ -236,7 +236,8 @@ def test_every_environment_variable_is_an_option_of_the_command():
         ("--namespace", "a" * 64, "is not a namespace"),
         ("--namespace", "mcs ", "is not a namespace"),
         ("--domain", "X.y", "is not a domain"),
-        ("--domain", "mcs", "is not a domain"),  # the group of a CustomResourceDefinition has a dot
+        # The API group of a CustomResourceDefinition must contain a dot.
+        ("--domain", "mcs", "is not a domain"),
         ("--image", "", "is not an image"),
         ("--image", "r/MCS:1", "is not an image"),
         ("--image", "mcs:1 ", "is not an image"),
@@ -245,14 +246,14 @@ def test_every_environment_variable_is_an_option_of_the_command():
         ("--api-server", "prod.example.com", "is not a range of IP addresses"),
     ],
 )
-def test_what_kubernetes_would_refuse_half_way_is_refused_at_once(option, value, expected):
+def test_invalid_option_values_are_refused_before_any_manifest_is_printed(option, value, expected):
     result = CliRunner().invoke(manifests, ["agent", "--cluster", "c1", option, value])
 
     assert (result.exit_code, result.stdout) == (2, "")
     assert f"{value!r} {expected}" in result.stderr
 
 
-def test_one_address_and_one_with_its_network_are_ranges():
+def test_api_server_addresses_are_normalized_to_cidr_ranges():
     ranges = ["--api-server", "10.0.0.5", "--api-server", "10.1.2.3/16", "--api-server", "FD00::/8"]
     text = CliRunner().invoke(manifests, ["agent", "--cluster", "c1", *ranges]).stdout
 
@@ -270,8 +271,8 @@ def test_images_of_all_forms_are_accepted(image):
     assert container(text, "agent")["image"] == image
 
 
-def test_what_the_cert_controller_sets_is_not_in_the_manifests():
-    """Helm 4 would refuse each upgrade: fields that others changed are in conflict."""
+def test_the_manifests_omit_the_fields_that_the_cert_controller_sets():
+    """Otherwise Helm 4 would refuse every upgrade, because of field ownership conflicts."""
 
     def clients(**options):
         text = agent_manifests(SETTINGS, cluster="c1", **options)
@@ -283,25 +284,26 @@ def test_what_the_cert_controller_sets_is_not_in_the_manifests():
     assert not any("caBundle" in each for each in clients() + clients(own_certificate=False))
 
 
-def test_the_page_is_one_pod_that_nobody_reaches_but_through_the_api_server():
-    """Its port is on loopback; the policy admits others to the metrics and probes only."""
+def test_the_web_ui_is_one_pod_that_is_reachable_only_by_port_forwarding():
+    """The web UI listens on loopback, and the NetworkPolicy opens only the metrics port."""
     text = to_yaml(ui_objects(msgspec.structs.replace(SETTINGS, replicas=3, nats_secret="s")))
 
     assert kinds(text) == ["Namespace", "ServiceAccount", "Deployment", "NetworkPolicy"]
     (deployment,) = of_kind(text, "Deployment")
     assert deployment["spec"]["replicas"] == 1
     assert deployment["spec"]["template"]["spec"]["automountServiceAccountToken"] is False
-    page = container(text, "ui")
-    assert page["args"] == ["ui"]
-    memory = int(page["resources"]["limits"]["memory"].removesuffix("Gi")) * 2**30
-    assert memory > 2 * (KEPT_BYTES + SAMPLED_BYTES + 12 * INDEXED)  # and the present state
-    assert page["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "metrics"}
-    assert "MCS_LISTEN" not in {each["name"] for each in page["env"]}
+    web_ui = container(text, "ui")
+    assert web_ui["args"] == ["ui"]
+    memory = int(web_ui["resources"]["limits"]["memory"].removesuffix("Gi")) * 2**30
+    # The limit must also leave space for the current state.
+    assert memory > 2 * (KEPT_BYTES + SAMPLED_BYTES + 12 * INDEXED)
+    assert web_ui["readinessProbe"]["httpGet"] == {"path": "/readyz", "port": "metrics"}
+    assert "MCS_LISTEN" not in {each["name"] for each in web_ui["env"]}
     (policy,) = of_kind(text, "NetworkPolicy")
     assert policy["spec"]["ingress"] == [{"ports": [{"port": 9090}]}]
 
 
-def test_mcs_manifests_prints_the_page_with_the_credentials_of_an_auditor():
+def test_the_web_ui_manifest_mounts_the_credentials_of_an_auditor():
     done = CliRunner().invoke(manifests, ["ui", "--image", "r/mcs:1"], catch_exceptions=False)
 
     (deployment,) = of_kind(done.output, "Deployment")

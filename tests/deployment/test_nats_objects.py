@@ -1,6 +1,6 @@
-"""The objects of one nats-server in Kubernetes."""
+"""The Kubernetes objects that run a single nats-server."""
 
-from mcs.deployment.nats_objects import CHECKSUM, nats_objects
+from mcs.deployment.nats_objects import CHECKSUM_ANNOTATION, nats_objects
 
 
 def found(kind, **options):
@@ -8,7 +8,7 @@ def found(kind, **options):
     return each
 
 
-def test_other_clusters_reach_the_server_only_if_that_is_wanted():
+def test_the_nats_service_is_a_load_balancer_only_if_it_is_exposed():
     assert found("Service")["spec"].get("type", "ClusterIP") == "ClusterIP"
     assert found("Service", exposed=True)["spec"]["type"] == "LoadBalancer"
 
@@ -16,5 +16,5 @@ def test_other_clusters_reach_the_server_only_if_that_is_wanted():
 def test_the_server_restarts_when_its_secret_changes():
     annotations = found("StatefulSet", checksum="a")["spec"]["template"]["metadata"]["annotations"]
 
-    assert annotations == {CHECKSUM: "a"}
+    assert annotations == {CHECKSUM_ANNOTATION: "a"}
     assert "annotations" not in found("StatefulSet")["spec"]["template"]["metadata"]

@@ -1,4 +1,4 @@
-"""``mcs manifests kueue``, for the clusters of a recorded log."""
+"""The output of `mcs manifests kueue` for the clusters in a recorded log."""
 
 from pathlib import Path
 
@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from mcs import cli
-from mcs.deployment.rights import agent_rights
+from mcs.deployment.rights import list_agent_permissions
 from mcs.names import Keys
 
 RECORDED = Path(__file__).parents[1] / "histories/exports/5ecdc32/whole"
@@ -14,7 +14,7 @@ RECORDED = Path(__file__).parents[1] / "histories/exports/5ecdc32/whole"
 
 @pytest.fixture
 def printed(capsys):
-    """The objects that the command prints, by kind."""
+    """Return a function that runs the command and returns the printed objects by kind."""
 
     def run(*options):
         with pytest.raises(SystemExit) as end:
@@ -25,7 +25,7 @@ def printed(capsys):
     return run
 
 
-def test_a_queue_has_its_share_of_what_the_clusters_have(printed):
+def test_a_queue_gets_its_share_of_the_federation_capacity(printed):
     found = printed("--namespace", "ml", "--share", "50")
 
     [group] = found["ClusterQueue"]["spec"]["resourceGroups"]
@@ -39,8 +39,8 @@ def test_a_queue_has_its_share_of_what_the_clusters_have(printed):
     assert found["LocalQueue"]["spec"] == {"clusterQueue": "q"}
 
 
-def test_only_a_cluster_with_such_a_queue_lets_the_agent_change_queues(printed):
-    assert not [each for each in agent_rights(Keys()) if "kueue" in each.group]
+def test_only_the_kueue_manifests_let_the_agent_patch_cluster_queues(printed):
+    assert not [each for each in list_agent_permissions(Keys()) if "kueue" in each.group]
     found = printed("--agent-namespace", "other")
     assert found["ClusterRole"]["rules"] == [
         {

@@ -9,7 +9,7 @@ def objects(*namespaces, **options):
     return list(yaml.safe_load_all(result_manifests(namespaces, **options)))
 
 
-def test_pods_of_the_named_namespaces_may_write_results_there_and_nothing_else():
+def test_service_accounts_in_the_given_namespaces_may_write_only_task_results():
     found = objects("ml", "etl")
 
     roles = [each for each in found if each["kind"] == "Role"]
@@ -26,7 +26,7 @@ def test_pods_of_the_named_namespaces_may_write_results_there_and_nothing_else()
     assert bound == ["system:serviceaccounts:ml", "system:serviceaccounts:etl"]
 
 
-def test_argos_own_definitions_are_kept():
+def test_the_task_result_crd_can_be_omitted():
     kinds = [each["kind"] for each in objects("ml", definitions=False)]
     assert "CustomResourceDefinition" not in kinds
     assert kinds == [each["kind"] for each in objects("ml")][1:]

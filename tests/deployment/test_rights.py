@@ -1,4 +1,4 @@
-"""The documented table of rights is that of the manifests."""
+"""The documented table of permissions matches the manifests."""
 
 import json
 from pathlib import Path
@@ -7,57 +7,59 @@ import pytest
 import yaml
 
 from mcs.deployment.manifests import agent_manifests
-from mcs.deployment.rbac import agent_rbac
-from mcs.deployment.rights import Scope, agent_rights
+from mcs.deployment.rbac import build_agent_rbac
+from mcs.deployment.rights import PermissionScope, list_agent_permissions
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import Keys
 
-PAGE = Path(__file__).parents[2] / "docs" / "rights.md"
+RIGHTS_PAGE = Path(__file__).parents[2] / "docs" / "rights.md"
 KEYS = Keys()
-RIGHTS = agent_rights(KEYS)
+PERMISSIONS = list_agent_permissions(KEYS)
 READS = {"get", "list", "watch"}
 
 
-def row(right):
-    named = f" `{'`, `'.join(right.names)}`" if right.names else ""
-    roles = " and ".join(right.roles) or "any"
+def row(permission):
+    named = f" `{'`, `'.join(permission.names)}`" if permission.names else ""
+    roles = " and ".join(permission.roles) or "any"
     cells = [
-        ", ".join(right.verbs),
-        ", ".join(right.resources) + named,
+        ", ".join(permission.verbs),
+        ", ".join(permission.resources) + named,
         roles,
-        right.why,
-        right.limit,
+        permission.reason,
+        permission.limited_by,
     ]
     return f"| {' | '.join(cells)} |".replace("|  |", "| |")
 
 
-@pytest.mark.parametrize("scope", Scope, ids=lambda each: each.name)
-def test_the_page_lists_every_right(scope):
-    _, _, after = PAGE.read_text().partition(f"\n### In {scope.value}\n")
+@pytest.mark.parametrize("scope", PermissionScope, ids=lambda each: each.name)
+def test_the_documentation_lists_every_permission_of_the_agent(scope):
+    _, _, after = RIGHTS_PAGE.read_text().partition(f"\n### In {scope.value}\n")
     listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
 
-    assert listed[1:] == [row(right) for right in RIGHTS if right.scope is scope]
+    assert listed[1:] == [
+        row(permission) for permission in PERMISSIONS if permission.scope is scope
+    ]
 
 
-def test_the_manifests_grant_these_rights_and_no_others():
+def test_the_manifests_grant_exactly_the_permissions_in_the_table():
     granted = {
         (group, resource, verb, tuple(rule.get("resourceNames", ())))
-        for role in agent_rbac("mcs-system", KEYS)
+        for role in build_agent_rbac("mcs-system", KEYS)
         for rule in role.get("rules", ())
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
     assert granted == {
-        (right.group, resource, verb, tuple(right.names))
-        for right in RIGHTS
-        for resource in right.resources
-        for verb in right.verbs
+        (permission.group, resource, verb, tuple(permission.names))
+        for permission in PERMISSIONS
+        for resource in permission.resources
+        for verb in permission.verbs
     }
-    assert "*" not in json.dumps(agent_rbac("mcs-system", KEYS))
+    assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS))
 
 
-def test_every_write_outside_of_namespaces_that_opted_in_is_limited():
+def test_every_write_permission_outside_opted_in_namespaces_is_restricted():
     settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
     manifests = yaml.safe_load_all(agent_manifests(settings, cluster="c1"))
     policies = {
@@ -65,12 +67,18 @@ def test_every_write_outside_of_namespaces_that_opted_in_is_limited():
         for each in manifests
         if each["kind"] == "ValidatingAdmissionPolicy"
     }
-    for right in RIGHTS:
-        stores = not all(each.endswith("reviews") for each in right.resources)
-        limited = right.scope in {Scope.OPTED_IN, Scope.CONNECTED, Scope.HOME}
-        if limited or READS.issuperset(right.verbs) or not stores:
+    for permission in PERMISSIONS:
+        stores = not all(each.endswith("reviews") for each in permission.resources)
+        limited = permission.scope in {
+            PermissionScope.OPTED_IN,
+            PermissionScope.ADMIN_BOUND,
+            PermissionScope.OWN_NAMESPACE,
+        }
+        if limited or READS.issuperset(permission.verbs) or not stores:
             continue
-        assert right.names or right.limit or right.group == KEYS.domain, right
-        for name in filter(None, right.limit.split(", ")):
+        assert permission.names or permission.limited_by or permission.group == KEYS.domain, (
+            permission
+        )
+        for name in filter(None, permission.limited_by.split(", ")):
             covered = {resource for rule in policies[name] for resource in rule["resources"]}
-            assert covered.issuperset(right.resources)
+            assert covered.issuperset(permission.resources)

@@ -1,4 +1,4 @@
-"""The probes in Deployments: a busy node is no reason to kill a process."""
+"""The probes of the Deployments do not kill a process that is slow on a busy node."""
 
 import pytest
 import yaml
@@ -12,7 +12,7 @@ SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="nat
 @pytest.mark.parametrize(
     "text", [agent_manifests(SETTINGS, cluster="c1"), scheduler_manifests(SETTINGS)]
 )
-def test_a_process_may_take_minutes_to_start_and_half_a_minute_to_answer(text):
+def test_probes_allow_two_minutes_to_start_and_thirty_seconds_to_respond(text):
     objects = [each for each in yaml.safe_load_all(text) if each and each["kind"] == "Deployment"]
     containers = [
         container
