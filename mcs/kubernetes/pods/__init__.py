@@ -1,1 +1,1 @@
-"""The user's pod, its proxy and its delegate: how each is made from the other. PURE."""
+"""Conversions between the pod that a user wrote, its proxy and its delegate."""

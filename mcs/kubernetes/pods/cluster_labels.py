@@ -1,8 +1,8 @@
-"""Labels of a cluster: node selectors and affinity choose clusters by them, as if each of its nodes
-had them.
+"""Cluster labels, which node selectors and node affinity match as if every node had them.
 
-Real nodes lack them. So what a cluster fulfils is left out of the pods that it creates for others,
-and a pod that requires some cannot run in its own cluster as it is.
+Real nodes do not have these labels. Requirements that a cluster satisfies are therefore removed
+from the delegates in that cluster. For the same reason, a pod that requires a cluster label cannot
+run unchanged in its source cluster.
 """
 
 from __future__ import annotations
@@ -15,16 +15,17 @@ from typing import Final, cast
 
 from mcs.errors import BadName
 from mcs.events.constraints import Preference, Requirement, Term
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import Camel, Kind, Object
 from mcs.names import cluster_name
 
 CLUSTER_LABEL: Final = "cluster.clusterset.k8s.io"
-"""The name of a cluster (sigs.k8s.io/about-api)."""
+"""The label whose value is the name of the cluster (sigs.k8s.io/about-api)."""
 
-_WORD: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
-_MAX_PROPERTIES: Final = 32  # each node has them in the log
-_MAX_PREFERRED: Final = 16  # each pod has them in the log
+_LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
+# The log repeats the properties for every node, and the preferences for every pod.
+_MAX_PROPERTIES: Final = 32
+_MAX_PREFERRED: Final = 16
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -33,7 +34,7 @@ class _PropertySpec(Camel, frozen=True, kw_only=True):
 
 
 class ClusterProperty(Object, frozen=True, kw_only=True):
-    """One fact that a cluster states about itself."""
+    """A ClusterProperty (`about.k8s.io`), which is a named fact about the cluster."""
 
     spec: _PropertySpec = _PropertySpec()
 
@@ -48,103 +49,126 @@ PROPERTIES: Final = tuple(
     )
     for version in ("v1beta1", "v1alpha1")
 )
-"""The newest version first."""
+"""The API versions of ClusterProperty, with the newest version first."""
 
 
 def property_labels(properties: Iterable[ClusterProperty]) -> dict[str, str]:
-    """Those of a cluster's properties that a label can hold."""
-    found = {each.metadata.name: each.spec.value for each in properties}
-    fitting = (
+    """Return the cluster properties whose name and value are valid for a label."""
+    values = {item.metadata.name: item.spec.value for item in properties}
+    valid = (
         (name, value)
-        for name, value in sorted(found.items())
-        if _WORD.fullmatch(name) and _WORD.fullmatch(value)
+        for name, value in sorted(values.items())
+        if _LABEL_VALUE.fullmatch(name) and _LABEL_VALUE.fullmatch(value)
     )
-    return dict(islice(fitting, _MAX_PROPERTIES))
+    return dict(islice(valid, _MAX_PROPERTIES))
 
 
-def preferred_clusters(stated: str) -> tuple[Preference, ...]:
-    """The preferences that ``onprem,aws`` means: each cluster rather than any later one, whatever
-    the policy, as a weight of 100 counts as much as that; none for an empty text.
+def preferred_clusters(text: str) -> tuple[Preference, ...]:
+    """Convert a list of cluster names, such as `onprem,aws`, into node affinity preferences.
+
+    Each cluster is preferred over all later ones under any policy, because a weight of 100 counts
+    as much as the policy's whole score. An empty text yields no preferences.
 
     Raises:
-        BadName: one of them is no cluster's name, or there are too many.
+        BadName: A name is not a valid cluster name, or the list is too long.
     """
-    names = [cluster_name(each.strip()) for each in stated.split(",")] if stated.strip() else []
+    names = [cluster_name(part.strip()) for part in text.split(",")] if text.strip() else []
     if len(names) > _MAX_PREFERRED:
-        raise BadName(f"it names {len(names)} clusters: name {_MAX_PREFERRED} at most")
+        raise BadName(
+            f"the list has {len(names)} clusters, but at most {_MAX_PREFERRED} are allowed"
+        )
     return tuple(
         Preference(
-            weight=100 * (len(names) - place),
+            weight=100 * (len(names) - rank),
             term=Term(labels=(Requirement(key=CLUSTER_LABEL, operator="In", values=(name,)),)),
         )
-        for place, name in enumerate(names)
+        for rank, name in enumerate(names)
     )
 
 
 def requires_any(spec: Json, labels: Mapping[str, str]) -> bool:
-    """Whether a pod requires nodes to have, or to lack, some of these labels."""
-    terms = items(_required(spec), "nodeSelectorTerms")
-    keys = {str(each.get("key")) for term in terms for each in items(term, "matchExpressions")}
-    return not labels.keys().isdisjoint(keys | child(spec, "nodeSelector").keys())
+    """Return whether a pod's node selector or required affinity uses any of these label keys."""
+    terms = items(_get_required_affinity(spec), "nodeSelectorTerms")
+    keys = {
+        str(expression.get("key"))
+        for term in terms
+        for expression in items(term, "matchExpressions")
+    }
+    return not labels.keys().isdisjoint(keys | get_dict(spec, "nodeSelector").keys())
 
 
 def without_fulfilled(
     spec: Json, labels: Mapping[str, str], nodes: Iterable[Mapping[str, str]] = ()
 ) -> Json:
-    """The spec without the requirements that a cluster with these labels fulfils. ``nodes``: the
-    labels of its nodes; one that has a label of the cluster itself keeps its own value.
+    """Return the pod spec without the node requirements that the cluster's labels satisfy.
+
+    Args:
+        spec: The spec of the pod.
+        labels: The labels of the cluster.
+        nodes: The labels of each node. If a node has a label with the key of a cluster label, the
+            node's own value applies to that node.
     """
     if not requires_any(spec, labels):
         return spec
     values = {key: {value} for key, value in labels.items()}
-    for own in nodes:
-        for key in values.keys() & own.keys():
-            values[key].add(own[key])
-    made = dict(spec)
-    selector = child(spec, "nodeSelector")
-    made["nodeSelector"] = {
+    for node_labels in nodes:
+        for key in values.keys() & node_labels.keys():
+            values[key].add(node_labels[key])
+    result = dict(spec)
+    selector = get_dict(spec, "nodeSelector")
+    result["nodeSelector"] = {
         key: value for key, value in selector.items() if values.get(key) != {value}
     }
-    if required := _required(spec):
-        terms = [_left(term, values) for term in items(required, "nodeSelectorTerms")]
-        affinity = dict(child(child(spec, "affinity"), "nodeAffinity"))
-        if {} in terms:  # any node will do
+    if required := _get_required_affinity(spec):
+        terms = [_reduce_term(term, values) for term in items(required, "nodeSelectorTerms")]
+        affinity = dict(get_dict(get_dict(spec, "affinity"), "nodeAffinity"))
+        # A term without remaining requirements matches every node, but Kubernetes treats an empty
+        # term as matching none. The required affinity must therefore be removed.
+        if {} in terms:
             del affinity[_REQUIRED]
         else:
             affinity[_REQUIRED] = {
-                "nodeSelectorTerms": [each for each in terms if each is not None]
+                "nodeSelectorTerms": [remaining for remaining in terms if remaining is not None]
             }
-        made["affinity"] = {**child(spec, "affinity"), "nodeAffinity": affinity}
-    return made
+        result["affinity"] = {**get_dict(spec, "affinity"), "nodeAffinity": affinity}
+    return result
 
 
-def _required(spec: Json) -> Json:
-    return child(child(child(spec, "affinity"), "nodeAffinity"), _REQUIRED)
+def _get_required_affinity(spec: Json) -> Json:
+    return get_dict(get_dict(get_dict(spec, "affinity"), "nodeAffinity"), _REQUIRED)
 
 
-def _left(term: Json, values: Mapping[str, AbstractSet[str]]) -> Json | None:
-    """What a term requires beside labels that all nodes have; None: none has them. ``values``: what
-    nodes have, by label.
+def _reduce_term(term: Json, values: Mapping[str, AbstractSet[str]]) -> Json | None:
+    """Return a node selector term without the expressions that every node satisfies.
+
+    Args:
+        term: The node selector term.
+        values: For each cluster label, the values that it has on the cluster's nodes.
+
+    Returns:
+        The remaining term, or None if no node can satisfy the term.
     """
-    stated, fields = items(term, "matchExpressions"), items(term, "matchFields")
-    if not (stated or fields):
+    expressions, fields = items(term, "matchExpressions"), items(term, "matchFields")
+    if not (expressions or fields):
         return None
-    others = []
-    for each in stated:
-        key = str(each.get("key"))
-        found = {_requirement(each).holds({key: value}) for value in values.get(key, ())}
-        if found == {False}:
+    remaining = []
+    for expression in expressions:
+        key = str(expression.get("key"))
+        outcomes = {
+            _parse_requirement(expression).holds({key: value}) for value in values.get(key, ())
+        }
+        if outcomes == {False}:
             return None
-        if found != {True}:
-            others.append(each)
+        if outcomes != {True}:
+            remaining.append(expression)
     return {
-        **({"matchExpressions": others} if others else {}),
+        **({"matchExpressions": remaining} if remaining else {}),
         **({"matchFields": fields} if fields else {}),
     }
 
 
-def _requirement(stated: Json) -> Requirement:
-    values = cast(list[str], stated.get("values") or ())
+def _parse_requirement(expression: Json) -> Requirement:
+    values = cast(list[str], expression.get("values") or ())
     return Requirement(
-        key=str(stated["key"]), operator=str(stated.get("operator")), values=tuple(values)
+        key=str(expression["key"]), operator=str(expression.get("operator")), values=tuple(values)
     )

@@ -1,7 +1,7 @@
-"""Node constraints and scheduling gates of a pod spec.
+"""Extraction of node constraints and scheduling gates from a pod spec.
 
-Pod affinity and topology spread stay in the delegate's manifest, where the target's own scheduler
-applies them.
+Pod affinity and topology spread constraints are not extracted. They stay in the delegate's
+manifest, where the target's kube-scheduler applies them.
 """
 
 from __future__ import annotations
@@ -22,51 +22,55 @@ from mcs.kubernetes.kinds import (
 from mcs.kubernetes.pods.implied_tolerations import find_implied_tolerations
 from mcs.names import GATE
 
-MAX_PREFERRED: Final = 8 * 1024
-"""Bytes of preferences in the log; more are left to the scheduler of the cluster that is chosen."""
+MAX_PREFERENCE_BYTES: Final = 8 * 1024
+"""The size limit for a pod's preferred node affinity in the log.
+
+mcs ignores larger preferences, but kube-scheduler in the target still applies them.
+"""
 
 _encoder: Final = msgspec.json.Encoder()
 
 
-def constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) -> Constraints:
-    """Return what a node must have for this pod, and should have.
+def extract_constraints(spec: PodSpec, admitted: Sequence[TolerationSpec] = ()) -> Constraints:
+    """Return the node selector, node affinity and tolerations of a pod.
 
     Args:
         spec: The spec of the pod.
-        admitted: The tolerations that admission added in the source, if ``spec`` omits them.
+        admitted: The tolerations that admission added in the source, if `spec` omits them.
     """
-    stated, implied = spec.tolerations or (), find_implied_tolerations(spec, admitted)
-    nodes = (spec.affinity and spec.affinity.node_affinity) or NodeAffinitySpec()
-    required = nodes.required_during_scheduling_ignored_during_execution
-    preferred = nodes.preferred_during_scheduling_ignored_during_execution or ()
-    found = tuple(
-        Preference(weight=each.weight, term=term)
-        for each in preferred
-        if (term := _term(each.preference)) != Term()  # an empty one prefers no node
+    declared, implied = spec.tolerations or (), find_implied_tolerations(spec, admitted)
+    node_affinity = (spec.affinity and spec.affinity.node_affinity) or NodeAffinitySpec()
+    required = node_affinity.required_during_scheduling_ignored_during_execution
+    preferred = node_affinity.preferred_during_scheduling_ignored_during_execution or ()
+    preferences = tuple(
+        Preference(weight=preference.weight, term=term)
+        for preference in preferred
+        # An empty term matches no node.
+        if (term := _to_term(preference.preference)) != Term()
     )
     return Constraints(
         selector=dict(sorted((spec.node_selector or {}).items())),
         affinity=None
         if required is None
-        else tuple(_term(term) for term in required.node_selector_terms or ()),
-        tolerations=tuple(map(to_toleration, (*stated, *implied))),
-        preferred=found if len(_encoder.encode(found)) <= MAX_PREFERRED else (),
+        else tuple(_to_term(term) for term in required.node_selector_terms or ()),
+        tolerations=tuple(map(to_toleration, (*declared, *implied))),
+        preferred=preferences if len(_encoder.encode(preferences)) <= MAX_PREFERENCE_BYTES else (),
     )
 
 
 def gates(spec: PodSpec) -> tuple[str, ...]:
-    """The scheduling gates of others that are still closed."""
+    """Return the names of a pod's scheduling gates, except the gate of mcs."""
     return tuple(gate.name for gate in spec.scheduling_gates or () if gate.name != GATE)
 
 
-def _term(term: TermSpec) -> Term:
+def _to_term(term: TermSpec) -> Term:
     return Term(
-        labels=tuple(_requirement(item) for item in term.match_expressions or ()),
-        fields=tuple(_requirement(item) for item in term.match_fields or ()),
+        labels=tuple(_to_requirement(item) for item in term.match_expressions or ()),
+        fields=tuple(_to_requirement(item) for item in term.match_fields or ()),
     )
 
 
-def _requirement(item: RequirementSpec) -> Requirement:
+def _to_requirement(item: RequirementSpec) -> Requirement:
     return Requirement(key=item.key, operator=item.operator, values=tuple(item.values or ()))
 
 

@@ -1,13 +1,15 @@
-"""Builds the delegate: the user's pod, as it is created in the target cluster.
+"""Construction of the delegate, which is the user's pod as it is created in the target.
 
-What ties the pod to its source cluster is left out: its owner (the garbage collector would delete
-the delegate), and its priority, overhead and service-account token (the target's admission plugins
-set their own and reject others).
+Fields that tie the pod to its source cluster are removed. The garbage collector would delete a
+delegate whose owner is in another cluster. The target's admission plugins set their own priority,
+overhead and service account token, and reject other values.
 
-It keeps its labels, but for those that only controllers of its own cluster read (see
-``home_keys``). The executor replaces its controller by one of the target, so that no other adopts
-it (see ``delegate_sets``). In its own cluster a pod runs itself, unless it was admitted to run
-elsewhere only.
+The delegate keeps the pod's labels, except those that are meant only for controllers in the source
+(see `source_only_keys`). The executor replaces the pod's controller with an object in the target,
+so that no other controller adopts the delegate (see `delegate_sets`).
+
+A pod that is placed in its source cluster needs no delegate, unless the webhook admitted it as a
+remote-only proxy.
 """
 
 from __future__ import annotations
@@ -20,39 +22,42 @@ from typing import Final, NamedTuple, cast
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import LAST_APPLIED
-from mcs.kubernetes.objects.copies import encoded, with_copies
-from mcs.kubernetes.objects.results import in_foreign_cluster
+from mcs.kubernetes.objects.copies import encode_copies_annotation, with_copies
+from mcs.kubernetes.objects.results import isolate_task_result
 from mcs.kubernetes.pods import tolerations
-from mcs.kubernetes.pods.home_keys import stays_home
-from mcs.kubernetes.pods.mirror_record import delegate_record
+from mcs.kubernetes.pods.home_keys import is_source_only_key
+from mcs.kubernetes.pods.mirror_record import build_delegate_record
 from mcs.kubernetes.pods.own_fields import (
-    SPARKS_PROPERTIES,
-    name_sparks_driver,
-    read_proxys_fields,
+    SPARK_PROPERTIES_FILE,
+    rewrite_field_refs,
+    set_spark_driver_pod_name,
 )
-from mcs.kubernetes.pods.own_labels import state_label_keys
+from mcs.kubernetes.pods.own_labels import expand_match_label_keys
 from mcs.names import Keys, PodKey
 
 TOKEN_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 # a well-known path
-CONTAINERS: Final = ("containers", "initContainers", "ephemeralContainers")
+CONTAINER_FIELDS: Final = ("containers", "initContainers", "ephemeralContainers")
 
-_DROPPED: Final = (
+_DROPPED_FIELDS: Final = (
     "nodeName",
     "priority",
     "preemptionPolicy",
     "overhead",
-    "schedulingGroup",  # names an object of the source's API server; see ``pod_groups``
+    # These two fields refer to objects in the source cluster. See `pod_groups`.
+    "schedulingGroup",
     "workloadRef",
-    "schedulingGates",  # open by now, or the proxy would not have been placed
-    "ephemeralContainers",  # cannot be created with a pod
+    # A proxy is placed only after all gates of other controllers were removed.
+    "schedulingGates",
+    # A pod cannot be created with ephemeral containers.
+    "ephemeralContainers",
 )
-_TOKEN_VOLUME: Final = "kube-api-access-"  # noqa: S105 # a prefix of names
+_TOKEN_VOLUME_PREFIX: Final = "kube-api-access-"  # noqa: S105 # a prefix of names
 _MAX_HOST_NAME: Final = 63
 _HASH: Final = 10
 _DIGEST_BYTES: Final = 16
-_UNREADABLE: Final = (
+_MALFORMED_ERRORS: Final = (
     *(msgspec.DecodeError, RecursionError),
     *(AttributeError, KeyError, TypeError, ValueError),
 )
@@ -85,8 +90,8 @@ class _Metadata(msgspec.Struct, rename="camel"):
     owner_references: list[dict[str, object]] | None = None
 
 
-class _Shape(msgspec.Struct):
-    """Checks that the fields read below have the types that Kubernetes gives them."""
+class _PodSchema(msgspec.Struct):
+    """A schema to check that the fields that this module reads have their Kubernetes types."""
 
     metadata: _Metadata | None = None
     spec: _Spec | None = None
@@ -103,62 +108,77 @@ def delegate_manifest(
     attempt: int,
     name: str,
 ) -> Json:
-    """The delegate ``name`` in cluster ``target``, of proxy ``pod`` (with ``uid``) in ``source``.
+    """Build the manifest of a delegate from the user's pod.
 
-    ``manifest``: the user's pod (see ``user_pod``).
+    Args:
+        manifest: The user's pod as JSON (see `user_pod`).
+        keys: The annotation and label keys of mcs.
+        source: The name of the source cluster.
+        target: The name of the target cluster.
+        pod: The namespace and name of the proxy.
+        uid: The UID of the proxy.
+        attempt: The number of the placement attempt.
+        name: The name of the delegate.
 
     Raises:
-        BadManifest: it cannot be read.
+        BadManifest: The user's pod is malformed.
     """
     try:
-        written = msgspec.json.decode(manifest, type=Json)
-        msgspec.convert(written, _Shape)
-        metadata = child(written, "metadata")
-        labels = cast(dict[str, str], child(metadata, "labels"))
-        spec = _spec(child(written, "spec"))
-        _name_host(spec, pod.name)
+        user_pod = msgspec.json.decode(manifest, type=Json)
+        msgspec.convert(user_pod, _PodSchema)
+        metadata = get_dict(user_pod, "metadata")
+        labels = cast(dict[str, str], get_dict(metadata, "labels"))
+        spec = _remove_source_fields(get_dict(user_pod, "spec"))
+        _set_hostname(spec, pod.name)
+        # The substring checks avoid a walk through the spec, which few pods need.
         if '"labelSelector"' in manifest:
-            state_label_keys(spec, labels)
-        if SPARKS_PROPERTIES in manifest:
-            name_sparks_driver(spec, name)
-        needed = read_proxys_fields(spec, labels, keys) if '"fieldPath"' in manifest else {}
-    except _UNREADABLE as error:
+            expand_match_label_keys(spec, labels)
+        if SPARK_PROPERTIES_FILE in manifest:
+            set_spark_driver_pod_name(spec, name)
+        field_annotations = (
+            rewrite_field_refs(spec, labels, keys) if '"fieldPath"' in manifest else {}
+        )
+    except _MALFORMED_ERRORS as error:
         raise BadManifest(f"unreadable manifest: {error}") from error
-    own = _own(keys)
+    annotations = cast(dict[str, str], get_dict(metadata, "annotations"))
+    marks = _get_delegate_keys(keys)
     spec, copied = with_copies(spec, source) if target != source else (spec, ())
-    made: Json = {
+    delegate: Json = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "name": name,
             "namespace": pod.namespace,
             "labels": {
-                **{key: labels[key] for key in sorted(labels) if not stays_home(key)},
-                own.uid: uid,
-                own.attempt: str(attempt),
-                own.source: source,
+                **{key: labels[key] for key in sorted(labels) if not is_source_only_key(key)},
+                marks.uid: uid,
+                marks.attempt: str(attempt),
+                marks.source: source,
             },
             "annotations": {
-                **_annotations(cast(dict[str, str], child(metadata, "annotations")), keys),
-                own.namespace: pod.namespace,
-                own.name: pod.name,
-                **needed,
-                **({keys.copies: encoded(copied)} if copied else {}),
+                **_select_annotations(annotations, keys),
+                marks.namespace: pod.namespace,
+                marks.name: pod.name,
+                **field_annotations,
+                **({keys.copies: encode_copies_annotation(copied)} if copied else {}),
             },
-            **_owners(metadata, elsewhere=target != source),
+            **_select_owners(metadata, is_remote=target != source),
         },
         "spec": spec,
     }
-    made = made if target == source else in_foreign_cluster(made)
-    return _marked(made, "" if "status" in written else manifest_digest(manifest), keys)
+    delegate = delegate if target == source else isolate_task_result(delegate)
+    digest = "" if "status" in user_pod else manifest_digest(manifest)
+    return _add_sync_annotations(delegate, digest, keys)
 
 
-def _marked(delegate: Json, digest: str, keys: Keys) -> Json:
-    """The delegate with notes on what was copied, and on the user's pod that it equals. Without a
-    ``digest`` it does not yet, as conditions can only be set after the creation.
+def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
+    """Annotate a delegate with the record of its copied values and the digest of the user's pod.
+
+    The `digest` must be empty if the user's pod has conditions, because they can be set only after
+    the delegate is created. A delegate without the digest counts as not yet up to date.
     """
     marks = {
-        keys.mirrored: delegate_record(delegate, keys),
+        keys.mirrored: build_delegate_record(delegate, keys),
         **({keys.updated: digest} if digest else {}),
     }
     cast(Json, cast(Json, delegate["metadata"])["annotations"]).update(marks)
@@ -166,12 +186,12 @@ def _marked(delegate: Json, digest: str, keys: Keys) -> Json:
 
 
 def manifest_digest(manifest: str) -> str:
-    """The digest of a user's pod, which identifies it in the log."""
+    """Return the digest that identifies a user's pod in the log."""
     return hashlib.blake2b(manifest.encode(), digest_size=_DIGEST_BYTES).hexdigest()
 
 
-class _Own(NamedTuple):
-    """The keys of mcs on every delegate."""
+class _DelegateKeys(NamedTuple):
+    """The label and annotation keys that mcs sets on every delegate."""
 
     uid: str
     attempt: str
@@ -181,67 +201,77 @@ class _Own(NamedTuple):
 
 
 @lru_cache(maxsize=1)
-def _own(keys: Keys) -> _Own:
-    return _Own(keys.proxy_uid, keys.attempt, keys.source, keys.proxy_namespace, keys.proxy_name)
+def _get_delegate_keys(keys: Keys) -> _DelegateKeys:
+    return _DelegateKeys(
+        keys.proxy_uid, keys.attempt, keys.source, keys.proxy_namespace, keys.proxy_name
+    )
 
 
-def _annotations(annotations: dict[str, str], keys: Keys) -> dict[str, str]:
-    """The pod's annotations without what kubectl last applied and what stays at home, and of mcs
-    only the creator's.
+def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, str]:
+    """Return the annotations of the user's pod that the delegate gets.
+
+    This excludes kubectl's last-applied configuration, source-only keys, and all mcs annotations
+    except those that name the pod's creator.
     """
     return {
         key: annotations[key]
         for key in sorted(annotations)
         if (not keys.ours(key) or key in keys.creators())
         and key != LAST_APPLIED
-        and not stays_home(key)
+        and not is_source_only_key(key)
     }
 
 
-def _owners(metadata: Json, *, elsewhere: bool) -> Json:
-    """The controller in the source, of which the executor makes one in the target."""
+def _select_owners(metadata: Json, *, is_remote: bool) -> Json:
+    """Return the source's owner references, which the executor replaces with a DelegateSet."""
     owners = items(metadata, "ownerReferences")
-    return {"ownerReferences": owners} if owners and elsewhere else {}
+    return {"ownerReferences": owners} if owners and is_remote else {}
 
 
-def _name_host(spec: Json, pod: str) -> None:
-    """State the host name that a kubelet would give the proxy (GeneratePodHostNameAndDomain)."""
+def _set_hostname(spec: Json, pod_name: str) -> None:
+    """Set the host name that a kubelet would give the proxy (`GeneratePodHostNameAndDomain`)."""
     if any(spec.get(field) for field in ("hostname", "hostnameOverride", "hostNetwork")):
         return
-    name = pod[:_MAX_HOST_NAME].rstrip("-.")
+    name = pod_name[:_MAX_HOST_NAME].rstrip("-.")
     if "." not in name:
         spec["hostname"] = name
     elif not spec.get("setHostnameAsFQDN"):
-        spec["hostnameOverride"] = name  # from Kubernetes 1.35; ``hostname`` takes no dots
+        # `hostname` does not allow dots. `hostnameOverride` does, starting with Kubernetes 1.35.
+        spec["hostnameOverride"] = name
 
 
-def _spec(written: Json) -> Json:
-    spec = {key: value for key, value in written.items() if key not in _DROPPED}
-    stated = cast(list[Json], spec.get("tolerations") or [])
-    kept = [item for item in stated if not tolerations.is_default(item)]
-    if len(kept) != len(stated):
-        _set(spec, "tolerations", kept)
-    tokens = _token_volumes(written)
+def _remove_source_fields(user_spec: Json) -> Json:
+    """Return the spec without the fields, default tolerations and API token of the source."""
+    spec = {key: value for key, value in user_spec.items() if key not in _DROPPED_FIELDS}
+    declared = cast(list[Json], spec.get("tolerations") or [])
+    kept = [item for item in declared if not tolerations.is_default_toleration(item)]
+    if len(kept) != len(declared):
+        _set_or_remove(spec, "tolerations", kept)
+    tokens = _find_token_volumes(user_spec)
     if tokens:
-        volumes = cast(list[Json], written.get("volumes") or [])
-        _set(spec, "volumes", [item for item in volumes if item.get("name") not in tokens])
-        for kind in CONTAINERS:
+        volumes = cast(list[Json], user_spec.get("volumes") or [])
+        _set_or_remove(
+            spec, "volumes", [item for item in volumes if item.get("name") not in tokens]
+        )
+        for kind in CONTAINER_FIELDS:
             if kind in spec:
-                spec[kind] = [_without(container, tokens) for container in items(written, kind)]
+                spec[kind] = [
+                    _remove_mounts(container, tokens) for container in items(user_spec, kind)
+                ]
     return spec
 
 
-def _token_volumes(spec: Json) -> set[object]:
-    """Names of the volumes with the source's service-account token, as admission adds them.
+def _find_token_volumes(spec: Json) -> set[object]:
+    """Return the names of the volumes that contain the source's service account token.
 
-    A volume of another type at the same path hides the token on purpose, and stays.
+    A volume of another type at the token's path hides the token on purpose, and is not included.
     """
     volumes = items(spec, "volumes")
     if not volumes:
         return set()
     mounted = {
         mount.get("name")
-        for kind in CONTAINERS
+        for kind in CONTAINER_FIELDS
         for container in items(spec, kind)
         for mount in items(container, "volumeMounts")
         if str(mount.get("mountPath", "")).rstrip("/") == TOKEN_PATH
@@ -249,24 +279,24 @@ def _token_volumes(spec: Json) -> set[object]:
     return {
         volume.get("name")
         for volume in volumes
-        if ("projected" in volume and str(volume.get("name", "")).startswith(_TOKEN_VOLUME))
+        if ("projected" in volume and str(volume.get("name", "")).startswith(_TOKEN_VOLUME_PREFIX))
         or (("projected" in volume or "secret" in volume) and volume.get("name") in mounted)
     }
 
 
-def _without(container: Json, volumes: set[object]) -> Json:
+def _remove_mounts(container: Json, volumes: set[object]) -> Json:
     mounts = items(container, "volumeMounts")
     kept = [mount for mount in mounts if mount.get("name") not in volumes]
     if len(kept) == len(mounts):
         return container
     copy = dict(container)
-    _set(copy, "volumeMounts", kept)
+    _set_or_remove(copy, "volumeMounts", kept)
     return copy
 
 
-def _set(place: Json, key: str, items: list[Json]) -> None:
-    """Store ``items`` under ``key``; without items remove the key, as the API server does."""
-    if items:
-        place[key] = items
+def _set_or_remove(parent: Json, key: str, values: list[Json]) -> None:
+    """Store `values` under `key`, or remove the key if there are none, as the API server does."""
+    if values:
+        parent[key] = values
     else:
-        place.pop(key, None)
+        parent.pop(key, None)

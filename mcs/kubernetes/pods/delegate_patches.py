@@ -1,14 +1,14 @@
-"""Patches that make a proxy's changes to its delegate.
+"""Patches that apply the changes of a proxy to its delegate.
 
-Kubernetes allows few changes of a pod after its creation (ValidatePodUpdate in
-k8s.io/kubernetes/pkg/apis/core/validation): metadata, images, tolerations (more of them),
-``activeDeadlineSeconds``, and the status. The delegate has a record of what it got of these, as
-``last-applied-configuration`` is for kubectl: so each value is copied once, and what others in the
-target write later stays.
+Kubernetes allows few changes to an existing pod (`ValidatePodUpdate` in
+k8s.io/kubernetes/pkg/apis/core/validation): metadata, images, additional tolerations,
+`activeDeadlineSeconds` and the status. The delegate has a `MirrorRecord` of the values that it has
+received. Each value is therefore copied only once, and later changes by clients in the target are
+preserved.
 
-Spec and status are patched before metadata, and apart from it: an admission policy that refuses an
-image does not keep an annotation away. Each patch has the delegate's resourceVersion as a
-precondition, since it replaces the record.
+The spec and the status are patched first, and the metadata in a separate request. An admission
+policy that refuses a new image then does not block a new annotation. Each patch has the delegate's
+resourceVersion as a precondition, because the record is replaced as a whole.
 """
 
 from __future__ import annotations
@@ -21,87 +21,119 @@ import msgspec
 from mcs.kubernetes.json_data import Json, items
 from mcs.kubernetes.kinds import Condition, Pod, TolerationSpec
 from mcs.kubernetes.pods.mirror_record import (
-    DEADLINE,
-    IMAGE,
-    LABEL,
+    DEADLINE_KEY,
+    IMAGE_PREFIX,
+    LABEL_PREFIX,
     MirrorRecord,
-    condition_key,
-    condition_value,
-    images,
+    list_images,
+    make_condition_key,
+    make_condition_value,
 )
 from mcs.names import Keys
 
 
 def spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
-    """Strategic merge patch of the spec, towards the delegate ``wanted``; None: nothing differs."""
+    """Return a strategic merge patch that gives a delegate the spec of the manifest `wanted`.
+
+    Return None if the spec is up to date.
+    """
     copied, spec = MirrorRecord(pod.metadata.annotations, keys), cast(Json, wanted["spec"])
     patch: dict[str, object] = {}
-    for kind, name, image in images(spec):
-        if not copied.holds(IMAGE + name, image):
+    for kind, name, image in list_images(spec):
+        if not copied.was_copied(IMAGE_PREFIX + name, image):
             cast(list[Json], patch.setdefault(kind, [])).append({"name": name, "image": image})
     deadline_s = spec.get("activeDeadlineSeconds")
-    if deadline_s is not None and not copied.holds(DEADLINE, str(deadline_s)):
+    if deadline_s is not None and not copied.was_copied(DEADLINE_KEY, str(deadline_s)):
         patch["activeDeadlineSeconds"] = deadline_s
     present = pod.spec.tolerations or ()
-    stated = msgspec.convert(items(spec, "tolerations"), tuple[TolerationSpec, ...])
-    if not {*stated} <= {*present}:
-        # Of two that differ only in their time limit, the shorter one would count.
-        kinds = {_without_limit(each) for each in stated}
-        others = [each for each in present if _without_limit(each) not in kinds]
-        patch["tolerations"] = msgspec.to_builtins([*others, *stated])
-    return {**_patch(pod, {}), "spec": patch} if patch else None
+    declared = msgspec.convert(items(spec, "tolerations"), tuple[TolerationSpec, ...])
+    if not {*declared} <= {*present}:
+        # If two tolerations differ only in their time limit, the shorter limit applies. The new
+        # toleration must therefore replace the old one.
+        without_limits = {_remove_time_limit(toleration) for toleration in declared}
+        others = [
+            toleration
+            for toleration in present
+            if _remove_time_limit(toleration) not in without_limits
+        ]
+        patch["tolerations"] = msgspec.to_builtins([*others, *declared])
+    return {**_build_base_patch(pod, {}), "spec": patch} if patch else None
 
 
 def status_patch(pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str) -> Json | None:
-    """Patch of ``pods/status`` with conditions of readiness gates; None: nothing differs. ``at``:
-    the present time (RFC 3339).
+    """Return a `pods/status` patch that copies readiness gate conditions to a delegate.
+
+    Args:
+        pod: The delegate.
+        wanted: The readiness gate conditions that were set on the proxy.
+        keys: The annotation and label keys of mcs.
+        at: The current time in RFC 3339 format.
+
+    Returns:
+        The patch, or None if the conditions are up to date.
     """
     copied = MirrorRecord(pod.metadata.annotations, keys)
     conditions: list[Json] = []
     for item in wanted:
-        key, value = condition_key(item.type), condition_value(item)
-        if not copied.holds(key, value):
+        key, value = make_condition_key(item.type), make_condition_value(item)
+        if not copied.was_copied(key, value):
             copied.set(key, value)
-            shown = cast(Json, msgspec.to_builtins(item))
-            conditions.append({"reason": None, "message": None, **shown, "lastTransitionTime": at})
+            fields = cast(Json, msgspec.to_builtins(item))
+            conditions.append({"reason": None, "message": None, **fields, "lastTransitionTime": at})
     types = {item.type for item in wanted}
     for item in pod.status.conditions or ():
-        key = condition_key(item.type)
-        if item.type not in types and copied.holds(key, condition_value(item)):
+        key = make_condition_key(item.type)
+        if item.type not in types and copied.was_copied(key, make_condition_value(item)):
             copied.set(key, None)
             conditions.append({"type": item.type, "$patch": "delete"})
     if not conditions:
         return None
-    return {**_patch(pod, {keys.mirrored: copied.text}), "status": {"conditions": conditions}}
+    return {
+        **_build_base_patch(pod, {keys.mirrored: copied.text}),
+        "status": {"conditions": conditions},
+    }
 
 
 def metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> Json:
-    """Strategic merge patch of labels and annotations, among them the ``digest`` of the user's pod.
-    What others have replaced in the target is not removed.
+    """Return a strategic merge patch that gives a delegate the labels and annotations of `wanted`.
+
+    The patch also stores `digest`, the digest of the user's pod. It does not remove values that a
+    client in the target has overwritten.
     """
-    made, copied = _metadata(wanted), MirrorRecord(pod.metadata.annotations, keys)
-    annotations = _changed(pod.metadata.annotations or {}, made["annotations"], copied, "")
-    shown = pod.metadata.labels or {}
-    labels = _changed(shown, made["labels"], copied, LABEL)
-    new = MirrorRecord(made["annotations"], keys)
+    metadata, copied = _get_metadata(wanted), MirrorRecord(pod.metadata.annotations, keys)
+    annotations = _diff_values(pod.metadata.annotations or {}, metadata["annotations"], copied, "")
+    current_labels = pod.metadata.labels or {}
+    labels = _diff_values(current_labels, metadata["labels"], copied, LABEL_PREFIX)
+    record = MirrorRecord(metadata["annotations"], keys)
     for item in pod.status.conditions or ():
-        if copied.holds(condition_key(item.type), condition_value(item)):
-            new.set(condition_key(item.type), condition_value(item))
-    return _patch(pod, annotations | {keys.updated: digest, keys.mirrored: new.text}, labels)
+        if copied.was_copied(make_condition_key(item.type), make_condition_value(item)):
+            record.set(make_condition_key(item.type), make_condition_value(item))
+    return _build_base_patch(
+        pod, annotations | {keys.updated: digest, keys.mirrored: record.text}, labels
+    )
 
 
-def _changed(
-    shown: Mapping[str, str], wanted: Mapping[str, str], copied: MirrorRecord, kind: str
+def _diff_values(
+    current: Mapping[str, str], wanted: Mapping[str, str], copied: MirrorRecord, key_prefix: str
 ) -> dict[str, str | None]:
-    """The values that the delegate did not get yet, and None for those that are no longer wanted.
-    ``kind``: what their keys have in the record.
+    """Return the values that the delegate has not received yet, and None for those to remove.
+
+    `key_prefix` is the prefix that these keys have in the mirror record.
     """
-    new = {key: value for key, value in wanted.items() if not copied.holds(kind + key, value)}
-    gone = [key for key in shown if key not in wanted and copied.holds(kind + key, shown[key])]
+    new = {
+        key: value
+        for key, value in wanted.items()
+        if not copied.was_copied(key_prefix + key, value)
+    }
+    gone = [
+        key
+        for key in current
+        if key not in wanted and copied.was_copied(key_prefix + key, current[key])
+    ]
     return {**new, **dict.fromkeys(gone)}
 
 
-def _patch(
+def _build_base_patch(
     pod: Pod, annotations: dict[str, str | None], labels: dict[str, str | None] | None = None
 ) -> Json:
     metadata: Json = {
@@ -115,9 +147,9 @@ def _patch(
     return {"metadata": metadata}
 
 
-def _metadata(delegate: Json) -> dict[str, dict[str, str]]:
+def _get_metadata(delegate: Json) -> dict[str, dict[str, str]]:
     return cast(dict[str, dict[str, str]], delegate["metadata"])
 
 
-def _without_limit(toleration: TolerationSpec) -> TolerationSpec:
+def _remove_time_limit(toleration: TolerationSpec) -> TolerationSpec:
     return msgspec.structs.replace(toleration, toleration_seconds=None)

@@ -1,11 +1,12 @@
-"""DelegateSets: the controllers of delegates in a target, one for each workload of a source.
+"""DelegateSets, which own the delegates in a target. Each source workload has one DelegateSet.
 
-For a PodDisruptionBudget with a percentage or ``maxUnavailable``, Kubernetes adds up the ``scale``
-of the controllers of all pods that it selects; if one has none, it permits no eviction at all. So a
-DelegateSet has a scale: how many delegates its workload should have in this cluster.
+For a PodDisruptionBudget with a percentage or `maxUnavailable`, Kubernetes adds up the `scale` of
+the controllers of all selected pods. If any controller has no scale, Kubernetes permits no eviction
+at all. A DelegateSet therefore has a scale, which is the number of delegates that its workload
+should have in this cluster.
 
-Pods without a controller count as healthy, and are not expected. Delegates of such pods share a
-DelegateSet with zero replicas, which gives the same.
+Kubernetes counts a pod without a controller as healthy, but not as expected. The delegates of such
+pods share a DelegateSet with zero replicas, which has the same effect.
 """
 
 from __future__ import annotations
@@ -18,113 +19,128 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Camel, Kind, Metadata, Namespace, Object, OwnerReference, Pod
 from mcs.names import Keys
 
-WITHOUT_SCALE: Final = frozenset({"Job", "Workflow"})
-"""Common kinds without a scale. Budgets that select their pods fail in any cluster: so no
-DelegateSet is written for each Job.
+KINDS_WITHOUT_SCALE: Final = frozenset({"Job", "Workflow"})
+"""Common controller kinds that have no scale subresource.
+
+Budgets that need the scale of these kinds fail in any cluster, so mcs does not create a DelegateSet
+for each Job.
 """
 
 _MAX_NAME: Final = 253
-_HASH: Final = 10
+_DIGEST_LENGTH: Final = 10
 
 
 class DelegateSetSpec(Camel, frozen=True, kw_only=True):
-    """The part that changes."""
+    """The mutable part of a DelegateSet's `spec`."""
 
     replicas: int = 0
 
 
 class DelegateSet(Object, frozen=True, kw_only=True):
-    """The controller of the delegates of one workload."""
+    """The custom resource that controls the delegates of one workload in a target."""
 
     spec: DelegateSetSpec = DelegateSetSpec()
 
 
 class Workload(NamedTuple):
-    """What controls a pod in its source; both are empty if nothing does."""
+    """The kind and name of a pod's controller in the source. Both are empty for a bare pod."""
 
     kind: str = ""
     name: str = ""
 
     @property
     def scales(self) -> bool:
-        """Whether it may have a scale."""
-        return self.kind not in WITHOUT_SCALE
+        """Whether the kind of the workload may have a scale subresource."""
+        return self.kind not in KINDS_WITHOUT_SCALE
 
 
 @lru_cache(maxsize=4)
 def delegate_sets(keys: Keys) -> Kind[DelegateSet]:
-    """The kind; its API group is the domain of ``keys``."""
+    """Return the DelegateSet kind, whose API group is the domain of `keys`."""
     return Kind(DelegateSet, "DelegateSet", "delegatesets", api=f"{keys.domain}/v1")
 
 
-def controller(metadata: Metadata) -> OwnerReference | None:
-    """The controller of an object."""
+def find_controller(metadata: Metadata) -> OwnerReference | None:
+    """Return the owner reference to an object's controller, or None if it has no controller."""
     owners = metadata.owner_references or ()
-    return next((each for each in owners if each.controller), None)
+    return next((owner for owner in owners if owner.controller), None)
 
 
 def workload(metadata: Metadata) -> Workload:
-    """The workload of a pod: the Deployment of a ReplicaSet that has one.
-
-    A Deployment names its ReplicaSets after itself and the hash of their template.
-    """
-    found = controller(metadata)
-    if found is None:
+    """Return the workload of a pod, which is its controller or the Deployment of its ReplicaSet."""
+    owner = find_controller(metadata)
+    if owner is None:
         return Workload()
-    template = (metadata.labels or {}).get("pod-template-hash")
-    if found.kind == "ReplicaSet" and template and found.name.endswith(f"-{template}"):
-        return Workload("Deployment", found.name.removesuffix(f"-{template}"))
-    return Workload(found.kind, found.name)
+    template_hash = (metadata.labels or {}).get("pod-template-hash")
+    # A Deployment names each ReplicaSet after itself and the hash of the pod template.
+    if owner.kind == "ReplicaSet" and template_hash and owner.name.endswith(f"-{template_hash}"):
+        return Workload("Deployment", owner.name.removesuffix(f"-{template_hash}"))
+    return Workload(owner.kind, owner.name)
 
 
-def set_name(source: str, of: Workload) -> str:
-    """``<source>.<kind>.<name>``, or ``<source>`` for pods without a controller. A name that is too
-    long is cut, and ends in ten hex digits of its SHA-256.
+def set_name(source: str, source_workload: Workload) -> str:
+    """Return the DelegateSet name `<source>.<kind>.<name>`, or `<source>` for bare pods.
+
+    A name that is too long is truncated and ends with ten hex digits of its SHA-256.
     """
-    name = f"{source}.{of.kind.lower()}.{of.name}" if of.kind else source
+    name = (
+        f"{source}.{source_workload.kind.lower()}.{source_workload.name}"
+        if source_workload.kind
+        else source
+    )
     if len(name) <= _MAX_NAME:
         return name
-    digest = hashlib.sha256(name.encode()).hexdigest()[:_HASH]
-    return f"{name[: _MAX_NAME - _HASH - 1].rstrip('-.')}-{digest}"
+    digest = hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_LENGTH]
+    return f"{name[: _MAX_NAME - _DIGEST_LENGTH - 1].rstrip('-.')}-{digest}"
 
 
 def is_counted(name: str) -> bool:
-    """Whether the DelegateSet of this name has replicas: clusters' names have no dots."""
+    """Return whether the DelegateSet with this name belongs to a workload, and so has replicas."""
+    # The set for bare pods is named after the source, and cluster names contain no dots.
     return "." in name
 
 
 def set_of(pod: Pod, kind: Kind[DelegateSet]) -> str:
-    """The name of a delegate's DelegateSet; empty if it has none."""
-    found = controller(pod.metadata)
-    ours = found is not None and (found.kind, found.api_version) == (kind.name, kind.api)
-    return found.name if found is not None and ours else ""
+    """Return the name of a delegate's DelegateSet, or an empty string if it has none."""
+    owner = find_controller(pod.metadata)
+    is_delegate_set = owner is not None and (owner.kind, owner.api_version) == (kind.name, kind.api)
+    return owner.name if owner is not None and is_delegate_set else ""
 
 
-def manifest(kind: Kind[DelegateSet], name: str, source: str, of: Workload, replicas: int) -> Json:
-    """A new DelegateSet."""
-    shown = f"{of.kind}/{of.name}" if of.kind else ""
+def manifest(
+    kind: Kind[DelegateSet], name: str, source: str, source_workload: Workload, replicas: int
+) -> Json:
+    """Build the manifest of a new DelegateSet."""
+    description = f"{source_workload.kind}/{source_workload.name}" if source_workload.kind else ""
     return {
         "apiVersion": kind.api,
         "kind": kind.name,
         "metadata": {"name": name},
-        "spec": {"cluster": source, "workload": shown, "replicas": replicas},
+        "spec": {"cluster": source, "workload": description, "replicas": replicas},
     }
 
 
-def owners(namespace: Namespace, found: DelegateSet | None, kind: Kind[DelegateSet]) -> list[Json]:
-    """The owners of a new delegate: its DelegateSet, if it has one, and its namespace.
+def owners(
+    namespace: Namespace, delegate_set: DelegateSet | None, kind: Kind[DelegateSet]
+) -> list[Json]:
+    """Return the owner references of a new delegate: its DelegateSet, if any, and its namespace.
 
-    One of them is its controller: ReplicaSets, Jobs and StatefulSets adopt pods without one that
-    have their labels, and ``kubectl drain`` refuses to delete such pods. The namespace exists as
-    long as the pod, so the garbage collector keeps the pod, whatever happens to the DelegateSet.
+    One of the owners is the controller. ReplicaSets, Jobs and StatefulSets adopt a matching pod
+    that has no controller, and `kubectl drain` refuses to delete such a pod. The namespace exists
+    as long as the pod, so the garbage collector keeps the pod even if the DelegateSet is deleted.
     """
-    home = _reference("v1", "Namespace", namespace.metadata, is_controller=found is None)
-    if found is None:
-        return [home]
-    return [_reference(kind.api, kind.name, found.metadata, is_controller=True), home]
+    namespace_owner = _build_owner_reference(
+        "v1", "Namespace", namespace.metadata, is_controller=delegate_set is None
+    )
+    if delegate_set is None:
+        return [namespace_owner]
+    return [
+        _build_owner_reference(kind.api, kind.name, delegate_set.metadata, is_controller=True),
+        namespace_owner,
+    ]
 
 
-def _reference(api: str, kind: str, owner: Metadata, *, is_controller: bool) -> Json:
+def _build_owner_reference(api: str, kind: str, owner: Metadata, *, is_controller: bool) -> Json:
     return {
         "apiVersion": api,
         "kind": kind,

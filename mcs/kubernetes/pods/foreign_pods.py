@@ -1,9 +1,9 @@
-"""Pods of others on a virtual node, for which the agent acts as the kubelet.
+"""Kubelet behavior for foreign pods, which are pods on a virtual node that are not proxies.
 
-Kubernetes makes a pod for each node for a DaemonSet that tolerates all taints. It updates the other
-pods of the DaemonSet only while this one is available too. So the agent shows such a pod as
-running, and says in its status that nothing runs there. It rejects any other pod, as a kubelet
-rejects one that it cannot run.
+A DaemonSet that tolerates all taints gets a pod on every node, including virtual nodes. Its rolling
+update proceeds only while that pod is available. The agent therefore reports such a pod as running,
+with a status message that nothing runs on the node. The agent rejects any other foreign pod, as a
+kubelet rejects a pod that it cannot run.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from typing import Final
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Container, Pod
 from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.ownership import of_daemon_set, tolerates_as_proxy
+from mcs.kubernetes.pods.ownership import has_proxy_toleration, is_daemon_set_pod
 from mcs.kubernetes.status.reachability import is_ready
-from mcs.kubernetes.status.status_patch import condition_changes, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
 from mcs.names import SCHEDULER_NAME
 
-REJECTED: Final = "VirtualNode"
+VIRTUAL_NODE_REASON: Final = "VirtualNode"
 _CONDITIONS: Final = (
     "PodReadyToStartContainers",
     "Initialized",
@@ -30,31 +30,45 @@ _CONDITIONS: Final = (
 
 
 class Step(Enum):
-    """What a kubelet would do next with a pod."""
+    """The next action that the agent takes for a foreign pod.
+
+    Attributes:
+        BIND: Bind the pod to its virtual node.
+        WRITE_STATUS: Write the status from `build_foreign_status_patch`.
+        REMOVE: Finish the deletion of the pod, as a kubelet does once the containers have stopped.
+    """
 
     BIND = "bind"
-    SHOW = "show"  # its status, see ``shown``
-    REMOVE = "remove"  # its containers have ended, so delete the object
+    SHOW = "show"
+    REMOVE = "remove"
 
 
 def next_step(pod: Pod) -> Step | None:
-    """The next step for a pod of others on a virtual node; None: there is nothing to do."""
+    """Return the next action for a foreign pod on a virtual node, or None if there is none."""
     if pod.metadata.deletion_timestamp:
-        # Without a grace period, only finalizers keep the object.
+        # If the grace period is already zero, only finalizers keep the pod, and another delete
+        # request would have no effect.
         return Step.REMOVE if pod.metadata.deletion_grace_period_seconds else None
     if not pod.spec.node_name:
         waits = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
-        # With the toleration of proxies, the Binding would make the pod a proxy without admission.
-        return None if waits or tolerates_as_proxy(pod) else Step.BIND
-    return None if phase_of(pod).ended or (is_ready(pod) and of_daemon_set(pod)) else Step.SHOW
+        # If the pod has the toleration of proxies, a Binding would turn it into a proxy that
+        # bypassed admission.
+        return None if waits or has_proxy_toleration(pod) else Step.BIND
+    return None if phase_of(pod).ended or (is_ready(pod) and is_daemon_set_pod(pod)) else Step.SHOW
 
 
 def shown(pod: Pod, *, at: str) -> Json | None:
-    """The status patch for ``Step.SHOW``. ``at``: the present time."""
+    """Return the status patch that marks a DaemonSet pod as running and any other pod as failed.
+
+    `at` is the current time in RFC 3339 format.
+    """
     node = pod.spec.node_name
-    if not of_daemon_set(pod):
-        message = f"Pod was rejected: node {node} stands for another cluster: only mcs uses it"
-        changes: Json = {"phase": "Failed", "reason": REJECTED, "message": message}
+    if not is_daemon_set_pod(pod):
+        message = (
+            f"Pod was rejected: node {node} stands for another cluster, and runs only pods that "
+            "mcs has placed"
+        )
+        changes: Json = {"phase": "Failed", "reason": VIRTUAL_NODE_REASON, "message": message}
         return patch_of(pod, changes=changes)
     since = pod.status.start_time or at
     wanted = [Condition(type=type, status="True") for type in _CONDITIONS]
@@ -64,15 +78,19 @@ def shown(pod: Pod, *, at: str) -> Json | None:
             "phase": "Running",
             "message": f"nothing runs here: node {node} stands for another cluster",
             "startTime": since,
-            "conditions": condition_changes(pod, wanted, at=at),
-            "containerStatuses": _running(pod.spec.containers, since),
-            "initContainerStatuses": _running(pod.spec.init_containers or (), since, init=True),
+            "conditions": diff_conditions(pod, wanted, at=at),
+            "containerStatuses": _build_started_statuses(pod.spec.containers, since),
+            "initContainerStatuses": _build_started_statuses(
+                pod.spec.init_containers or (), since, init=True
+            ),
         },
     )
 
 
-def _running(containers: Sequence[Container], since: str, *, init: bool = False) -> list[Json]:
-    """Statuses as after a successful start; ordinary init containers have ended."""
+def _build_started_statuses(
+    containers: Sequence[Container], since: str, *, init: bool = False
+) -> list[Json]:
+    """Build container statuses for a successful start, with regular init containers completed."""
     ended = {"exitCode": 0, "reason": "Completed", "startedAt": since, "finishedAt": since}
     statuses: list[Json] = []
     for container in containers:

@@ -1,11 +1,13 @@
-"""Opens the scheduling gate of an elected pod, once its cluster is chosen.
+"""Patches that remove the scheduling gate of an elected pod once its cluster is chosen.
 
-In its own cluster the pod then is an ordinary one: the cluster's scheduler finds it a node. To run
-elsewhere it becomes a proxy that only a virtual node takes: kube-scheduler sees it for some
-milliseconds until it is bound, and finds no node for it. Of existing tolerations the API server
-lets only the limits change (``validateOnlyAddedTolerations`` in pkg/apis/core/validation).
+A pod that is placed in its source cluster becomes an ordinary pod, which kube-scheduler binds to a
+node. A pod that is placed in another cluster becomes a proxy that fits only on a virtual node.
+kube-scheduler sees that proxy for a few milliseconds until the agent binds it, and finds no node
+for it.
 
-Each patch is a strategic merge with the pod's uid as a precondition, and may be sent again.
+The API server lets a patch add tolerations and change their time limits, but not remove them
+(`validateOnlyAddedTolerations` in pkg/apis/core/validation). Each patch is a strategic merge patch
+with the pod's UID as a precondition, and is safe to repeat.
 """
 
 from __future__ import annotations
@@ -17,51 +19,60 @@ import msgspec
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.proxy import limited, tolerant
-from mcs.kubernetes.pods.tolerations import is_proxys
+from mcs.kubernetes.pods.proxy import add_proxy_tolerations, restore_toleration_limits
+from mcs.kubernetes.pods.tolerations import contains_proxy_toleration
 from mcs.names import GATE, PROVIDER, VIRTUAL_NODE_TAINT, Keys, PlacementId
 
-_OPEN: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
+_REMOVE_GATE: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GATE}]}
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
 def run_here(
     pod: Pod, placement: PlacementId, keys: Keys, tolerations: Sequence[Json] = ()
 ) -> Json:
-    """Return the patch that lets a pod run in its own cluster, and adds ``tolerations`` to it."""
+    """Return the patch that lets a gated pod run in its source cluster with extra `tolerations`."""
     metadata: Json = {
         "uid": pod.metadata.uid,
         "annotations": {keys.placement: placement, keys.delegate_name: pod.metadata.name},
         "$deleteFromPrimitiveList/finalizers": [keys.finalizer],
     }
     if not tolerations:
-        return {"metadata": metadata, "spec": _OPEN}
+        return {"metadata": metadata, "spec": _REMOVE_GATE}
     # The patch replaces the whole list, so it must conflict if the pod has changed.
     metadata["resourceVersion"] = pod.metadata.resource_version
-    return {"metadata": metadata, "spec": {**_OPEN, "tolerations": [*_stated(pod), *tolerations]}}
+    return {
+        "metadata": metadata,
+        "spec": {**_REMOVE_GATE, "tolerations": [*_get_tolerations(pod), *tolerations]},
+    }
 
 
 def run_elsewhere(pod: Pod, keys: Keys) -> Json:
-    """The patch that leaves a pod to virtual nodes."""
-    patch = _tolerant(pod, keys)
+    """Return the patch that removes a pod's gate and restricts the pod to virtual nodes."""
+    patch = _build_tolerations_patch(pod, keys)
     selector = {VIRTUAL_NODE_TAINT: PROVIDER}
-    return {**patch, "spec": {**cast(Json, patch["spec"]), **_OPEN, "nodeSelector": selector}}
+    return {
+        **patch,
+        "spec": {**cast(Json, patch["spec"]), **_REMOVE_GATE, "nodeSelector": selector},
+    }
 
 
 def leave(pod: Pod, keys: Keys) -> Json:
-    """The patch that prepares a pod whose gate is open for a virtual node. It holds until then that
-    any node here may take it.
+    """Return the patch that prepares an ungated local pod for binding to a virtual node.
+
+    Until the agent binds the pod, kube-scheduler can still bind it to a real node.
     """
-    patch = _tolerant(pod, keys)
+    patch = _build_tolerations_patch(pod, keys)
     return {**patch, "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.finalizer]}}
 
 
 def stay(pod: Pod, keys: Keys) -> Json | None:
-    """The patch for a pod that did not leave, as it has got a node here or is being deleted; None:
-    it needs none.
+    """Return the patch that undoes `build_relocation_patch` for a pod that can no longer move.
+
+    A pod cannot move once it has a local node or is being deleted. Return None if the pod can still
+    move, or if there is nothing to undo.
     """
-    settled = pod.spec.node_name or pod.metadata.deletion_timestamp
-    if not settled or keys.finalizer not in (pod.metadata.finalizers or ()):
+    cannot_move = pod.spec.node_name or pod.metadata.deletion_timestamp
+    if not cannot_move or keys.finalizer not in (pod.metadata.finalizers or ()):
         return None
     metadata: Json = {
         "uid": pod.metadata.uid,
@@ -69,19 +80,23 @@ def stay(pod: Pod, keys: Keys) -> Json | None:
         "$deleteFromPrimitiveList/finalizers": [keys.finalizer],
     }
     aside = (pod.metadata.annotations or {}).get(keys.set_aside, "")
-    return {"metadata": metadata, "spec": {"tolerations": limited(_stated(pod), aside)}}
+    return {
+        "metadata": metadata,
+        "spec": {"tolerations": restore_toleration_limits(_get_tolerations(pod), aside)},
+    }
 
 
-def _tolerant(pod: Pod, keys: Keys) -> Json:
-    stated = _stated(pod)
+def _build_tolerations_patch(pod: Pod, keys: Keys) -> Json:
+    """Return the patch that gives an existing pod the tolerations of a proxy."""
+    current = _get_tolerations(pod)
     metadata: Json = {"uid": pod.metadata.uid}
-    if is_proxys(stated):
-        return {"metadata": metadata, "spec": {}}  # it has them already
-    tolerations, aside = tolerant(stated)
+    if contains_proxy_toleration(current):
+        return {"metadata": metadata, "spec": {}}
+    tolerations, aside = add_proxy_tolerations(current)
     if aside:
         metadata["annotations"] = {keys.set_aside: _encoder.encode(aside).decode()}
     return {"metadata": metadata, "spec": {"tolerations": tolerations}}
 
 
-def _stated(pod: Pod) -> list[Json]:
+def _get_tolerations(pod: Pod) -> list[Json]:
     return cast(list[Json], msgspec.to_builtins(pod.spec.tolerations or ()))

@@ -1,13 +1,13 @@
-"""Which labels and annotations concern only the controllers of a pod's own cluster.
+"""Labels and annotations that are meant only for controllers in a pod's source cluster.
 
-They name queues, groups and workloads there. In another cluster Kueue would hold the pod a second
-time, for good; Volcano and YuniKorn refuse it without that PodGroup, or with a user whom mcs may
-not name. So delegate and proxy do not get each other's, and each cluster's queues count its own
-pod.
+Most of these keys name queues, groups and workloads in the source. In another cluster, Kueue would
+gate the pod a second time and never admit it. Volcano and YuniKorn would refuse the pod, because
+its PodGroup is missing or because mcs may not act as its user. These keys are therefore not copied
+between a proxy and its delegate, and the queues of each cluster count only the pod in that cluster.
 
-Likewise, an Airflow in the target would take the worker or task of another one with the same names
-for its own: it attaches to its pod, and reports its end. Operators built with kopf, such as Dask's,
-note in annotations which state of the object they have handled.
+Similarly, an Airflow in the target would mistake a delegate for its own worker or task with the
+same name, attach to the pod and report its result. Operators built with kopf, such as Dask's,
+record in annotations which state of an object they have handled.
 
 Sources: pkg/controller/constants of Kueue; pkg/apis/scheduling/v1beta1/labels.go in
 volcano.sh/apis; pkg/common/constants of yunikorn-k8shim; pkg/coscheduling in scheduler-plugins;
@@ -25,13 +25,14 @@ _PREFIXES: Final = (
     "kueue.x-k8s.io/",
     "yunikorn.apache.org/",
     "scheduling.volcano.sh/",
-    "scheduling.k8s.io/group-name",  # Volcano's, too
+    # Volcano uses this key, despite its domain.
+    "scheduling.k8s.io/group-name",
     POD_GROUP_LABEL,
     *("airflow-worker", "kubernetes_executor", "kubernetes_pod_operator"),
     "kopf.zalando.org/",
 )
 
 
-def stays_home(key: str) -> bool:
-    """Whether this label or annotation is only for controllers of the pod's own cluster."""
+def is_source_only_key(key: str) -> bool:
+    """Return whether a label or annotation is meant only for controllers in the source cluster."""
     return key.startswith(_PREFIXES)

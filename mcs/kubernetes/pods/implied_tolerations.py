@@ -1,13 +1,13 @@
-"""Tolerations that a pod has although its user did not state them.
+"""Tolerations that a pod has although its user did not declare them.
 
 There are two kinds:
 
-- A pod that requests an extended resource, such as ``nvidia.com/gpu``, tolerates the NoSchedule
-  taint with that key. The ExtendedResourceToleration plugin does this on GKE, EKS and AKS.
+- A pod that requests an extended resource, such as `nvidia.com/gpu`, tolerates the NoSchedule taint
+  with that key. The ExtendedResourceToleration plugin does this on GKE, EKS and AKS.
 - Admission in the source may have added others: a RuntimeClass, PodTolerationRestriction or a
   mutating webhook.
 
-The scheduler counts on both kinds in every cluster. The executor therefore adds them to the pod in
+The scheduler relies on both kinds in every cluster. The executor therefore adds them to the pod in
 a cluster that has a matching taint.
 """
 
@@ -23,7 +23,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod, PodSpec, TolerationSpec
 
 ADMITTED_TOLERATIONS: Final = "admittedTolerations"
-"""The JSON key of ``SentPod.admitted_tolerations``."""
+"""The JSON key of `SentPod.admitted_tolerations`."""
 
 
 class SentPod(Pod, frozen=True, kw_only=True):
@@ -58,7 +58,7 @@ def is_portable(toleration: Json) -> bool:
 def find_implied_tolerations(
     spec: PodSpec, admitted: Sequence[TolerationSpec] = ()
 ) -> list[TolerationSpec]:
-    """Return the implied tolerations that ``spec`` does not list.
+    """Return the implied tolerations that `spec` does not list.
 
     Args:
         spec: The spec of a pod, with its requests defaulted from its limits.
@@ -78,5 +78,9 @@ def find_implied_tolerations(
         TolerationSpec(key=name, operator="Exists", effect="NoSchedule")
         for name in sorted(resources)
     ]
-    stated = set(spec.tolerations or ())
-    return [each for each in dict.fromkeys((*admitted, *for_resources)) if each not in stated]
+    declared = set(spec.tolerations or ())
+    return [
+        toleration
+        for toleration in dict.fromkeys((*admitted, *for_resources))
+        if toleration not in declared
+    ]

@@ -1,9 +1,11 @@
-"""Records on a pod which values mcs copied there from its proxy or delegate.
+"""A record, stored on a pod, of the values that mcs copied there from its proxy or delegate.
 
-Both show each other's annotations and conditions of readiness gates. The record tells a copied
-value from one that another client set, so none is sent back, and none is written a second time over
-a later change. It is an annotation with short digests of each key and value, and serves as
-``last-applied-configuration`` does for kubectl.
+A proxy and its delegate mirror each other's annotations and readiness gate conditions. The record
+distinguishes a copied value from a value that another client set. As a result, no value is copied
+back, and no value is copied a second time over a later change.
+
+The record is an annotation with a short digest of each key and value. It serves the same purpose as
+kubectl's `last-applied-configuration`.
 """
 
 from __future__ import annotations
@@ -18,98 +20,108 @@ from mcs.kubernetes.json_data import Json, items
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.names import Keys
 
-LABEL: Final = "label "  # no annotation has a key with a space
-IMAGE: Final = "image "
-DEADLINE: Final = "spec deadline"
-_CONDITION: Final = "condition "
-_BYTES: Final = 4  # of each digest
-_WIDTH: Final = 2 * _BYTES
-RECORD_BYTES: Final = 2 * _WIDTH + 1  # of each copied value in the annotation
+# These keys contain a space, so they cannot collide with an annotation key. Their digests are
+# stored on existing pods, so their spelling must not change.
+LABEL_PREFIX: Final = "label "
+IMAGE_PREFIX: Final = "image "
+DEADLINE_KEY: Final = "spec deadline"
+_CONDITION_PREFIX: Final = "condition "
+_DIGEST_BYTES: Final = 4
+_DIGEST_WIDTH: Final = 2 * _DIGEST_BYTES
+RECORD_ENTRY_BYTES: Final = 2 * _DIGEST_WIDTH + 1
+"""The number of bytes that each copied value adds to the record's annotation."""
 
 
 class MirrorRecord:
-    """The copied values of one pod. ``set`` changes the record; ``text`` is the new annotation."""
+    """The digests of the values that mcs has copied to one pod.
+
+    Changes affect only this object. The caller stores `text` in the pod's annotation.
+    """
 
     def __init__(self, annotations: Mapping[str, str] | None, keys: Keys) -> None:
         text = (annotations or {}).get(keys.mirrored, "")
-        self._values = {word[:_WIDTH]: word[_WIDTH:] for word in text.split()}
+        self._values = {word[:_DIGEST_WIDTH]: word[_DIGEST_WIDTH:] for word in text.split()}
 
     @property
     def text(self) -> str:
-        """The annotation's value."""
+        """The record, encoded as the value of its annotation."""
         return " ".join(key + value for key, value in sorted(self._values.items()))
 
-    def holds(self, key: str, value: str) -> bool:
-        """Whether this value was the last one copied to this annotation."""
-        return bool(self._values) and self._values.get(_digest(key)) == _digest(value)
+    def was_copied(self, key: str, value: str) -> bool:
+        """Return whether `value` is the last value that was copied for `key`."""
+        return bool(self._values) and self._values.get(_compute_digest(key)) == _compute_digest(
+            value
+        )
 
     def set(self, key: str, value: str | None) -> None:
-        """Record a copied annotation; None: its removal."""
+        """Record that `value` was copied for `key`, or forget the key if `value` is None."""
         if value is None:
-            self._values.pop(_digest(key), None)
+            self._values.pop(_compute_digest(key), None)
         else:
-            self._values[_digest(key)] = _digest(value)
+            self._values[_compute_digest(key)] = _compute_digest(value)
 
-    def keep(self, keys: Iterable[str]) -> None:
-        """Drop the records of all other annotations."""
-        kept = {_digest(key) for key in keys} if self._values else set()
+    def retain(self, keys: Iterable[str]) -> None:
+        """Forget all keys except the given ones."""
+        kept = {_compute_digest(key) for key in keys} if self._values else set()
         self._values = {key: self._values[key] for key in self._values if key in kept}
 
 
-def delegate_record(delegate: Json, keys: Keys) -> str:
-    """The record of all that is copied into a new delegate and may change."""
+def build_delegate_record(delegate: Json, keys: Keys) -> str:
+    """Return the encoded record of all mutable values in the manifest of a new delegate."""
     record, spec = MirrorRecord({}, keys), cast(Json, delegate["spec"])
     metadata = cast(dict[str, dict[str, str]], delegate["metadata"])
     for key, value in metadata["annotations"].items():
         record.set(key, value)
     for key, value in metadata["labels"].items():
-        record.set(LABEL + key, value)
-    for _, name, image in images(spec):
-        record.set(IMAGE + name, image)
-    record.set(DEADLINE, str(spec.get("activeDeadlineSeconds")))
+        record.set(LABEL_PREFIX + key, value)
+    for _, name, image in list_images(spec):
+        record.set(IMAGE_PREFIX + name, image)
+    record.set(DEADLINE_KEY, str(spec.get("activeDeadlineSeconds")))
     return record.text
 
 
-def images(spec: Json) -> Iterator[tuple[str, str, str]]:
-    """Kind, name and image of each container of a pod spec."""
+def list_images(spec: Json) -> Iterator[tuple[str, str, str]]:
+    """Yield the spec field, the name and the image of each container and init container."""
     for kind in ("containers", "initContainers"):
         for container in items(spec, kind):
             yield kind, str(container.get("name")), str(container.get("image") or "")
 
 
-def condition_key(type: str) -> str:
-    """What a condition is recorded as."""
-    return _CONDITION + type
+def make_condition_key(type: str) -> str:
+    """Return the key under which a condition is stored in a mirror record."""
+    return _CONDITION_PREFIX + type
 
 
-def condition_value(condition: Condition) -> str:
-    """What is compared of a condition."""
+def make_condition_value(condition: Condition) -> str:
+    """Return the status, reason and message of a condition as one value for a mirror record."""
     return "\n".join((condition.status, condition.reason or "", condition.message or ""))
 
 
-def without_mirrored(pod: Pod, keys: Keys) -> Pod:
-    """The pod without the conditions that were copied there."""
+def remove_mirrored_conditions(pod: Pod, keys: Keys) -> Pod:
+    """Return the pod without the conditions that mcs copied to it."""
     if keys.mirrored not in (pod.metadata.annotations or {}):
         return pod
     record = MirrorRecord(pod.metadata.annotations, keys)
     own = tuple(
         item
         for item in pod.status.conditions or ()
-        if not record.holds(condition_key(item.type), condition_value(item))
+        if not record.was_copied(make_condition_key(item.type), make_condition_value(item))
     )
     return replace(pod, status=replace(pod.status, conditions=own))
 
 
-def own_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
-    """The pod's annotations that others set, sorted: neither copied there nor mcs's own."""
+def get_unmirrored_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
+    """Return a pod's annotations, sorted, without copied ones and those that belong to mcs."""
     annotations = pod.metadata.annotations or {}
     record = MirrorRecord(annotations, keys)
     return {
         key: annotations[key]
         for key in sorted(annotations)
-        if not keys.ours(key) and not record.holds(key, annotations[key])
+        if not keys.ours(key) and not record.was_copied(key, annotations[key])
     }
 
 
-def _digest(text: str) -> str:
-    return hashlib.blake2b(text.encode(errors="surrogatepass"), digest_size=_BYTES).hexdigest()
+def _compute_digest(text: str) -> str:
+    return hashlib.blake2b(
+        text.encode(errors="surrogatepass"), digest_size=_DIGEST_BYTES
+    ).hexdigest()

@@ -1,7 +1,7 @@
-"""Decodes pods, and keeps the JSON of those that delegates may be made from: of proxies, and of
-pods that wait for a node in their own cluster, as they may leave it.
+"""Pod decoding that keeps the raw JSON of the pods for which a delegate may be created.
 
-Of the thousands of other pods only the few fields of ``Pod`` are kept.
+These are proxies, and local pods that are still waiting for a node and may move to another cluster.
+For the thousands of other pods, only the few fields of `Pod` are kept in memory.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class _Metadata(Camel, frozen=True, kw_only=True):
     managed_fields: Raw = NOTHING
 
 
-class _Whole(Camel, frozen=True, kw_only=True):
+class _RawPod(Camel, frozen=True, kw_only=True):
     metadata: _Metadata = _Metadata()
     spec: Raw = NOTHING
 
@@ -27,24 +27,28 @@ class _Whole(Camel, frozen=True, kw_only=True):
 P = TypeVar("P", bound=Pod)
 
 _pods: Final = msgspec.json.Decoder(Pod)
-_wholes: Final = msgspec.json.Decoder(_Whole)
+_raw_pods: Final = msgspec.json.Decoder(_RawPod)
 
 
 def decoded(data: bytes | Raw) -> Pod:
-    """A pod from its JSON. Raises ``msgspec.DecodeError``."""
+    """Decode a pod from JSON, and attach its `Origin` if a delegate may be created for it.
+
+    Raises:
+        msgspec.DecodeError: The data is not a valid pod.
+    """
     return with_origin(_pods.decode(data), data)
 
 
 def needs_origin(pod: Pod) -> bool:
-    """Whether delegates may be made from this pod."""
-    notes = () if pod.spec.node_name else pod.metadata.annotations or ()
-    return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in notes)
+    """Return whether a delegate may be created for this pod, which requires its raw JSON."""
+    annotations = () if pod.spec.node_name else pod.metadata.annotations or ()
+    return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
 
 
 def with_origin(pod: P, data: bytes | Raw) -> P:
-    """The pod that was decoded from ``data``, with its origin if it needs one."""
+    """Return the pod with its `Origin` taken from the JSON `data`, if the pod needs one."""
     if not needs_origin(pod):
         return pod
-    whole = _wholes.decode(data)
-    origin = Origin(spec=whole.spec.copy(), managed_fields=whole.metadata.managed_fields.copy())
+    raw = _raw_pods.decode(data)
+    origin = Origin(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())
     return msgspec.structs.replace(pod, origin=origin)

@@ -1,9 +1,12 @@
-"""Rewrites what a pod reads of its own metadata, so that its delegate reads the proxy's.
+"""Rewriting of downward API references, so that a delegate reads the metadata of its proxy.
 
-A delegate has a name and a uid of its own. The proxy's are in an annotation and in a label, which
-``fieldRef`` can read as well, in variables and in downward API volumes. Programs that look for
-their own pod need the delegate's name: known ones get it, others by an annotation that no delegate
-has.
+A delegate has its own name and UID. The proxy's name is in an annotation of the delegate, and the
+proxy's UID is in a label. A `fieldRef` can read both, in environment variables and in downward API
+volumes.
+
+A program that looks up its own pod needs the delegate's name instead. Known programs get that name
+automatically. Other programs can request it with a `fieldRef` to the annotation
+`Keys.delegate_name`, which is rewritten to `metadata.name`.
 """
 
 from __future__ import annotations
@@ -14,24 +17,31 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.names import Keys
 
-LOOKED_UP: Final = frozenset({"ACTIONS_RUNNER_POD_NAME"})
-"""Variables with a pod's name by which a known program looks up its own pod: GitHub's runners."""
+SELF_LOOKUP_VARIABLES: Final = frozenset({"ACTIONS_RUNNER_POD_NAME"})
+"""Environment variables with which known programs (GitHub runners) look up their own pod."""
 
-SPARKS_PROPERTIES: Final = "/opt/spark/conf/spark.properties"
-"""The file that ``spark-submit`` gives to each driver."""
+SPARK_PROPERTIES_FILE: Final = "/opt/spark/conf/spark.properties"
+"""The properties file that `spark-submit` passes to every driver."""
 
-_PROPERTIES: Final = ("--properties-file", SPARKS_PROPERTIES)
+_PROPERTIES: Final = ("--properties-file", SPARK_PROPERTIES_FILE)
 _CONTAINERS: Final = ("containers", "initContainers")
 _LABEL: Final = "metadata.labels['"
 _ALL_LABELS: Final = "metadata.labels"
 
 
-def read_proxys_fields(spec: Json, labels: Mapping[str, str], keys: Keys) -> dict[str, str]:
-    """Change field paths in ``spec``, by the proxy's ``labels``; returns annotations that these
-    need.
+def rewrite_field_refs(spec: Json, labels: Mapping[str, str], keys: Keys) -> dict[str, str]:
+    """Rewrite the `fieldRef` paths of a delegate's spec in place to read the proxy's values.
+
+    Args:
+        spec: The spec of the delegate.
+        labels: The labels of the proxy.
+        keys: The annotation and label keys of mcs.
+
+    Returns:
+        Additional annotations that the delegate needs for the new paths.
     """
     paths = {
         "metadata.name": f"metadata.annotations['{keys.proxy_name}']",
@@ -39,54 +49,59 @@ def read_proxys_fields(spec: Json, labels: Mapping[str, str], keys: Keys) -> dic
         "metadata.uid": f"metadata.labels['{keys.proxy_uid}']",
         _ALL_LABELS: f"metadata.annotations['{keys.proxy_labels}']",
     }
-    needed: dict[str, str] = {}
-    for reference in _references(spec):
+    annotations: dict[str, str] = {}
+    for reference in _find_field_refs(spec):
         path = reference.get("fieldPath")
         if path == _ALL_LABELS:
-            needed[keys.proxy_labels] = _file(labels)
+            annotations[keys.proxy_labels] = _format_labels_file(labels)
         if isinstance(path, str) and path in paths:
             reference["fieldPath"] = paths[path]
-    return needed
+    return annotations
 
 
-def name_sparks_driver(spec: Json, name: str) -> None:
-    """Give Spark's driver the ``name`` of its delegate, by which it looks up its own pod.
+def set_spark_driver_pod_name(spec: Json, name: str) -> None:
+    """Pass the delegate's name to a Spark driver, which uses it to look up its own pod.
 
-    ``spark-submit`` writes the proxy's into the driver's properties, which arguments override.
+    `spark-submit` writes the proxy's name into the driver's properties file. A command-line
+    argument overrides that file.
     """
     for container in items(spec, "containers"):
         arguments = cast(list[str], container.get("args") or [])
         pairs = list(pairwise(arguments))
         if _PROPERTIES in pairs:
-            place = pairs.index(_PROPERTIES)
-            arguments[place:place] = ["--conf", f"spark.kubernetes.driver.pod.name={name}"]
+            index = pairs.index(_PROPERTIES)
+            arguments[index:index] = ["--conf", f"spark.kubernetes.driver.pod.name={name}"]
 
 
-def _references(spec: Json) -> Iterator[Json]:
-    """Every ``fieldRef``."""
-    places = [
-        child(variable, "valueFrom")
+def _find_field_refs(spec: Json) -> Iterator[Json]:
+    """Return the `fieldRef` objects to rewrite in environment variables and volumes."""
+    parents = [
+        get_dict(variable, "valueFrom")
         for kind in _CONTAINERS
         for container in items(spec, kind)
         for variable in items(container, "env")
-        if not _looks_up(variable)
+        if not _needs_delegate_name(variable)
     ]
     for volume in items(spec, "volumes"):
-        sources = [volume, *items(child(volume, "projected"), "sources")]
+        sources = [volume, *items(get_dict(volume, "projected"), "sources")]
         for source in sources:
-            places += items(child(source, "downwardAPI"), "items")
-    return (child(place, "fieldRef") for place in places if "fieldRef" in place)
+            parents += items(get_dict(source, "downwardAPI"), "items")
+    return (get_dict(parent, "fieldRef") for parent in parents if "fieldRef" in parent)
 
 
-def _looks_up(variable: Json) -> bool:
-    """Whether a program needs the delegate's name here, and so gets it."""
-    reference = child(child(variable, "valueFrom"), "fieldRef")
-    return variable.get("name") in LOOKED_UP and reference.get("fieldPath") == "metadata.name"
+def _needs_delegate_name(variable: Json) -> bool:
+    """Return whether a program uses this environment variable to look up its own pod."""
+    reference = get_dict(get_dict(variable, "valueFrom"), "fieldRef")
+    return (
+        variable.get("name") in SELF_LOOKUP_VARIABLES
+        and reference.get("fieldPath") == "metadata.name"
+    )
 
 
-def _file(labels: Mapping[str, str]) -> str:
-    """The file with all labels, as a kubelet writes it (FormatMap in pkg/fieldpath)."""
+def _format_labels_file(labels: Mapping[str, str]) -> str:
+    """Format labels as a kubelet does in a downward API file (`FormatMap` in pkg/fieldpath)."""
     return "\n".join(f"{key}={_encode(labels[key]).decode()}" for key in sorted(labels))
 
 
-_encode: Final = msgspec.json.Encoder().encode  # the characters of a label's value need no escapes
+# JSON quotes a label value as the kubelet does, because label values need no escaping.
+_encode: Final = msgspec.json.Encoder().encode

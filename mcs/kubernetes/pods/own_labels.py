@@ -1,46 +1,47 @@
-"""States which labels a pod's scheduling rules are about, where a rule names their keys only."""
+"""Expansion of `matchLabelKeys` in pod affinity and topology spread constraints."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 _KEYS: Final = (("matchLabelKeys", "In"), ("mismatchLabelKeys", "NotIn"))
 
 
-def state_label_keys(spec: Json, labels: Mapping[str, str]) -> None:
-    """Replace ``matchLabelKeys`` by what they stand for.
+def expand_match_label_keys(spec: Json, labels: Mapping[str, str]) -> None:
+    """Replace `matchLabelKeys` and `mismatchLabelKeys` in place with selector expressions.
 
-    An API server adds that to the selector, and refuses a second time a pod that has both.
+    The source's API server may already have added these expressions to the selector. The target's
+    API server would refuse a pod that has both the keys and the expressions.
     """
-    for rule in _rules(spec):
+    for rule in _list_selector_rules(spec):
         selector = rule.get("labelSelector")
         if not isinstance(selector, dict):
             continue
-        stated = list(items(selector, "matchExpressions"))
-        single = {
+        expressions = list(items(selector, "matchExpressions"))
+        existing = {
             (item.get("key"), item.get("operator"), *cast(Sequence[str], item.get("values") or ()))
-            for item in stated
+            for item in expressions
         }
         for field, operator in _KEYS:
-            stated += [
+            expressions += [
                 {"key": key, "operator": operator, "values": [labels[key]]}
                 for key in cast(Sequence[str], rule.pop(field, None) or ())
-                if key in labels and (key, operator, labels[key]) not in single
+                if key in labels and (key, operator, labels[key]) not in existing
             ]
-        if stated:
-            selector["matchExpressions"] = stated
+        if expressions:
+            selector["matchExpressions"] = expressions
 
 
-def _rules(spec: Json) -> list[Json]:
-    """Every rule with a label selector."""
-    found = list(items(spec, "topologySpreadConstraints"))
+def _list_selector_rules(spec: Json) -> list[Json]:
+    """Return all topology spread constraints and pod affinity terms of a pod spec."""
+    result = list(items(spec, "topologySpreadConstraints"))
     for kind in ("podAffinity", "podAntiAffinity"):
-        rules = child(child(spec, "affinity"), kind)
-        found += items(rules, _REQUIRED)
-        found += [child(item, "podAffinityTerm") for item in items(rules, _PREFERRED)]
-    return found
+        rules = get_dict(get_dict(spec, "affinity"), kind)
+        result += items(rules, _REQUIRED)
+        result += [get_dict(item, "podAffinityTerm") for item in items(rules, _PREFERRED)]
+    return result

@@ -1,4 +1,4 @@
-"""Classifies pods and nodes by the labels and annotations of mcs."""
+"""Classification of pods and nodes by the labels and annotations of mcs."""
 
 from __future__ import annotations
 
@@ -29,24 +29,32 @@ _TOLERATION: Final = TolerationSpec(
 
 
 class Owner(NamedTuple):
-    """The source cluster and the placement of a delegate."""
+    """The source cluster and the placement that a delegate belongs to."""
 
     source: ClusterName
     placement: PlacementId
 
 
 class Role(Enum):
-    """What a pod is to mcs."""
+    """The role that a pod has for mcs.
+
+    Attributes:
+        PROXY: An elected pod that is waiting for a cluster or that runs remotely.
+        DELEGATE: A pod that runs on behalf of a proxy.
+        LOCAL: An elected pod that runs in its source cluster, and is its own delegate.
+        FOREIGN: Another pod on a virtual node, or a DaemonSet pod that is not yet bound.
+        OTHER: Any other pod.
+    """
 
     PROXY = "proxy"
     DELEGATE = "delegate"
-    HOME = "home"  # an elected pod that runs in its own cluster: its own delegate
-    FOREIGN = "foreign"  # a pod of others on a virtual node, or made for one node and not yet bound
-    OTHER = "other"  # any other pod
+    HOME = "home"
+    FOREIGN = "foreign"
+    OTHER = "other"
 
 
 def owner(pod: Pod, keys: Keys) -> Owner | None:
-    """The owner of a delegate, by its labels; None: the pod is no delegate."""
+    """Return the source and placement in a pod's labels, or None if it is not a delegate."""
     labels = pod.metadata.labels or {}
     uid, attempt, source = (
         labels.get(key, "") for key in (keys.proxy_uid, keys.attempt, keys.source)
@@ -54,6 +62,7 @@ def owner(pod: Pod, keys: Keys) -> Owner | None:
     if not uid or not source:
         return None
     try:
+        # This call only validates the labels.
         split_placement(f"{uid}.{attempt}")
         return Owner(source=cluster_name(source), placement=placement_id(uid, int(attempt)))
     except BadName:
@@ -61,7 +70,7 @@ def owner(pod: Pod, keys: Keys) -> Owner | None:
 
 
 def role(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = frozenset()) -> Role:
-    """What the pod is to mcs; ``virtual_nodes``: the names of this cluster's virtual nodes."""
+    """Return the role of a pod, given the names of this cluster's virtual nodes."""
     if owner(pod, keys) is not None:
         return Role.DELEGATE
     if is_proxy(pod):
@@ -69,56 +78,58 @@ def role(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = frozenset())
     if home_placement(pod, keys) is not None:
         return Role.HOME
     node = node_of(pod)
+    # An unbound DaemonSet pod counts as foreign whatever its node is, because the pod can be
+    # observed before its virtual node.
     foreign = node in virtual_nodes or (node and not pod.spec.node_name)
     return Role.FOREIGN if foreign else Role.OTHER
 
 
 def is_proxy(pod: Pod) -> bool:
-    """Whether the pod is a proxy: it waits for its cluster, or runs in another one.
+    """Return whether a pod is a proxy, which waits for a cluster or runs in another cluster.
 
-    The former has a gate of mcs, or its scheduler; the latter the toleration of virtual nodes, and
-    their selector or one of them. None of these can be removed from a pod but the gate, so it
-    remains a proxy after its release. Only mcs gives them to pods; in namespaces where its webhook
-    is not called, an admission policy refuses them.
+    A proxy either has the scheduling gate of mcs, or has the toleration of virtual nodes together
+    with the scheduler name of mcs, the node selector for virtual nodes or a binding to one. Only
+    the gate can be removed from a pod, so a released proxy is still a proxy.
+
+    Only mcs sets these fields. In namespaces where the webhook is not called, an admission policy
+    refuses them.
     """
     if is_gated(pod):
         return True
-    ours = (
+    is_routed_to_mcs = (
         pod.spec.scheduler_name == SCHEDULER_NAME
         or (pod.spec.node_selector or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER
         or is_virtual_name(pod.spec.node_name)
     )
-    return ours and tolerates_as_proxy(pod)
+    return is_routed_to_mcs and has_proxy_toleration(pod)
 
 
-def tolerates_as_proxy(pod: Pod) -> bool:
+def has_proxy_toleration(pod: Pod) -> bool:
     """Return whether the pod has exactly the toleration that mcs gives to proxies."""
     return _TOLERATION in (pod.spec.tolerations or ())
 
 
 def is_gated(pod: Pod) -> bool:
-    """Whether a gate of mcs keeps the pod from running in its own cluster."""
+    """Return whether the scheduling gate of mcs keeps a pod from running in its source cluster."""
     return _GATE in (pod.spec.scheduling_gates or ())
 
 
 def home_placement(pod: Pod, keys: Keys) -> PlacementId | None:
-    """The placement of an elected pod that runs in its own cluster; None: it is no such pod.
-
-    A copy of one has its annotation, but another uid.
-    """
-    found = (pod.metadata.annotations or {}).get(keys.placement, "")
-    uid, _, attempt = found.rpartition(".")
+    """Return the placement of an elected pod that runs in its source cluster, or else None."""
+    value = (pod.metadata.annotations or {}).get(keys.placement, "")
+    uid, _, attempt = value.rpartition(".")
+    # A copy of a local pod has the same annotation, but a different UID.
     if not uid or uid != pod.metadata.uid:
         return None
     return placement_id(uid, int(attempt)) if attempt.isdecimal() else None
 
 
 def node_of(pod: Pod) -> str:
-    """The node that the pod is bound to, or the one that its DaemonSet made it for; else empty.
+    """Return the node that a pod is bound to or that its DaemonSet created it for, or else "".
 
     The DaemonSet controller names the node in each term of the pod's node affinity.
     """
-    if pod.spec.node_name or not of_daemon_set(pod):
+    if pod.spec.node_name or not is_daemon_set_pod(pod):
         return pod.spec.node_name or ""
     affinity = pod.spec.affinity.node_affinity if pod.spec.affinity else None
     required = affinity.required_during_scheduling_ignored_during_execution if affinity else None
@@ -127,12 +138,12 @@ def node_of(pod: Pod) -> str:
     return next((field.values[0] for field in fields if field.values), "")
 
 
-def of_daemon_set(pod: Pod) -> bool:
-    """Whether a DaemonSet controls the pod."""
+def is_daemon_set_pod(pod: Pod) -> bool:
+    """Return whether a DaemonSet controls the pod."""
     owners = pod.metadata.owner_references or ()
-    return any(owner.controller and owner.kind == "DaemonSet" for owner in owners)
+    return any(reference.controller and reference.kind == "DaemonSet" for reference in owners)
 
 
 def is_virtual(node: Node) -> bool:
-    """Whether the node is a virtual node of mcs."""
+    """Return whether a node is a virtual node of mcs."""
     return (node.metadata.labels or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER

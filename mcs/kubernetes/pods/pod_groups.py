@@ -1,19 +1,21 @@
-"""Reads which group a pod belongs to; the pods of a group are placed all or none.
+"""Parsing of a pod's group. The pods of a group are placed together or not at all.
 
-Annotations of mcs state the group's name, its size, and whether it may spread over clusters. Names
-that pods already have are accepted, too:
+Annotations of mcs give the group's name, its size, and whether it may span clusters. These existing
+ways to name a group are also accepted:
 
-- ``spec.schedulingGroup.podGroupName``, Kubernetes 1.36 (alpha, feature gate GenericWorkload);
-- ``spec.workloadRef``, the same in 1.35;
-- label ``scheduling.x-k8s.io/pod-group``, of the coscheduling plugin.
+- `spec.schedulingGroup.podGroupName` in Kubernetes 1.36 (alpha, feature gate GenericWorkload)
+- `spec.workloadRef`, its predecessor in Kubernetes 1.35
+- the label `scheduling.x-k8s.io/pod-group` of the coscheduling plugin
+
+The size of such a group is in another object (a PodGroup or Workload), which the agent does not
+read. The size annotation is therefore always required. Without it, the pod is placed on its own,
+and its user gets a warning.
+
+Delegates do not have these fields, because the target's scheduler would wait for an object that
+does not exist in the target.
 
 Sources: kubernetes.io/docs/concepts/workloads/pods/scheduling-group and .../workload-reference;
-github.com/kubernetes-sigs/scheduler-plugins, pkg/coscheduling/README.md. Their size is in another
-object (PodGroup, Workload), which an agent does not read. So the annotation with the size is always
-needed; without it the pod is placed alone, with a warning when it is created.
-
-Delegates do not have these fields: the target's scheduler would wait for an object that does not
-exist there.
+github.com/kubernetes-sigs/scheduler-plugins, pkg/coscheduling/README.md.
 """
 
 from __future__ import annotations
@@ -29,47 +31,56 @@ from mcs.names import Keys
 POD_GROUP_LABEL: Final = "scheduling.x-k8s.io/pod-group"
 ONE_CLUSTER: Final = "one-cluster"
 SPREAD: Final = "spread"
-MAX_SIZE: Final = 10_000
-"""A cycle holds some thousand placements (``Policy.cycle_bytes``), so more is a mistake."""
+MAX_GROUP_SIZE: Final = 10_000
+"""The largest group size. A cycle holds only a few thousand placements.
+
+See `Policy.cycle_bytes`.
+"""
 
 _NAME: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,251}[A-Za-z0-9])?\Z")
 _SIZE: Final = re.compile(r"[1-9][0-9]{0,8}\Z")
 
 
-def group_of(pod: Pod, keys: Keys) -> Group | None:
-    """The group of a pod; None: it has none, or does not state the size.
+def parse_group(pod: Pod, keys: Keys) -> Group | None:
+    """Return the group of a pod, or None if the pod has no group or no group size.
 
     Raises:
-        BadGroup: invalid annotations; the message names the one to correct.
+        BadGroup: A group annotation is invalid. The message names the annotation.
     """
     annotations = pod.metadata.annotations or {}
-    ours, size = annotations.get(keys.group), annotations.get(keys.group_size)
-    where = annotations.get(keys.group_placement, ONE_CLUSTER)
-    if ours is not None and not _NAME.match(ours):
+    annotated_name, size = annotations.get(keys.group), annotations.get(keys.group_size)
+    placement = annotations.get(keys.group_placement, ONE_CLUSTER)
+    if annotated_name is not None and not _NAME.match(annotated_name):
         raise BadGroup(
-            f"annotation {keys.group} is {ours!r}: use letters, digits, '-', '_' and '.', "
-            f"at most 253, starting and ending with a letter or digit"
+            f"annotation {keys.group} is {annotated_name!r}: use at most 253 letters, digits, "
+            f"'-', '_' and '.', starting and ending with a letter or digit"
         )
-    name = ours or named(pod)
-    if size is None and (ours is not None or keys.group_placement in annotations):
-        raise BadGroup(f"add annotation {keys.group_size}: how many pods are placed at once")
+    name = annotated_name or find_native_group_name(pod)
+    if size is None and (annotated_name is not None or keys.group_placement in annotations):
+        raise BadGroup(
+            f"the pod group has no size: add annotation {keys.group_size} with the number of pods "
+            "to place together"
+        )
     if size is None:
         return None
     if not name:
-        raise BadGroup(f"annotation {keys.group_size} needs {keys.group}: the name of the group")
-    if not _SIZE.match(size) or int(size) > MAX_SIZE:
         raise BadGroup(
-            f"annotation {keys.group_size} is {size!r}: use a whole number from 1 to {MAX_SIZE}"
+            f"annotation {keys.group_size} needs {keys.group}: add it with the name of the group"
         )
-    if where not in {ONE_CLUSTER, SPREAD}:
+    if not _SIZE.match(size) or int(size) > MAX_GROUP_SIZE:
         raise BadGroup(
-            f"annotation {keys.group_placement} is {where!r}: use {ONE_CLUSTER!r} or {SPREAD!r}"
+            f"annotation {keys.group_size} is {size!r}: "
+            f"use a whole number from 1 to {MAX_GROUP_SIZE}"
         )
-    return Group(name=name, size=int(size), spread=where == SPREAD)
+    if placement not in {ONE_CLUSTER, SPREAD}:
+        raise BadGroup(
+            f"annotation {keys.group_placement} is {placement!r}: use {ONE_CLUSTER!r} or {SPREAD!r}"
+        )
+    return Group(name=name, size=int(size), spread=placement == SPREAD)
 
 
-def named(pod: Pod) -> str:
-    """The group's name for Kubernetes or the coscheduling plugin; empty: none."""
+def find_native_group_name(pod: Pod) -> str:
+    """Return a pod's group name for Kubernetes or the coscheduling plugin, or an empty string."""
     group, workload = pod.spec.scheduling_group, pod.spec.workload_ref
     if group is not None and group.pod_group_name:
         return group.pod_group_name
@@ -79,12 +90,13 @@ def named(pod: Pod) -> str:
     return (pod.metadata.labels or {}).get(POD_GROUP_LABEL, "")
 
 
-def readable_group(pod: Pod, keys: Keys) -> Group | None:
-    """The group of a proxy; None if its annotations are invalid.
+def parse_group_leniently(pod: Pod, keys: Keys) -> Group | None:
+    """Return the group of a proxy, or None if it has none or its annotations are invalid.
 
-    The webhook rejects those, so this pod came past it: better to place it alone than never.
+    The webhook rejects invalid annotations, so such a pod has bypassed the webhook. Placing it on
+    its own is better than never placing it.
     """
     try:
-        return group_of(pod, keys)
+        return parse_group(pod, keys)
     except BadGroup:
         return None

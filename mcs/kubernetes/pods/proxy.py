@@ -1,17 +1,23 @@
-"""Converts the spec of the user's pod to that of its proxy, and back.
+"""Conversion between the spec of the user's pod and the spec of its proxy.
 
-A pod that may run in its own cluster gets a scheduling gate there and is no different otherwise
-(``gated``); ``gate`` opens it. One that can only run elsewhere is a proxy at once (``proxied``).
+A pod that may run in its source cluster only gets a scheduling gate (`add_gate`), which the patches
+in `gate` remove later. A pod that can run only in another cluster becomes a full proxy at once
+(`build_proxy_spec`).
 
-The proxy keeps everything that the user wrote, constraints and claims too: a Binding checks no
-constraints, and nothing attaches volumes, as the proxy has no kubelet. So the source's API server
-validates the whole pod, and its quotas, policies and controllers see it.
+The proxy keeps the fields that the user wrote, including constraints and claims. They have no
+effect, because a Binding checks no constraints and no kubelet mounts the proxy's volumes. The
+source's API server therefore validates the complete pod, and the source's quotas, policies and
+controllers see it.
 
-Only what would act in the source, although nothing runs there, is set aside: the scheduler's name,
-generic ephemeral volumes and resource claims (kube-controller-manager creates claims for them), and
-tolerations that let the proxy be evicted while only its agent is away. An annotation has them, in
-the shape of a pod spec. Any user who creates pods may write it, so ``restored`` takes nothing else
-from there.
+Only fields that would still have an effect in the source are *set aside*, which means that they
+move into an annotation in the shape of a pod spec:
+
+- the scheduler name
+- generic ephemeral volumes and resource claims, for which kube-controller-manager creates claims
+- tolerations that would let Kubernetes evict the proxy merely because the agent is unavailable
+
+Any user who creates pods can write that annotation, so `restore_user_spec` reads no other fields
+from it.
 """
 
 from __future__ import annotations
@@ -26,20 +32,20 @@ from mcs.kubernetes.json_data import Json, items
 from mcs.kubernetes.pods import tolerations
 from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, is_virtual_name
 
-STAND_IN: Final = "mcs-set-aside"
-"""The claim that a proxy names in the place of those set aside. It does not exist."""
+PLACEHOLDER_CLAIM: Final = "mcs-set-aside"
+"""The nonexistent claim that a proxy names in place of the claims that were set aside."""
 
 DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 _GATE: Final[Json] = {"name": GATE}
-_VOLUME: Final[Json] = {"persistentVolumeClaim": {"claimName": STAND_IN}}
-_RESOURCE: Final[Json] = {"resourceClaimName": STAND_IN}
+_PLACEHOLDER_VOLUME: Final[Json] = {"persistentVolumeClaim": {"claimName": PLACEHOLDER_CLAIM}}
+_PLACEHOLDER_RESOURCE: Final[Json] = {"resourceClaimName": PLACEHOLDER_CLAIM}
 _encode: Final = msgspec.json.Encoder(order="deterministic").encode
 _CLAIMS: Final = ("resourceClaimName", "resourceClaimTemplateName")
 
 
 class _SetAside(msgspec.Struct, rename="camel"):
-    """Checks the types of what was set aside."""
+    """The schema of the annotation that contains the set-aside fields."""
 
     scheduler_name: str = ""
     tolerations: list[dict[str, str | int | None]] = []
@@ -47,103 +53,113 @@ class _SetAside(msgspec.Struct, rename="camel"):
     resource_claims: list[dict[str, str]] = []
 
 
-def gated(spec: Mapping[str, object]) -> Json:
-    """The spec of a pod that waits until its cluster is chosen."""
+def add_gate(spec: Mapping[str, object]) -> Json:
+    """Return the pod spec with the scheduling gate of mcs."""
     others = [item for item in items(spec, "schedulingGates") if item != _GATE]
     return {**spec, "schedulingGates": [*others, _GATE]}
 
 
-def ungated(spec: Mapping[str, object]) -> Json:
-    """The user's spec of a pod that waits."""
-    made = dict(spec)
+def remove_gate(spec: Mapping[str, object]) -> Json:
+    """Return the pod spec without the scheduling gate of mcs."""
+    result = dict(spec)
     if is_gated(spec):
-        _drop_gate(made)
-    return made
+        _drop_gate(result)
+    return result
 
 
-def tolerant(stated: Sequence[Json]) -> tuple[list[Json], Json]:
-    """The tolerations that a pod which had the gate needs on a virtual node, and what they set
-    aside.
+def add_proxy_tolerations(declared: Sequence[Json]) -> tuple[list[Json], Json]:
+    """Return the tolerations that a formerly gated pod needs on a virtual node.
+
+    Returns:
+        The new tolerations, and the fields to set aside.
     """
-    hidden = tolerations.set_aside(stated)
-    return tolerations.unlimited(stated), {"tolerations": hidden} if hidden else {}
+    hidden = tolerations.select_set_aside(declared)
+    return tolerations.lift_unreachable_limits(declared), {"tolerations": hidden} if hidden else {}
 
 
-def limited(lifted: Sequence[Json], set_aside: str) -> list[Json]:
-    """The tolerations of a pod that stays here, although ``tolerant`` prepared it to leave."""
+def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Json]:
+    """Undo `add_proxy_tolerations` as far as possible, for a pod that stays local after all."""
     try:
-        aside = _read(set_aside).tolerations
-    except BadManifest:  # its user changed the annotation
+        aside = _decode_set_aside(set_aside).tolerations
+    except BadManifest:
+        # The user has changed the annotation, so the original limits are unknown.
         aside = []
-    return tolerations.limited(lifted, aside)
+    return tolerations.restore_unreachable_limit(lifted, aside)
 
 
 def is_gated(spec: Mapping[str, object]) -> bool:
-    """Whether a pod with this spec waits until mcs has chosen its cluster."""
+    """Return whether a pod spec has the scheduling gate of mcs."""
     return _GATE in items(spec, "schedulingGates")
 
 
-def proxied(spec: Mapping[str, object]) -> tuple[Json, Json]:
-    """The proxy's spec for a pod with ``spec``, and what it sets aside of it."""
+def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
+    """Return the spec of the proxy for a user's pod spec, and the fields to set aside."""
     aside: Json = {}
-    made = dict(spec)
+    result = dict(spec)
     if spec.get("schedulerName", DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
         aside["schedulerName"] = spec["schedulerName"]
-    made["schedulerName"] = SCHEDULER_NAME
-    stated = items(spec, "tolerations")
-    if hidden := tolerations.set_aside(stated):
+    result["schedulerName"] = SCHEDULER_NAME
+    declared = items(spec, "tolerations")
+    if hidden := tolerations.select_set_aside(declared):
         aside["tolerations"] = hidden
-    made["tolerations"] = tolerations.of_proxy(stated)
+    result["tolerations"] = tolerations.to_proxy_tolerations(declared)
     if ephemeral := [item for item in items(spec, "volumes") if "ephemeral" in item]:
         aside["volumes"] = ephemeral
-        made["volumes"] = [
-            {"name": item.get("name"), **_VOLUME} if "ephemeral" in item else item
+        result["volumes"] = [
+            {"name": item.get("name"), **_PLACEHOLDER_VOLUME} if "ephemeral" in item else item
             for item in items(spec, "volumes")
         ]
     if claims := items(spec, "resourceClaims"):
         aside["resourceClaims"] = list(claims)
-        made["resourceClaims"] = [{"name": item.get("name"), **_RESOURCE} for item in claims]
-    return made, aside
+        result["resourceClaims"] = [
+            {"name": item.get("name"), **_PLACEHOLDER_RESOURCE} for item in claims
+        ]
+    return result, aside
 
 
-def is_proxied(spec: Mapping[str, object]) -> bool:
-    """Whether ``proxied`` built this spec; other fields may have changed since."""
-    return tolerations.is_proxys(items(spec, "tolerations"))
+def tolerates_virtual_nodes(spec: Mapping[str, object]) -> bool:
+    """Return whether a pod spec has the toleration that mcs gives to proxies."""
+    return tolerations.contains_proxy_toleration(items(spec, "tolerations"))
 
 
 def is_proxy(spec: Mapping[str, object]) -> bool:
-    """Whether a pod with this spec is a proxy, or a copy of one: nothing but mcs serves it."""
+    """Return whether a pod spec belongs to a proxy or a copy of one, which only mcs can run."""
     selector = cast(Json, spec.get("nodeSelector") or {})
-    ours = (
+    is_routed_to_mcs = (
         spec.get("schedulerName") == SCHEDULER_NAME
         or _selects_virtual_nodes(selector)
         or is_virtual_name(cast(str, spec.get("nodeName")))
     )
-    return is_gated(spec) or (ours and is_proxied(spec))
+    return is_gated(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
 
 
-def restored(spec: Mapping[str, object], set_aside: str) -> Json:
-    """The user's spec, from the proxy's and the annotation with what was set aside.
+def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
+    """Return the user's pod spec, given the proxy's spec and its set-aside annotation.
 
     Raises:
-        BadManifest: the annotation is missing or unreadable.
+        BadManifest: The annotation is invalid, or lacks a field that was set aside.
     """
-    aside = _read(set_aside)
-    made = dict(spec)
-    had_gate = _drop_gate(made)
-    stated = list(items(spec, "tolerations"))
-    if is_proxied(spec):
-        stated = tolerations.of_user(stated, aside.tolerations, lifted=had_gate)
-    if had_gate:  # whoever opened it wrote those that every pod gets, too
-        stated = sorted((item for item in stated if not tolerations.is_default(item)), key=_encode)
-    elif made.get("schedulerName") == SCHEDULER_NAME:  # else another plugin changed it since
-        del made["schedulerName"]
+    aside = _decode_set_aside(set_aside)
+    result = dict(spec)
+    had_gate = _drop_gate(result)
+    declared = list(items(spec, "tolerations"))
+    if tolerates_virtual_nodes(spec):
+        declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
+    if had_gate:
+        # The patch that removed the gate wrote the whole list, including the default tolerations,
+        # so those now look as if the user had declared them.
+        declared = sorted(
+            (item for item in declared if not tolerations.is_default_toleration(item)), key=_encode
+        )
+    elif result.get("schedulerName") == SCHEDULER_NAME:
+        # Any other scheduler name was set by a later admission plugin, and is kept.
+        del result["schedulerName"]
         if aside.scheduler_name:
-            made["schedulerName"] = aside.scheduler_name
-    if stated:
-        made["tolerations"] = stated
+            result["schedulerName"] = aside.scheduler_name
+    if declared:
+        result["tolerations"] = declared
     else:
-        made.pop("tolerations", None)
+        result.pop("tolerations", None)
     ephemeral: list[Json] = [
         {"name": item.get("name"), "ephemeral": item["ephemeral"]}
         for item in aside.volumes
@@ -153,22 +169,28 @@ def restored(spec: Mapping[str, object], set_aside: str) -> Json:
         {key: item[key] for key in ("name", *_CLAIMS) if key in item}
         for item in aside.resource_claims
     ]
-    for field, stand_in, originals in (
-        ("volumes", _VOLUME, ephemeral),
-        ("resourceClaims", _RESOURCE, claims),
+    for field, placeholder, originals in (
+        ("volumes", _PLACEHOLDER_VOLUME, ephemeral),
+        ("resourceClaims", _PLACEHOLDER_RESOURCE, claims),
     ):
         if field in spec:
-            named = {item.get("name"): item for item in originals}
-            made[field] = [_original(item, stand_in, named) for item in items(spec, field)]
-    return made
+            by_name = {item.get("name"): item for item in originals}
+            result[field] = [
+                _replace_placeholder(item, placeholder, by_name) for item in items(spec, field)
+            ]
+    return result
 
 
 def _drop_gate(spec: Json) -> bool:
-    """Remove the gate, or the node selector that replaced it; whether the pod has or had one."""
+    """Remove the gate in place, or the node selector that replaced it.
+
+    Returns:
+        Whether the pod has the gate or had it before.
+    """
     gates, selector = items(spec, "schedulingGates"), cast(Json, spec.get("nodeSelector") or {})
     bound = is_virtual_name(cast(str, spec.get("nodeName")))
-    found = bound and spec.get("schedulerName") != SCHEDULER_NAME
-    for field, others, own in (
+    had_gate = bound and spec.get("schedulerName") != SCHEDULER_NAME
+    for field, others, is_present in (
         ("schedulingGates", [item for item in gates if item != _GATE], _GATE in gates),
         (
             "nodeSelector",
@@ -176,28 +198,29 @@ def _drop_gate(spec: Json) -> bool:
             _selects_virtual_nodes(selector),
         ),
     ):
-        if own:
-            found = True
+        if is_present:
+            had_gate = True
             spec[field] = others
             if not others:
                 del spec[field]
-    return found
+    return had_gate
 
 
 def _selects_virtual_nodes(selector: Json) -> bool:
     return selector.get(VIRTUAL_NODE_TAINT) == PROVIDER
 
 
-def _original(item: Json, stand_in: Json, originals: Mapping[object, Json]) -> Json:
-    if not stand_in.items() <= item.items():
+def _replace_placeholder(item: Json, placeholder: Json, originals: Mapping[object, Json]) -> Json:
+    """Return the original of a placeholder volume or claim, or any other item unchanged."""
+    if not placeholder.items() <= item.items():
         return item
     name = item.get("name")
     if name not in originals:
-        raise BadManifest(f"what {name!r} stands for is not known")
+        raise BadManifest(f"the original of the volume or resource claim {name!r} is missing")
     return originals[name]
 
 
-def _read(text: str) -> _SetAside:
+def _decode_set_aside(text: str) -> _SetAside:
     try:
         return msgspec.json.decode(text or "{}", type=_SetAside)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

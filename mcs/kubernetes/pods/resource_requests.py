@@ -1,18 +1,18 @@
-"""What a pod requests from a node, computed exactly as kube-scheduler does.
+"""The resource requests of a pod, computed exactly as kube-scheduler computes them.
 
-The rule is ``PodRequests`` in k8s.io/component-helpers/resource/helpers.go (v0.36.3), which is
-documented as part of the API:
+The reference is `PodRequests` in k8s.io/component-helpers/resource/helpers.go (v0.36.3), whose
+rules are documented as part of the API:
 
-- app containers run together: their requests add up;
-- init containers run one after another before them, beside the restartable init containers
-  (sidecars) declared earlier, which never stop: so the pod needs, by resource, the maximum of
-  "all app containers and all sidecars" and "the peak during the start";
-- requests of the whole pod replace those sums (only for cpu, memory and huge pages);
-- the runtime's overhead is added.
+- App containers run together, so their requests add up.
+- Init containers run one at a time before the app containers. Each runs next to the sidecars
+  (restartable init containers) that are declared before it. For each resource, the pod needs the
+  larger of its peak during startup and the sum of all app containers and sidecars.
+- Pod-level requests replace that result, but only for CPU, memory and huge pages.
+- The overhead of the runtime is added.
 
-Limits do not count; the API server has already copied them to missing requests. For a bound pod the
-scheduler takes, for each container, the maximum of requested, allocated and actual resources
-(``UseStatusResources``), so a pod that is being resized counts with its peak.
+Limits do not count, because the API server has already copied them to missing requests. For a bound
+pod, each container counts with the maximum of its requested, allocated and actual resources
+(`UseStatusResources`), so a pod that is being resized counts with its peak.
 """
 
 from __future__ import annotations
@@ -30,94 +30,99 @@ _POD_LEVEL: Final = (CPU, MEMORY)
 _HUGE_PAGES: Final = "hugepages-"
 
 
-class _Granted(Camel, frozen=True, kw_only=True):
-    """The resources of one container, as the kubelet reports them."""
+class _ContainerResources(Camel, frozen=True, kw_only=True):
+    """The resources of one container, as the kubelet reports them in the pod's status."""
 
     name: str = ""
     resources: ResourceRequirements | None = None
     allocated_resources: dict[str, str | int | float] | None = None
 
 
-_granted = msgspec.json.Decoder(tuple[_Granted, ...] | None)
+_container_resources = msgspec.json.Decoder(tuple[_ContainerResources, ...] | None)
 
 
 def effective_requests(spec: PodSpec) -> Resources:
-    """What a pod without a node requests (``computePodResourceRequest``).
+    """Return the resources that an unbound pod requests (`computePodResourceRequest`).
 
     Raises:
-        BadQuantity: an amount that no API server accepts.
+        BadQuantity: A requested amount is invalid.
     """
-    return _total(spec, _asked)
+    return _compute_total(spec, _parse_requests)
 
 
-def bound_requests(pod: Pod) -> Resources:
-    """What a bound pod takes from its node (``PodInfo.CalculateResource``).
+def compute_bound_requests(pod: Pod) -> Resources:
+    """Return the resources that a bound pod takes from its node (`PodInfo.CalculateResource`).
 
     Raises:
-        BadQuantity: an amount that no API server accepts.
+        BadQuantity: A requested amount is invalid.
     """
     granted = {
         status.name: status
         for raw in (pod.status.container_statuses, pod.status.init_container_statuses)
-        for status in _granted.decode(raw) or ()
+        for status in _container_resources.decode(raw) or ()
         if status.resources is not None
     }
     if not granted:
-        return _total(pod.spec, _asked)
+        return _compute_total(pod.spec, _parse_requests)
     infeasible = any(
         condition.type == "PodResizePending" and condition.reason == "Infeasible"
         for condition in pod.status.conditions or ()
     )
-    # 1.36.3 looks at the status of app containers and sidecars only
-    lasting = {container.name for container in pod.spec.containers} | {
+    # Kubernetes 1.36.3 uses the status only of app containers and sidecars.
+    long_running = {container.name for container in pod.spec.containers} | {
         container.name for container in pod.spec.init_containers or () if _is_sidecar(container)
     }
 
-    def peak(container: Container) -> Resources:
-        status = granted.get(container.name) if container.name in lasting else None
+    def compute_peak(container: Container) -> Resources:
+        status = granted.get(container.name) if container.name in long_running else None
         if status is None or status.resources is None:
-            return _asked(container)
-        parts = [_amounts(status.resources.requests), _amounts(status.allocated_resources)]
-        return maximum(parts if infeasible else [_asked(container), *parts])
+            return _parse_requests(container)
+        parts = [
+            _parse_amounts(status.resources.requests),
+            _parse_amounts(status.allocated_resources),
+        ]
+        # An infeasible resize will never be granted, so the new requests do not count.
+        return maximum(parts if infeasible else [_parse_requests(container), *parts])
 
-    return _total(pod.spec, peak)
+    return _compute_total(pod.spec, compute_peak)
 
 
-def _total(spec: PodSpec, requests: Callable[[Container], Resources]) -> Resources:
-    running = _sum(requests(container) for container in spec.containers)
+def _compute_total(spec: PodSpec, requests: Callable[[Container], Resources]) -> Resources:
+    """Combine the requests of a pod's containers by the rules in the module docstring."""
+    running = _sum_resources(requests(container) for container in spec.containers)
     sidecars: Resources = {}
     starting: Resources = {}
     for container in spec.init_containers or ():
-        asked = requests(container)
+        requested = requests(container)
         if _is_sidecar(container):
-            running = add(running, asked)
-            sidecars = add(sidecars, asked)
+            running = add(running, requested)
+            sidecars = add(sidecars, requested)
             starting = maximum((starting, sidecars))
         else:
-            starting = maximum((starting, add(asked, sidecars)))
+            starting = maximum((starting, add(requested, sidecars)))
     total = maximum((running, starting))
     if spec.resources is not None:
-        for name, amount in _amounts(spec.resources.requests).items():
+        for name, amount in _parse_amounts(spec.resources.requests).items():
             if name in _POD_LEVEL or name.startswith(_HUGE_PAGES):
                 total[name] = amount
     if spec.overhead:
-        total = add(total, _amounts(spec.overhead))
+        total = add(total, _parse_amounts(spec.overhead))
     return bounded({name: amount for name, amount in total.items() if amount})
 
 
-def _asked(container: Container) -> Resources:
-    return _amounts(container.resources.requests) if container.resources else {}
+def _parse_requests(container: Container) -> Resources:
+    return _parse_amounts(container.resources.requests) if container.resources else {}
 
 
 def _is_sidecar(container: Container) -> bool:
     return container.restart_policy == "Always"
 
 
-def _amounts(stated: _Amounts | None) -> Resources:
-    return {name: parse(name, str(amount)) for name, amount in (stated or {}).items()}
+def _parse_amounts(quantities: _Amounts | None) -> Resources:
+    return {name: parse(name, str(amount)) for name, amount in (quantities or {}).items()}
 
 
-def _sum(parts: Iterable[Resources]) -> Resources:
+def _sum_resources(parts: Iterable[Resources]) -> Resources:
     total: Resources = {}
     for part in parts:
         total = add(total, part)

@@ -1,7 +1,8 @@
-"""The pods that the objects of a manifest would create, whatever their kind.
+"""Discovery of the pods that the objects in a manifest would create, for any kind of object.
 
-A pod template is a mapping whose ``spec`` lists containers; Argo's name a ``container`` themselves.
-``replicas`` and ``parallelism`` around a template say how many pods of it run at a time.
+A pod template is a mapping whose `spec` lists containers, or an Argo template with a `container` or
+a `script`. The `replicas` and `parallelism` fields around a template determine how many of its pods
+run at the same time.
 """
 
 from __future__ import annotations
@@ -15,28 +16,37 @@ import msgspec
 
 from mcs.errors import BadManifest
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.admission.not_elected import elects
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.admission.not_elected import has_elect_annotation
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.claim_templates import ClaimTemplate, with_claims
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, dependencies
-from mcs.kubernetes.pods.constraints import constraints, gates
-from mcs.kubernetes.pods.pod_groups import group_of
+from mcs.kubernetes.pods.constraints import extract_constraints, gates
+from mcs.kubernetes.pods.pod_groups import parse_group
 from mcs.kubernetes.pods.resource_requests import effective_requests
 from mcs.names import Keys
 
 MAX_PODS: Final = 10_000
-_COUNTS: Final = ("replicas", "parallelism")
-_NO_WORKLOADS: Final = ("CustomResourceDefinition", "ConfigMap", "Secret")
-_MAX_PARTS: Final = 100_000  # an alias in YAML may name a part a million times
-_MAX_NAME: Final = 1000  # each pod gets a copy; Kubernetes allows 253 characters for a name
-_ARGO: Final = ("container", "script")
+_COUNT_FIELDS: Final = ("replicas", "parallelism")
+_KINDS_WITHOUT_PODS: Final = ("CustomResourceDefinition", "ConfigMap", "Secret")
+# YAML aliases can repeat a value millions of times.
+_MAX_VALUES: Final = 100_000
+# Each pod gets a copy of the name. Kubernetes itself allows only 253 characters.
+_MAX_NAME: Final = 1000
+_ARGO_CONTAINER_FIELDS: Final = ("container", "script")
 _pods: Final = msgspec.json.Decoder(Pod)
 
 
 class PodTemplate(NamedTuple):
-    """``pods`` equal pods of one object; ``name``: ``Job/train``, or with the template's own;
-    ``claims``: the claim templates beside it, by name.
+    """A pod template that was found in a manifest.
+
+    Attributes:
+        name: The kind and name of the object, such as `Job/train`, followed by the template's own
+            name if it has one.
+        pods: The number of identical pods that run at the same time.
+        metadata: The metadata of the pods.
+        spec: The spec of the pods.
+        claims: The ResourceClaimTemplates in the same manifest and namespace, by name.
     """
 
     name: str
@@ -46,16 +56,21 @@ class PodTemplate(NamedTuple):
     claims: Mapping[str, ClaimTemplate] = {}
 
     def proxy(self, keys: Keys, *, number: int, source: str, created: str) -> ProxyObserved:
-        """What an agent would report of one pod, created in cluster ``source``.
+        """Return the observation that the agent of `source` would report for one of the pods.
 
         Raises:
-            BadManifest, BadGroup, BadQuantity: the API server or the webhook would refuse it.
+            BadManifest: The pod template is invalid.
+            BadGroup: A group annotation is invalid.
+            BadQuantity: A requested amount is invalid.
         """
         try:
-            spec = {**self.spec, **{kind: _defaulted(self.spec, kind) for kind in _CONTAINERS}}
+            spec = {
+                **self.spec,
+                **{kind: _default_requests(self.spec, kind) for kind in _CONTAINERS},
+            }
             pod = _pods.decode(msgspec.json.encode({"metadata": self.metadata, "spec": spec}))
         except (msgspec.DecodeError, TypeError, AttributeError) as error:
-            raise BadManifest(f"{self.name}: its pod template is invalid: {error}") from error
+            raise BadManifest(f"{self.name}: the pod template is invalid: {error}") from error
         annotations = pod.metadata.annotations or {}
         pinned = annotations.get(keys.clustername, "").strip()
         proxy = ProxyObserved(
@@ -65,22 +80,22 @@ class PodTemplate(NamedTuple):
             created=created,
             digest=self.name,
             requests=effective_requests(pod.spec),
-            constraints=constraints(pod.spec),
+            constraints=extract_constraints(pod.spec),
             priority=pod.spec.priority or 0,
             gates=gates(pod.spec),
             dependencies=dependencies(spec),
             pinned_to=pinned,
             may_stay=pinned in {"", source},
-            group=group_of(pod, keys),
+            group=parse_group(pod, keys),
         )
         return with_claims(proxy, self.claims)
 
     def proxies(
         self, keys: Keys, *, numbers: Iterable[int], source: str, created: str
     ) -> list[ProxyObserved]:
-        """Return what ``proxy`` returns for each number.
+        """Return the result of `observe_proxy` for each pod number.
 
-        The template is read once and its parts are shared, because ten thousand copies of a large
+        The template is parsed once and its parts are shared, because ten thousand copies of a large
         template would not fit in memory.
         """
         pods: list[ProxyObserved] = []
@@ -93,63 +108,88 @@ class PodTemplate(NamedTuple):
         return pods
 
     def elected(self, keys: Keys) -> bool:
-        """Whether its pods have the annotation."""
-        return elects(cast(dict[str, str], child(self.metadata, "annotations")), keys)
+        """Return whether the template has the annotation that elects its pods."""
+        return has_elect_annotation(
+            cast(dict[str, str], get_dict(self.metadata, "annotations")), keys
+        )
 
 
 _CONTAINERS: Final = ("containers", "initContainers")
 
 
 def pod_templates(documents: Sequence[object], namespace: str = "") -> list[PodTemplate]:
-    """The pod templates in these documents; ``namespace``: of objects that state none.
+    """Return the pod templates in a list of YAML documents.
+
+    Args:
+        documents: The decoded documents.
+        namespace: The namespace of objects that do not declare one.
 
     Raises:
-        BadManifest: there is none, or too much.
+        BadManifest: The documents contain no pod template, or exceed a size limit.
     """
-    found, parts = list[PodTemplate](), 0
+    templates, visited = list[PodTemplate](), 0
     claims = defaultdict[str, dict[str, ClaimTemplate]](dict)
-    for item, (space, name) in stated(documents, CLAIM_TEMPLATE, namespace):
-        with contextlib.suppress(msgspec.ValidationError):  # the API server refuses it
-            claims[space][name] = msgspec.convert(item, ClaimTemplate)
+    for item, (claim_namespace, name) in stated(documents, CLAIM_TEMPLATE, namespace):
+        # An invalid claim template is ignored, because the API server would not create it.
+        with contextlib.suppress(msgspec.ValidationError):
+            claims[claim_namespace][name] = msgspec.convert(item, ClaimTemplate)
     try:
-        for each in _walk(list(documents), _Place(namespace=namespace)):
-            parts += 1
-            if isinstance(each, PodTemplate):
-                found.append(each._replace(claims=claims[str(each.metadata["namespace"])]))
-            if parts > _MAX_PARTS:
-                raise BadManifest(f"more than {_MAX_PARTS:,} parts: ask about fewer objects")
+        for template in _walk(list(documents), _WalkContext(namespace=namespace)):
+            visited += 1
+            if isinstance(template, PodTemplate):
+                templates.append(
+                    template._replace(claims=claims[str(template.metadata["namespace"])])
+                )
+            if visited > _MAX_VALUES:
+                raise BadManifest(
+                    f"the manifest has more than {_MAX_VALUES:,} values: pass fewer objects"
+                )
     except RecursionError as error:
-        raise BadManifest("nested too deep: an alias may name what it is a part of") from error
-    if not found:
-        raise BadManifest("no pod, and nothing with a pod template")
-    if (count := sum(each.pods for each in found)) > MAX_PODS:
-        raise BadManifest(f"{count:,} pods: ask about {MAX_PODS:,} at most")
-    return found
+        raise BadManifest(
+            "the manifest is nested too deeply: check for a YAML alias that contains itself"
+        ) from error
+    if not templates:
+        raise BadManifest("the manifest contains no pod and no object with a pod template")
+    if (count := sum(template.pods for template in templates)) > MAX_PODS:
+        raise BadManifest(
+            f"the manifest would create {count:,} pods, but the limit is {MAX_PODS:,}"
+        )
+    return templates
 
 
 def stated(
     documents: Iterable[object], kind: str, namespace: str
 ) -> Iterator[tuple[Json, tuple[str, str]]]:
-    """The objects of a kind in these documents, each with its namespace and name; ``namespace``: of
-    those that state none. In YAML, aliases may name a part again and again: it is read once.
+    """Yield each object of a kind in the documents, together with its namespace and name.
+
+    `namespace` applies to objects that do not declare one. A value that YAML aliases repeat is
+    visited only once.
     """
-    parts, seen = list(documents), set[int]()
-    for each in parts:
-        if id(each) in seen:
+    queue, seen = list(documents), set[int]()
+    # The loop also visits the values that it appends, such as the items of a `List`.
+    for value in queue:
+        if id(value) in seen:
             continue
-        seen.add(id(each))
-        if isinstance(each, list):
-            parts += each
-        if not isinstance(each, dict):
+        seen.add(id(value))
+        if isinstance(value, list):
+            queue += value
+        if not isinstance(value, dict):
             continue
-        parts.append(each.get("items"))
-        if each.get("kind") == kind:
-            metadata = child(each, "metadata")
-            yield each, (str(metadata.get("namespace") or namespace), str(metadata.get("name")))
+        queue.append(value.get("items"))
+        if value.get("kind") == kind:
+            metadata = get_dict(value, "metadata")
+            yield value, (str(metadata.get("namespace") or namespace), str(metadata.get("name")))
 
 
-class _Place(NamedTuple):
-    """Where in a document a part is."""
+class _WalkContext(NamedTuple):
+    """The context of a value in a document.
+
+    Attributes:
+        namespace: The namespace of the enclosing object.
+        title: The kind and name of the enclosing object.
+        within: The name of the enclosing replica group or template.
+        pods: The product of the enclosing replica counts.
+    """
 
     namespace: str
     title: str = ""
@@ -157,73 +197,79 @@ class _Place(NamedTuple):
     pods: int = 1
 
 
-def _walk(part: object, place: _Place) -> Iterator[PodTemplate | None]:
-    """The templates below a part, and None for each other part."""
+def _walk(value: object, context: _WalkContext) -> Iterator[PodTemplate | None]:
+    """Yield the templates in a value, and None for each visited value so the caller can count."""
     yield None
-    if isinstance(part, list):
-        for each in part:
-            yield from _walk(each, place)
-    if not isinstance(part, dict):
+    if isinstance(value, list):
+        for item in value:
+            yield from _walk(item, context)
+    if not isinstance(value, dict):
         return
-    node = cast(Json, part)
+    node = cast(Json, value)
     if "kind" in node and "apiVersion" in node:
-        if node["kind"] in _NO_WORKLOADS:
+        if node["kind"] in _KINDS_WITHOUT_PODS:
             return
-        place = _object(node, place)
-    place = place._replace(pods=place.pods * _count(node))
-    if (made := _template(node, place)) is not None:
-        yield made
+        context = _enter_object(node, context)
+    context = context._replace(pods=context.pods * _count_replicas(node))
+    if (template := _parse_template(node, context)) is not None:
+        yield template
         return
-    own = node.get("groupName") or node.get("name")
-    if isinstance(own, str):
-        place = place._replace(within=own)
-    for key, each in node.items():
-        named = isinstance(each, dict) and "replicas" in each and "template" in each
-        inner = place._replace(within=key) if named and key != "spec" else place
-        yield from _walk(each, inner)
+    group_name = node.get("groupName") or node.get("name")
+    if isinstance(group_name, str):
+        context = context._replace(within=group_name)
+    for key, item in node.items():
+        # Kubeflow names a group of replicas by its key, such as `Worker`.
+        is_replica_spec = isinstance(item, dict) and "replicas" in item and "template" in item
+        inner = context._replace(within=key) if is_replica_spec and key != "spec" else context
+        yield from _walk(item, inner)
 
 
-def _object(node: Json, place: _Place) -> _Place:
-    metadata = child(node, "metadata")
+def _enter_object(node: Json, context: _WalkContext) -> _WalkContext:
+    metadata = get_dict(node, "metadata")
     name = metadata.get("name") or f"{metadata.get('generateName') or ''}*"
-    namespace = str(metadata.get("namespace") or place.namespace)
-    return place._replace(namespace=namespace, title=f"{node['kind']}/{name}", within="")
+    namespace = str(metadata.get("namespace") or context.namespace)
+    return context._replace(namespace=namespace, title=f"{node['kind']}/{name}", within="")
 
 
-def _count(node: Json) -> int:
-    """How many pods of each template below run at a time."""
+def _count_replicas(node: Json) -> int:
+    """Return how many pods of each template inside this mapping run at the same time."""
     count = 1
-    for key in _COUNTS:
-        stated = node.get(key)
-        if isinstance(stated, int) and not isinstance(stated, bool) and stated >= 0:
-            count *= stated
-    done = node.get("completions")
-    return min(count, done) if isinstance(done, int) and "parallelism" in node else count
+    for key in _COUNT_FIELDS:
+        value = node.get(key)
+        if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
+            count *= value
+    completions = node.get("completions")
+    return (
+        min(count, completions) if isinstance(completions, int) and "parallelism" in node else count
+    )
 
 
-def _template(node: Json, place: _Place) -> PodTemplate | None:
-    spec = child(node, "spec")
+def _parse_template(node: Json, context: _WalkContext) -> PodTemplate | None:
+    """Return the pod template that this mapping defines, or None if it is not a template."""
+    spec = get_dict(node, "spec")
     if not isinstance(spec.get("containers"), list):
-        main = next((node[key] for key in _ARGO if isinstance(node.get(key), dict)), None)
+        main = next(
+            (node[key] for key in _ARGO_CONTAINER_FIELDS if isinstance(node.get(key), dict)), None
+        )
         if main is None or "name" not in node:
             return None
         spec = {**node, "containers": [main]}
-        place = place._replace(within=str(node["name"]))
-    name = f"{place.title} {place.within}".strip()
-    if len(name) + len(place.namespace) > _MAX_NAME:
+        context = context._replace(within=str(node["name"]))
+    name = f"{context.title} {context.within}".strip()
+    if len(name) + len(context.namespace) > _MAX_NAME:
         raise BadManifest(
             f"{name[:60]}: its name and namespace have more than {_MAX_NAME:,} characters. "
             "Use shorter names"
         )
-    metadata = {**child(node, "metadata"), "name": name, "namespace": place.namespace}
-    return PodTemplate(name, place.pods, metadata, spec)
+    metadata = {**get_dict(node, "metadata"), "name": name, "namespace": context.namespace}
+    return PodTemplate(name, context.pods, metadata, spec)
 
 
-def _defaulted(spec: Json, kind: str) -> list[Json]:
-    """The containers with their requests: what they leave out is their limit."""
-    made = []
+def _default_requests(spec: Json, kind: str) -> list[Json]:
+    """Return the containers with each missing request set to its limit, as the API server does."""
+    containers = []
     for container in items(spec, kind):
-        resources = child(container, "resources")
-        requests = {**child(resources, "limits"), **child(resources, "requests")}
-        made.append({**container, "resources": {**resources, "requests": requests}})
-    return made
+        resources = get_dict(container, "resources")
+        requests = {**get_dict(resources, "limits"), **get_dict(resources, "requests")}
+        containers.append({**container, "resources": {**resources, "requests": requests}})
+    return containers

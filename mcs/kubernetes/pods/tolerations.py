@@ -1,11 +1,15 @@
-"""The tolerations of a proxy on its virtual node, derived from the user's.
+"""The tolerations that a proxy needs on its virtual node, derived from the user's tolerations.
 
-Two taints evict pods from a virtual node. ``not-ready`` means that the scheduler declared the
-cluster lost; the user's own tolerations decide how long pods wait for it. ``unreachable`` means
-that nothing renews the node's lease, so only the agent or NATS is down; that must evict nothing, so
-it is tolerated without limit. This toleration is always stated, since DefaultTolerationSeconds adds
-one of 300 s where it is missing, and of several matching ones the shortest counts
-(getMinTolerationTime in pkg/controller/tainteviction).
+Two taints evict pods from a virtual node:
+
+- `not-ready` means that the scheduler has declared the target lost. The user's own tolerations
+  determine how long a pod waits for the target to recover.
+- `unreachable` means that the node's Lease is not renewed, so only the agent or NATS is down. That
+  must not evict any pod, so a proxy tolerates this taint without a time limit.
+
+A proxy always declares the toleration of `unreachable`. Otherwise, DefaultTolerationSeconds would
+add one with a limit of 300 seconds, and the shortest limit of all matching tolerations applies
+(`getMinTolerationTime` in pkg/controller/tainteviction).
 """
 
 from __future__ import annotations
@@ -18,7 +22,7 @@ from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 Toleration = Mapping[str, object]
 
 NOT_READY: Final = "node.kubernetes.io/not-ready"
-UNREACHABLE: Final = "node.kubernetes.io/unreachable"
+UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
 NO_EXECUTE: Final = "NoExecute"
 DEFAULT_SECONDS: Final = 300
 
@@ -29,111 +33,135 @@ OURS: Final[tuple[dict[str, object], ...]] = (
         "value": PROVIDER,
         "effect": "NoSchedule",
     },
-    {"key": UNREACHABLE, "operator": "Exists", "effect": NO_EXECUTE},
+    {"key": UNREACHABLE_TAINT, "operator": "Exists", "effect": NO_EXECUTE},
 )
+"""The tolerations of every proxy: first for virtual nodes, then for unreachable nodes."""
 
 
-def of_proxy(stated: Sequence[Toleration]) -> list[dict[str, object]]:
-    """The user's tolerations, except that ``unreachable`` is tolerated without limit.
+def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+    """Return the tolerations of a new proxy, which tolerates `unreachable` without a time limit.
 
-    One for all taints with a time limit becomes one for ``not-ready``, since it would limit
-    ``unreachable``, too. So any other NoExecute taint on a virtual node evicts the pod at once.
+    A time-limited toleration of all taints would also limit `unreachable`, so it is narrowed to
+    `not-ready`. Any other NoExecute taint on the virtual node then evicts the pod at once.
     """
-    shown = (
-        {**item, "key": NOT_READY} if _limits(item) else item
-        for item in stated
-        if not (_limits(item) and item.get("key"))
+    visible = (
+        {**item, "key": NOT_READY} if _limits_unreachable(item) else item
+        for item in declared
+        if not (_limits_unreachable(item) and item.get("key"))
     )
-    kept = {identity(item): dict(item) for item in shown if item not in OURS}
+    kept = {make_toleration_key(item): dict(item) for item in visible if item not in OURS}
     return [*kept.values(), *map(dict, OURS)]
 
 
-def unlimited(stated: Sequence[Toleration]) -> list[dict[str, object]]:
-    """The same for a pod that exists: limits can be lifted, and tolerations added, but none can be
-    removed.
+def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+    """Return the tolerations that turn an existing pod into a proxy.
+
+    Unlike `to_proxy_tolerations`, this only adds tolerations and lifts time limits, because the API
+    server does not let an update remove a toleration.
     """
     stand_ins = (
-        {**item, "key": NOT_READY} for item in stated if _limits(item) and not item.get("key")
+        {**item, "key": NOT_READY}
+        for item in declared
+        if _limits_unreachable(item) and not item.get("key")
     )
-    lifted = (_without_limit(item) if _limits(item) else item for item in stated)
-    return [*{identity(item): dict(item) for item in (*stand_ins, *lifted, *OURS)}.values()]
+    lifted = (_remove_time_limit(item) if _limits_unreachable(item) else item for item in declared)
+    return [
+        *{make_toleration_key(item): dict(item) for item in (*stand_ins, *lifted, *OURS)}.values()
+    ]
 
 
-def limited(
-    lifted: Sequence[Toleration], set_aside: Sequence[Toleration]
+def restore_unreachable_limit(
+    lifted: Sequence[Toleration], originals: Sequence[Toleration]
 ) -> list[dict[str, object]]:
-    """The opposite of ``unlimited``, for a pod that stays after all. Of several limits the shortest
-    counts, so the one of ``unreachable`` stands for all.
+    """Restore the time limit that `lift_unreachable_limits` removed, for a pod that stays local.
+
+    The shortest limit of all matching tolerations applies, so it is enough to set that limit on the
+    toleration of `unreachable`.
     """
-    limits = [cast(int, item["tolerationSeconds"]) for item in set_aside if _limits(item)]
-    others = (*set_aside, *(item for item in lifted if item not in OURS))
-    if not limits and not any(map(_bears_silence, others)):
+    limits = [
+        cast(int, item["tolerationSeconds"]) for item in originals if _limits_unreachable(item)
+    ]
+    others = (*originals, *(item for item in lifted if item not in OURS))
+    if not limits and not any(map(_tolerates_unreachable, others)):
+        # The pod had only the default toleration, which is never set aside.
         limits = [DEFAULT_SECONDS]
     limit = {"tolerationSeconds": min(limits)} if limits else {}
     return [{**item, **limit} if item == OURS[1] else dict(item) for item in lifted]
 
 
-def set_aside(stated: Sequence[Toleration]) -> list[dict[str, object]]:
-    """The user's tolerations that a proxy does not show, or that look like those of mcs."""
-    return [dict(item) for item in stated if _may_be_set_aside(item) and not is_default(item)]
+def select_set_aside(declared: Sequence[Toleration]) -> list[dict[str, object]]:
+    """Return the user's tolerations that a proxy replaces, or that equal those of mcs."""
+    return [
+        dict(item)
+        for item in declared
+        if _may_be_set_aside(item) and not is_default_toleration(item)
+    ]
 
 
-def of_user(
-    of_proxy: Sequence[Toleration], set_aside: Sequence[Toleration], *, lifted: bool = False
+def to_user_tolerations(
+    on_proxy: Sequence[Toleration], originals: Sequence[Toleration], *, lifted: bool = False
 ) -> list[dict[str, object]]:
-    """The user's tolerations, from those of the proxy and those that were set aside.
+    """Return the user's tolerations, given those of the proxy and those that were set aside.
 
-    Every user may write what was set aside, so other tolerations are ignored there: the proxy shows
-    them, and admission policies of its cluster check them. One that equals the stand-in of another
-    is left out: that other one tolerates the same for as long. ``lifted``: ``unlimited`` made them.
+    Any user can write the set-aside annotation, so tolerations that mcs would never set aside are
+    ignored there. Those must be on the proxy, where the source's admission policies check them. A
+    toleration that equals the stand-in for a set-aside one is dropped, because the set-aside
+    toleration covers the same taint for the same time.
+
+    Args:
+        on_proxy: The tolerations of the proxy.
+        originals: The tolerations in the set-aside annotation.
+        lifted: Whether `lift_unreachable_limits` produced the proxy's tolerations.
     """
-    theirs = [item for item in set_aside if _may_be_set_aside(item)]
-    stand_ins = [{**item, "key": NOT_READY} for item in theirs if not item.get("key")]
+    trusted = [item for item in originals if _may_be_set_aside(item)]
+    stand_ins = [{**item, "key": NOT_READY} for item in trusted if not item.get("key")]
     if lifted:
-        stand_ins += [_without_limit(item) for item in theirs if item not in OURS]
-    left_out = {*map(identity, OURS), *map(identity, stand_ins)}
-    shown = [dict(item) for item in of_proxy if identity(item) not in left_out]
-    known = {*map(identity, shown)}
-    return shown + [dict(item) for item in theirs if identity(item) not in known]
+        stand_ins += [_remove_time_limit(item) for item in trusted if item not in OURS]
+    left_out = {*map(make_toleration_key, OURS), *map(make_toleration_key, stand_ins)}
+    visible = [dict(item) for item in on_proxy if make_toleration_key(item) not in left_out]
+    visible_keys = {*map(make_toleration_key, visible)}
+    return visible + [
+        dict(item) for item in trusted if make_toleration_key(item) not in visible_keys
+    ]
 
 
-def identity(toleration: Toleration) -> frozenset[tuple[str, object]]:
-    """What equal tolerations have in common, for sets: a pod may have ten thousands of them."""
+def make_toleration_key(toleration: Toleration) -> frozenset[tuple[str, object]]:
+    """Return a hashable key for a toleration, to compare thousands of them in linear time."""
     return frozenset(toleration.items())
 
 
-def is_proxys(stated: Sequence[Toleration]) -> bool:
-    """Whether a pod has the toleration of virtual nodes that every proxy gets."""
-    return OURS[0] in stated
+def contains_proxy_toleration(declared: Sequence[Toleration]) -> bool:
+    """Return whether a list contains the toleration of virtual nodes that every proxy gets."""
+    return OURS[0] in declared
 
 
-def _without_limit(toleration: Toleration) -> dict[str, object]:
+def _remove_time_limit(toleration: Toleration) -> dict[str, object]:
     return {key: toleration[key] for key in toleration if key != "tolerationSeconds"}
 
 
 def _may_be_set_aside(toleration: Toleration) -> bool:
-    return _limits(toleration) or toleration in OURS
+    return _limits_unreachable(toleration) or toleration in OURS
 
 
-def _bears_silence(toleration: Toleration) -> bool:
-    """Whether the toleration is one of ``unreachable``, among others."""
+def _tolerates_unreachable(toleration: Toleration) -> bool:
+    """Return whether a toleration matches the `unreachable` taint, possibly among others."""
     effect, key = toleration.get("effect"), toleration.get("key")
-    return effect in {None, "", NO_EXECUTE} and key in {None, "", UNREACHABLE}
+    return effect in {None, "", NO_EXECUTE} and key in {None, "", UNREACHABLE_TAINT}
 
 
-def _limits(toleration: Toleration) -> bool:
-    """Whether the toleration lets pods be evicted from a node that is ``unreachable``."""
+def _limits_unreachable(toleration: Toleration) -> bool:
+    """Return whether a toleration sets a time limit for staying on an unreachable node."""
     return (
         toleration.get("effect") == NO_EXECUTE
-        and toleration.get("key") in {None, "", UNREACHABLE}
+        and toleration.get("key") in {None, "", UNREACHABLE_TAINT}
         and toleration.get("tolerationSeconds") is not None
     )
 
 
-def is_default(toleration: Toleration) -> bool:
-    """Whether the toleration equals one that DefaultTolerationSeconds adds."""
+def is_default_toleration(toleration: Toleration) -> bool:
+    """Return whether a toleration equals one that the DefaultTolerationSeconds plugin adds."""
     return (
-        toleration.get("key") in {NOT_READY, UNREACHABLE}
+        toleration.get("key") in {NOT_READY, UNREACHABLE_TAINT}
         and toleration.get("operator") == "Exists"
         and toleration.get("effect") == NO_EXECUTE
         and toleration.get("tolerationSeconds") == DEFAULT_SECONDS

@@ -1,17 +1,19 @@
-"""Derives the pod that its user wrote from its proxy: what the source's admission let in.
+"""Reconstruction of the *user's pod*, which is the pod as its user wrote it, from the proxy.
 
-Targets get it from the source when they create its delegate; the log has its digest only. It has
-the conditions of readiness gates that were set in its own cluster, and no other status.
+The source sends this pod to a target that creates a delegate. The log contains only its digest. Its
+status contains only the readiness gate conditions that were set in the source.
 
-Left out is what built-in admission plugins of the source filled in: the default PriorityClass, the
-account's pull secrets, a RuntimeClass's node selector, default tolerations and requests. The
-target's plugins fill in their own. The API server lists in ``managedFields`` which fields clients
-wrote, before its plugins run. It lists selectors and tolerations as a whole: where the user stated
-one, those that were added to it count as the user's. Tolerations that are left out are listed
-beside the spec, because the pod may need them (see ``implied_tolerations``).
+Values that the source's built-in admission plugins filled in are removed, because the target's
+plugins fill in their own. These values are the default PriorityClass, the service account's pull
+secrets, the node selector of a RuntimeClass, and default tolerations and requests.
 
-What other webhooks add (containers, volumes, annotations) follows to the delegate, and so does what
-clients change later, as Kueue does while a pod is gated.
+`managedFields` identifies those values, because the API server records the fields that clients
+wrote before its plugins run. It records a node selector or a toleration list as a whole. If the
+user declared one, entries that plugins added therefore count as the user's. Removed tolerations are
+listed next to the spec, because the pod may need them (see `implied_tolerations`).
+
+The delegate does get the containers, volumes and annotations that other webhooks add. It also gets
+later changes by clients, such as those that Kueue makes while a pod is gated.
 """
 
 from __future__ import annotations
@@ -25,15 +27,15 @@ from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, items
 from mcs.kubernetes.kinds import LAST_APPLIED, Origin, OwnerReference, Pod
 from mcs.kubernetes.pods.delegate import manifest_digest
-from mcs.kubernetes.pods.delegate_sets import controller
+from mcs.kubernetes.pods.delegate_sets import find_controller
 from mcs.kubernetes.pods.implied_tolerations import ADMITTED_TOLERATIONS, SentPod, is_portable
-from mcs.kubernetes.pods.mirror_record import own_annotations, without_mirrored
-from mcs.kubernetes.pods.proxy import restored
+from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
+from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.names import Keys
 
-LIMIT_RANGER: Final = "kubernetes.io/limit-ranger"
+LIMIT_RANGER_ANNOTATION: Final = "kubernetes.io/limit-ranger"
 
-_FILLED_IN: Final = (
+_ADMISSION_FIELDS: Final = (
     "priorityClassName",
     "priority",
     "preemptionPolicy",
@@ -43,13 +45,19 @@ _FILLED_IN: Final = (
     "nodeSelector",
     "tolerations",
 )
-_ADDED: Final = ("nodeName", "ephemeralContainers")  # since the pod's creation
+_FIELDS_SET_AFTER_CREATION: Final = ("nodeName", "ephemeralContainers")
 _CONTAINERS: Final = ("containers", "initContainers")
-_UNREADABLE: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
+_DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeError, RecursionError)
 
 
 class UserPod(NamedTuple):
-    """The user's pod: as JSON, decoded, and its whole ``spec``."""
+    """The pod as its user wrote it, in three representations.
+
+    Attributes:
+        text: The complete pod as JSON, which is sent to the target.
+        pod: The decoded pod, with only the fields that mcs reads.
+        spec: The complete spec as a dict.
+    """
 
     text: str
     pod: SentPod
@@ -57,7 +65,7 @@ class UserPod(NamedTuple):
 
     @property
     def digest(self) -> str:
-        """Identifies the pod in the log."""
+        """The digest that identifies this version of the pod in the log."""
         return manifest_digest(self.text)
 
 
@@ -76,75 +84,83 @@ _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
 def user_pod(proxy: Pod, keys: Keys) -> UserPod:
-    """The user's pod of a proxy.
+    """Return the pod that the user wrote, given its proxy.
 
     Raises:
-        BadManifest: what was set aside, or the proxy itself, cannot be read.
+        BadManifest: The proxy or its set-aside annotation cannot be decoded.
     """
     annotations = proxy.metadata.annotations or {}
     origin = proxy.origin or Origin()
     try:
         spec = _specs.decode(origin.spec)
         managed = _managed.decode(origin.managed_fields) or []
-        spec = restored(spec, annotations.get(keys.set_aside, ""))
-        for field in _ADDED:
+        spec = restore_user_spec(spec, annotations.get(keys.set_aside, ""))
+        for field in _FIELDS_SET_AFTER_CREATION:
             spec.pop(field, None)
         written: Json = {}
         for entry in managed:
-            _add(written, entry.fields.spec)
+            _merge_managed_fields(written, entry.fields.spec)
         stored = items(spec, "tolerations")
+        # Without `managedFields`, every field counts as written by the user.
         if written:
-            _leave_out(spec, written, limits=LIMIT_RANGER in annotations)
+            _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
         metadata: Json = {"name": proxy.metadata.name, "namespace": proxy.metadata.namespace}
         if labels := proxy.metadata.labels:
             metadata["labels"] = labels
-        if found := controller(proxy.metadata):
-            metadata["ownerReferences"] = [_named(found)]
-        kept = own_annotations(proxy, keys)
-        for key in LAST_APPLIED, LIMIT_RANGER:
+        if owner := find_controller(proxy.metadata):
+            metadata["ownerReferences"] = [_build_controller_reference(owner)]
+        kept = get_unmirrored_annotations(proxy, keys)
+        for key in LAST_APPLIED, LIMIT_RANGER_ANNOTATION:
             kept.pop(key, None)
         kept |= {key: annotations[key] for key in keys.creators() if key in annotations}
         if kept:
             metadata["annotations"] = kept
-        made: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+        manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         if "tolerations" not in spec and (admitted := [*filter(is_portable, stored)]):
-            made[ADMITTED_TOLERATIONS] = admitted
-        if conditions := _gate_conditions(proxy, keys):
-            made["status"] = {"conditions": conditions}
-        text = _encoder.encode(made)
+            manifest[ADMITTED_TOLERATIONS] = admitted
+        if conditions := _get_readiness_conditions(proxy, keys):
+            manifest["status"] = {"conditions": conditions}
+        # The encoder sorts keys, so that an unchanged pod always has the same digest.
+        text = _encoder.encode(manifest)
         return UserPod(text.decode(), _pods.decode(text), spec)
-    except _UNREADABLE as error:
+    except _DECODE_ERRORS as error:
         raise BadManifest(f"unreadable manifest: {error}") from error
 
 
-def _gate_conditions(pod: Pod, keys: Keys) -> list[Json]:
-    """The conditions of the pod's readiness gates that were set in its own cluster."""
+def _get_readiness_conditions(pod: Pod, keys: Keys) -> list[Json]:
+    """Return the readiness gate conditions that were set in the pod's source cluster."""
     gates = {gate.condition_type for gate in pod.spec.readiness_gates or ()}
     return [
         {"type": item.type, "status": item.status, "reason": item.reason, "message": item.message}
-        for item in (without_mirrored(pod, keys).status.conditions or () if gates else ())
+        for item in (remove_mirrored_conditions(pod, keys).status.conditions or () if gates else ())
         if item.type in gates
     ]
 
 
-def _named(owner: OwnerReference) -> Json:
-    """A controller without its uid, which no other cluster knows."""
+def _build_controller_reference(owner: OwnerReference) -> Json:
+    """Return a controller reference without its UID, which is meaningless in other clusters."""
     kind: Json = {"apiVersion": owner.api_version, "kind": owner.kind}
     return {**kind, "name": owner.name, "controller": True}
 
 
-def _add(written: Json, more: Json) -> None:
-    """Add the fields of another client to those ``written``: hundreds may apply the same pod."""
+def _merge_managed_fields(written: Json, other: Json) -> None:
+    """Merge the field set of another client into `written`.
+
+    Hundreds of clients can apply the same pod, so one merged set keeps later lookups cheap.
+    """
     if not written:
-        written.update(more)
+        written.update(other)
         return
-    for key, below in more.items():
-        _add(cast(Json, written.setdefault(key, {})), cast(Json, below))
+    for key, children in other.items():
+        _merge_managed_fields(cast(Json, written.setdefault(key, {})), cast(Json, children))
 
 
-def _leave_out(spec: Json, written: Json, *, limits: bool) -> None:
-    """Remove what no client wrote. ``limits``: LimitRanger filled in requests or limits."""
-    for field in _FILLED_IN:
+def _remove_admission_defaults(spec: Json, written: Json, *, limits: bool) -> None:
+    """Remove the values that no client wrote from a pod spec, in place.
+
+    `limits` must be true if the LimitRanger plugin filled in requests or limits.
+    """
+    for field in _ADMISSION_FIELDS:
         if f"f:{field}" not in written:
             spec.pop(field, None)
     if not limits:
@@ -152,14 +168,19 @@ def _leave_out(spec: Json, written: Json, *, limits: bool) -> None:
     for kind in _CONTAINERS:
         for container in items(spec, kind):
             entry = f"k:{msgspec.json.encode({'name': container.get('name')}).decode()}"
-            if found := _at(written, f"f:{kind}", entry):
-                container["resources"] = dict(_stated(container, _at(found, "f:resources")))
+            if container_fields := _get_nested(written, f"f:{kind}", entry):
+                container["resources"] = dict(
+                    _select_written_resources(
+                        container, _get_nested(container_fields, "f:resources")
+                    )
+                )
 
 
-def _stated(container: Json, written: Json) -> Iterator[tuple[str, object]]:
-    """The resources of a container that clients wrote.
+def _select_written_resources(container: Json, written: Json) -> Iterator[tuple[str, object]]:
+    """Yield the entries of a container's `resources`, with only the amounts that clients wrote.
 
-    A request that defaults to a written limit counts too. Server-side apply does not list it.
+    A request that defaults to a written limit also counts, although server-side apply does not list
+    it in `managedFields`.
     """
     for kind, value in cast(Json, container.get("resources") or {}).items():
         if kind not in {"requests", "limits"}:
@@ -167,13 +188,13 @@ def _stated(container: Json, written: Json) -> Iterator[tuple[str, object]]:
         elif kept := {
             name: amount
             for name, amount in cast(Json, value).items()
-            if f"f:{name}" in _at(written, f"f:{kind}") | _at(written, "f:limits")
+            if f"f:{name}" in _get_nested(written, f"f:{kind}") | _get_nested(written, "f:limits")
         }:
             yield kind, kept
 
 
-def _at(place: Json, *path: str) -> Json:
-    """What is nested there; empty if nothing is."""
+def _get_nested(parent: Json, *path: str) -> Json:
+    """Return the dict at a path of keys, or an empty dict if the path does not exist."""
     for key in path:
-        place = cast(Json, place.get(key) or {})
-    return place
+        parent = cast(Json, parent.get(key) or {})
+    return parent

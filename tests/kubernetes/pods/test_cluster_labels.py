@@ -1,4 +1,4 @@
-"""Node selectors and affinity that name clusters: what real nodes must still have."""
+"""Requirements on cluster labels are removed, so that real nodes can satisfy the rest."""
 
 import msgspec
 import pytest
@@ -31,7 +31,7 @@ DEAR = expression("price", "Gt", "5")
 FAST = expression("disk", "In", "ssd")
 
 
-def test_a_selector_keeps_what_nodes_have():
+def test_satisfied_cluster_labels_are_removed_from_a_node_selector():
     spec = {"nodeSelector": {CLUSTER_LABEL: "onprem", "disk": "ssd"}, "containers": []}
     assert without_fulfilled(spec, LABELS) == {"nodeSelector": {"disk": "ssd"}, "containers": []}
 
@@ -44,16 +44,17 @@ def test_a_selector_keeps_what_nodes_have():
         ([[HERE, FAST]], [[FAST]]),
         ([[DEAR, FAST], [CHEAP, FAST]], [[FAST]]),
         ([[FAST], [HERE]], None),
-        ([[], [HERE, FAST]], [[FAST]]),  # an empty term matches no node
+        # An empty term matches no node.
+        ([[], [HERE, FAST]], [[FAST]]),
         ([[expression(CLUSTER_LABEL, "NotIn", "west")]], None),
     ],
 )
-def test_affinity_keeps_what_nodes_must_have(terms, left):
+def test_satisfied_cluster_labels_are_removed_from_node_affinity(terms, left):
     made = without_fulfilled({"affinity": required(*terms)}, LABELS)["affinity"]
     assert made == (required(*left) if left else {"nodeAffinity": {}})
 
 
-def test_pods_without_such_rules_stay_as_they_are():
+def test_a_pod_without_cluster_label_rules_is_unchanged():
     spec = {"nodeSelector": {"disk": "ssd"}, "affinity": required([FAST])}
     assert not requires_any(spec, LABELS)
     assert without_fulfilled(spec, LABELS) is spec
@@ -64,12 +65,13 @@ def test_pods_without_such_rules_stay_as_they_are():
 @pytest.mark.parametrize(
     ("term", "left"),
     [
-        ([CHEAP], None),  # every node is cheap
+        # Every node satisfies this term.
+        ([CHEAP], None),
         ([expression("price", "Lt", "2"), FAST], [[expression("price", "Lt", "2"), FAST]]),
         ([HERE, expression("price", "In", "1")], [[expression("price", "In", "1")]]),
     ],
 )
-def test_what_only_some_nodes_have_stays_required(term, left):
+def test_a_requirement_that_only_some_nodes_satisfy_is_kept(term, left):
     spot = {"price": "1"}
     made = without_fulfilled({"affinity": required(term)}, LABELS, [{}, spot])["affinity"]
     assert made == (required(*left) if left else {"nodeAffinity": {}})
@@ -78,7 +80,7 @@ def test_what_only_some_nodes_have_stays_required(term, left):
     assert without_fulfilled(selector, LABELS, [{}, spot]) == {"nodeSelector": spot}
 
 
-def test_properties_that_a_label_can_hold_are_labels():
+def test_only_cluster_properties_that_are_valid_labels_become_labels():
     def stated(name, value):
         manifest = {"metadata": {"name": name}, "spec": {"value": value}}
         return msgspec.convert(manifest, ClusterProperty)
@@ -89,7 +91,7 @@ def test_properties_that_a_label_can_hold_are_labels():
     assert len(property_labels(stated(f"p{number}", "y") for number in range(99))) == 32
 
 
-def test_each_preferred_cluster_comes_before_the_later_ones_whatever_the_policy():
+def test_preferred_clusters_get_descending_weights_in_steps_of_100():
     first, second = preferred_clusters(" onprem,aws ")
     assert first.term.labels[0].holds({CLUSTER_LABEL: "onprem"})
     assert (first.weight, second.weight) == (200, 100)

@@ -2,20 +2,20 @@ import msgspec
 
 from mcs.events.constraints import Constraints, Preference, Requirement, Term, Toleration
 from mcs.kubernetes.kinds import PodSpec
-from mcs.kubernetes.pods.constraints import constraints, gates
+from mcs.kubernetes.pods.constraints import extract_constraints, gates
 
 
 def spec(**fields):
     return msgspec.convert(fields, PodSpec)
 
 
-def test_a_pod_without_constraints():
-    assert constraints(spec()) == Constraints()
+def test_an_empty_spec_has_no_constraints_and_no_gates():
+    assert extract_constraints(spec()) == Constraints()
     assert gates(spec()) == ()
 
 
-def test_the_selector_is_in_order_of_keys():
-    found = constraints(spec(nodeSelector={"b": "2", "a": "1"}))
+def test_the_node_selector_is_sorted_by_key():
+    found = extract_constraints(spec(nodeSelector={"b": "2", "a": "1"}))
 
     assert list(found.selector.items()) == [("a", "1"), ("b", "2")]
 
@@ -33,7 +33,7 @@ def test_required_node_affinity_is_read_completely():
         {"matchExpressions": [{"key": "x", "operator": "Exists"}]},
     ]
 
-    found = constraints(spec(affinity=affinity({"nodeSelectorTerms": terms})))
+    found = extract_constraints(spec(affinity=affinity({"nodeSelectorTerms": terms})))
 
     assert found.affinity == (
         Term(
@@ -45,18 +45,18 @@ def test_required_node_affinity_is_read_completely():
 
 
 def test_affinity_without_terms_matches_nothing_and_no_affinity_matches_all():
-    assert constraints(spec(affinity=affinity({}))).affinity == ()
-    assert constraints(spec(affinity={"nodeAffinity": {}})).affinity is None
-    assert constraints(spec(affinity={})).affinity is None
+    assert extract_constraints(spec(affinity=affinity({}))).affinity == ()
+    assert extract_constraints(spec(affinity={"nodeAffinity": {}})).affinity is None
+    assert extract_constraints(spec(affinity={})).affinity is None
 
 
-def test_preferred_node_affinity_is_read_but_for_empty_terms():
+def test_preferred_node_affinity_is_read_except_for_empty_terms():
     near = {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}
     stated = [{"weight": 80, "preference": near}, {"weight": 1}, {"weight": 2, "preference": {}}]
     preferred = {"preferredDuringSchedulingIgnoredDuringExecution": stated}
 
     term = Term(labels=(Requirement(key="zone", operator="In", values=("a",)),))
-    assert constraints(spec(affinity={"nodeAffinity": preferred})) == Constraints(
+    assert extract_constraints(spec(affinity={"nodeAffinity": preferred})) == Constraints(
         preferred=(Preference(weight=80, term=term),)
     )
 
@@ -69,11 +69,13 @@ def test_preferences_never_make_a_pod_too_large_for_the_log():
         "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": near}],
     }
 
-    assert constraints(spec(affinity={"nodeAffinity": stated})) == Constraints(affinity=(Term(),))
+    assert extract_constraints(spec(affinity={"nodeAffinity": stated})) == Constraints(
+        affinity=(Term(),)
+    )
 
 
 def test_a_toleration_without_operator_means_equal():
-    found = constraints(
+    found = extract_constraints(
         spec(
             tolerations=[{"key": "a", "value": "b"}, {"operator": "Exists", "effect": "NoSchedule"}]
         )

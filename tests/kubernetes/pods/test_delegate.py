@@ -29,7 +29,7 @@ def delegate(metadata=None, *, target="c2", pod=POD, text=None, **spec):
 
 
 def spec_of(**spec):
-    """The delegate's spec without the host name, unless one is given."""
+    """Return the delegate's spec, without the host name unless `spec` has one."""
     made = delegate(**spec)["spec"]
     return made if "hostname" in spec else {key: made[key] for key in made if key != "hostname"}
 
@@ -78,7 +78,7 @@ def test_a_delegate_keeps_its_labels_in_another_cluster():
         "kopf.zalando.org/last-handled-configuration",
     ],
 )
-def test_controllers_of_the_target_do_not_take_a_delegate_for_their_own(key):
+def test_source_only_labels_and_annotations_are_not_copied_to_a_delegate(key):
     made = delegate({"labels": {key: "a", "app": "web"}, "annotations": {key: "a", "b": "c"}})
 
     assert key not in made["metadata"]["labels"] | made["metadata"]["annotations"]
@@ -86,7 +86,7 @@ def test_controllers_of_the_target_do_not_take_a_delegate_for_their_own(key):
     assert made["metadata"]["annotations"]["b"] == "c"
 
 
-def test_users_cannot_state_labels_of_mcs():
+def test_users_cannot_override_the_ownership_labels_of_a_delegate():
     stated = {KEYS.proxy_uid: "u-9", KEYS.source: "s"}
 
     assert owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == ("c1", "u-1.2")
@@ -104,13 +104,13 @@ def test_users_cannot_state_labels_of_mcs():
         ("web-0", {"subdomain": "s"}, {"subdomain": "s", "hostname": "web-0"}),
     ],
 )
-def test_the_host_name_is_that_of_the_proxy_as_a_kubelet_cuts_it(name, stated, expected):
+def test_a_delegate_gets_the_host_name_that_a_kubelet_would_give_the_proxy(name, stated, expected):
     text = json.dumps({"spec": stated})
 
     assert delegate(text=text, pod=PodKey("default", name))["spec"] == expected
 
 
-def test_other_metadata_is_not_copied():
+def test_generated_name_finalizers_and_uid_are_not_copied():
     made = delegate(
         {
             "generateName": "a-",
@@ -209,7 +209,7 @@ def test_token_secrets_and_projections_at_the_tokens_path_are_removed():
         }
 
 
-def test_a_users_own_way_to_hide_the_token_is_kept():
+def test_a_user_volume_that_hides_the_token_is_kept():
     spec = {
         "volumes": [{"name": "v", "emptyDir": {}}],
         "containers": [{"name": "c", "volumeMounts": [mount("v")]}],
@@ -218,7 +218,7 @@ def test_a_users_own_way_to_hide_the_token_is_kept():
     assert spec_of(**spec) == spec
 
 
-def test_a_users_own_token_elsewhere_is_kept():
+def test_a_user_token_volume_at_another_path_is_kept():
     spec = {
         "volumes": [{"name": "v", "projected": {"sources": [{"serviceAccountToken": {}}]}}],
         "containers": [{"name": "c", "volumeMounts": [mount("v", "/vault")]}],
@@ -227,7 +227,7 @@ def test_a_users_own_token_elsewhere_is_kept():
     assert spec_of(**spec) == spec
 
 
-def test_a_second_container_that_mounts_a_dropped_volume_elsewhere_stays_valid():
+def test_all_mounts_of_a_removed_token_volume_are_removed():
     containers = [
         {"name": "a", "volumeMounts": [mount("t")]},
         {"name": "b", "volumeMounts": [mount("t", "/else")]},

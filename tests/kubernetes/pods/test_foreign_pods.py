@@ -2,7 +2,7 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.foreign_pods import REJECTED, Step, next_step, shown
+from mcs.kubernetes.pods.foreign_pods import VIRTUAL_NODE_REASON, Step, next_step, shown
 from mcs.kubernetes.pods.tolerations import OURS
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -18,7 +18,7 @@ def decoded(manifest):
 
 
 def after(manifest, at=AT):
-    """The pod with the status that is shown."""
+    """Return the pod with the agent's status patch applied."""
     patch = shown(decoded(manifest), at=at)
     return patched(manifest, patch, Patch.STRATEGIC)
 
@@ -29,7 +29,7 @@ def test_a_daemon_sets_pod_is_bound_then_shown_as_running():
 
 
 @pytest.mark.parametrize("spec", [{"schedulingGates": [{"name": "x"}]}, {"schedulerName": "mcs"}])
-def test_a_pod_that_waits_for_somebody_else_is_not_bound(spec):
+def test_a_gated_pod_or_a_pod_for_the_mcs_scheduler_is_not_bound(spec):
     assert next_step(daemon_pod(NODE, **spec)) is None
 
 
@@ -37,7 +37,7 @@ def test_a_pod_that_the_binding_would_turn_into_a_proxy_is_not_bound():
     assert next_step(daemon_pod(NODE, tolerations=[*OURS])) is None
 
 
-def test_a_running_pod_says_that_nothing_runs_and_needs_no_further_step():
+def test_a_daemon_set_pod_is_reported_as_running_and_needs_no_further_step():
     init = [{"name": "first", "image": "i"}, {"name": "side", "restartPolicy": "Always"}]
     manifest = daemon_manifest(NODE, nodeName=NODE, initContainers=init)
 
@@ -71,13 +71,13 @@ def test_a_deleted_pod_is_removed_unless_only_finalizers_keep_it():
     assert next_step(daemon_pod(NODE, nodeName=NODE, metadata=only_held)) is None
 
 
-def test_any_other_pod_is_rejected():
+def test_a_foreign_pod_without_a_daemon_set_is_rejected():
     pod = daemon_pod(NODE, nodeName=NODE, owner="ReplicaSet")
     assert next_step(pod) is Step.SHOW
 
     status = shown(pod, at=AT)["status"]
 
-    assert (status["phase"], status["reason"]) == ("Failed", REJECTED)
+    assert (status["phase"], status["reason"]) == ("Failed", VIRTUAL_NODE_REASON)
     assert NODE in status["message"]
     failed = daemon_pod(NODE, nodeName=NODE, owner="ReplicaSet", status={"phase": "Failed"})
     assert next_step(failed) is None

@@ -7,7 +7,7 @@ import pytest
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.gate import leave, run_elsewhere, run_here, stay
 from mcs.kubernetes.pods.ownership import Role, home_placement, is_proxy, role
-from mcs.kubernetes.pods.proxy import gated, restored
+from mcs.kubernetes.pods.proxy import add_gate, restore_user_spec
 from mcs.names import Keys, placement_id
 from mcs.ports import Patch
 from mcs.testing.api_server import pod_rules
@@ -24,14 +24,14 @@ SOON = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 60}
 
 
 def waiting(**spec):
-    """An elected pod that its API server has admitted."""
-    spec = gated({"containers": [{"name": "c", "image": "i"}], **spec})
+    """Build a gated elected pod, as the API server stores it."""
+    spec = add_gate({"containers": [{"name": "c", "image": "i"}], **spec})
     metadata = {"name": "a", "uid": "u", "finalizers": ["x/y", KEYS.finalizer]}
     return pod_rules.with_defaults({"metadata": metadata, "spec": spec})
 
 
 def changed(pod, patch):
-    """The pod after a patch that an API server accepts."""
+    """Return the patched pod, and assert that an API server would accept the update."""
     after = patched(pod, patch, Patch.STRATEGIC)
     pod_rules.check_update(pod, after)
     return after
@@ -53,13 +53,13 @@ def test_at_home_a_pod_is_what_its_user_wrote():
     assert home_placement(read(after), KEYS) == "u.2"
 
 
-def test_a_program_finds_its_own_pod_at_home_as_it_does_elsewhere():
+def test_a_local_pod_has_its_own_name_in_the_delegate_name_annotation():
     after = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
 
     assert after["metadata"]["annotations"][KEYS.delegate_name] == after["metadata"]["name"]
 
 
-def test_a_copy_of_a_pod_that_runs_at_home_is_another_pod():
+def test_a_copy_of_a_local_pod_is_not_treated_as_a_local_pod():
     after = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
     after["metadata"]["uid"] = "other"
 
@@ -85,7 +85,7 @@ specs = pytest.mark.parametrize(
 
 
 @specs
-def test_elsewhere_only_a_virtual_node_takes_it_and_the_users_pod_stays_known(stated):
+def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(stated):
     before = waiting(**stated)
 
     after = changed(before, run_elsewhere(read(before), KEYS))
@@ -97,10 +97,12 @@ def test_elsewhere_only_a_virtual_node_takes_it_and_the_users_pod_stays_known(st
         for item in after["spec"]["tolerations"]
         if item.get("key") in {None, UNREACHABLE["key"]} and "tolerationSeconds" in item
     ]
-    assert not limits, "an agent that is away would cost the pod"
+    assert not limits, "an unavailable agent would cause the pod's eviction"
     aside = (after["metadata"].get("annotations") or {}).get(KEYS.set_aside, "")
-    assert restored(after["spec"], aside) == restored(before["spec"], "")
-    assert restored(after["spec"], aside).get("tolerations", []) == stated.get("tolerations", [])
+    assert restore_user_spec(after["spec"], aside) == restore_user_spec(before["spec"], "")
+    assert restore_user_spec(after["spec"], aside).get("tolerations", []) == stated.get(
+        "tolerations", []
+    )
 
 
 @pytest.mark.parametrize(
@@ -110,9 +112,9 @@ def test_elsewhere_only_a_virtual_node_takes_it_and_the_users_pod_stays_known(st
         ("spec", {"nodeName": "n1"}, True),
         ("metadata", {"deletionTimestamp": "2026-01-01T00:00:00Z"}, True),
     ],
-    ids=["may still leave", "a node was faster", "deleted before it was bound"],
+    ids=["may still move", "bound to a local node first", "deleted before it was bound"],
 )
-def test_a_pod_that_did_not_leave_is_let_go(field, change, free):
+def test_a_canceled_relocation_removes_the_finalizer(field, change, free):
     here = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
     leaving = changed(here, leave(read(here), KEYS))
     assert KEYS.finalizer in leaving["metadata"]["finalizers"]
@@ -125,8 +127,8 @@ def test_a_pod_that_did_not_leave_is_let_go(field, change, free):
         assert patched(leaving, patch, Patch.STRATEGIC)["metadata"]["finalizers"] == ["x/y"]
 
 
-def endures(pod):
-    """For how long the pod stays on a node that is silent (getMinTolerationTime)."""
+def compute_toleration_seconds(pod):
+    """Return how long the pod tolerates an unreachable node (`getMinTolerationTime`)."""
     limits = [
         item.get("tolerationSeconds", math.inf)
         for item in pod["spec"]["tolerations"]
@@ -136,20 +138,20 @@ def endures(pod):
 
 
 @specs
-def test_a_pod_that_did_not_leave_is_evicted_from_a_dead_node_as_any_other(stated):
+def test_a_canceled_relocation_restores_the_unreachable_toleration_limit(stated):
     here = changed(waiting(**stated), run_here(read(waiting()), placement_id("u", 1), KEYS))
     leaving = changed(here, leave(read(here), KEYS))
     leaving["spec"]["nodeName"] = "n1"
 
     stays = changed(leaving, stay(read(leaving), KEYS))
 
-    assert endures(stays) == endures(here)
+    assert compute_toleration_seconds(stays) == compute_toleration_seconds(here)
 
 
-def test_what_a_user_adds_to_the_annotation_gives_no_toleration():
+def test_a_forged_set_aside_annotation_adds_no_toleration_or_selector():
     after = changed(waiting(), run_elsewhere(read(waiting()), KEYS))
 
     forged = json.dumps({"tolerations": [GPU], "nodeSelector": {"a": "b"}})
 
-    assert "tolerations" not in restored(after["spec"], forged)
-    assert "nodeSelector" not in restored(after["spec"], forged)
+    assert "tolerations" not in restore_user_spec(after["spec"], forged)
+    assert "nodeSelector" not in restore_user_spec(after["spec"], forged)

@@ -1,4 +1,4 @@
-"""Tolerations that a pod has without its user stating them."""
+"""Tolerations that a pod has although its user did not declare them."""
 
 import pytest
 
@@ -42,7 +42,7 @@ def test_a_pod_tolerates_the_taint_of_an_extended_resource_that_it_requests(fiel
     ("name", "amount"),
     [("cpu", "1"), ("hugepages-2Mi", "2Mi"), ("a.kubernetes.io/b", "1"), (GPU, "0")],
 )
-def test_other_requests_imply_no_toleration(name, amount):
+def test_standard_resources_and_zero_gpus_imply_no_toleration(name, amount):
     container = MAIN | {"resources": {"requests": {name: amount}}}
 
     assert not proxy_observed(create_proxy(containers=[container]), KEYS).constraints.tolerations

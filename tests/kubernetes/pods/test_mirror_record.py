@@ -1,4 +1,4 @@
-"""Annotations and conditions that proxy and delegate copy from each other, on plain documents."""
+"""Mirroring of annotations and conditions between a proxy and its delegate, on plain dicts."""
 
 import msgspec
 from hypothesis import given
@@ -22,7 +22,7 @@ GATE = "example.com/ready"
 
 
 class Pair:
-    """A proxy and its delegate; ``sync`` does what agents and scheduler do after a change."""
+    """A proxy and its delegate, with a `sync` method that stands in for the agents."""
 
     def __init__(self):
         gates = {"readinessGates": [{"conditionType": GATE}], "containers": [{"name": "main"}]}
@@ -43,7 +43,7 @@ class Pair:
         self.delegate["metadata"]["uid"] = "u2"
 
     def sync(self):
-        """Carry changes over in both directions once; returns how many writes that took."""
+        """Copy changes once in each direction, and return the number of writes."""
         return self._forward() + self._back()
 
     def annotate(self, side, key, value):
@@ -158,12 +158,13 @@ def test_a_later_edit_of_the_proxy_is_not_undone_by_an_older_value_of_the_delega
     pair.sync()
     pair.annotate("proxy", "a", "user's")
 
-    pair._back()  # before the change has reached the delegate
+    # Mirror the delegate before the user's change has reached it.
+    pair._back()
 
     assert pair.shown("proxy")[0] == {"a": "user's"}
 
 
-def test_a_gate_that_was_never_set_is_no_condition():
+def test_a_readiness_gate_has_no_condition_until_one_is_set():
     assert Pair()._user().pod.status.conditions is None
     pair = Pair()
     pair.condition("proxy", "False")

@@ -2,7 +2,7 @@ import copy
 
 import pytest
 
-from mcs.kubernetes.pods.own_fields import name_sparks_driver, read_proxys_fields
+from mcs.kubernetes.pods.own_fields import rewrite_field_refs, set_spark_driver_pod_name
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -14,9 +14,9 @@ def variable(path, name="A"):
 
 
 def path_of(path, name="A"):
-    """What a container's variable reads instead."""
+    """Return the field path that a container's variable reads after the rewrite."""
     spec = {"containers": [{"env": [{"name": "B", "value": "b"}, variable(path, name)]}]}
-    read_proxys_fields(spec, LABELS, KEYS)
+    rewrite_field_refs(spec, LABELS, KEYS)
     return spec["containers"][0]["env"][1]["valueFrom"]["fieldRef"]["fieldPath"]
 
 
@@ -33,24 +33,24 @@ def path_of(path, name="A"):
         ("spec.nodeName", "spec.nodeName"),
     ],
 )
-def test_a_variable_shows_the_proxys_value(path, expected):
+def test_a_downward_api_variable_reads_the_value_of_the_proxy(path, expected):
     assert path_of(path) == expected
 
 
-def test_a_runner_of_github_finds_its_own_pod():
+def test_a_github_runner_gets_the_name_of_its_delegate():
     name = "ACTIONS_RUNNER_POD_NAME"
     assert path_of("metadata.name", name) == "metadata.name"
     assert path_of(f"metadata.annotations['{KEYS.delegate_name}']", name) == "metadata.name"
 
 
-def test_sparks_driver_finds_its_own_pod():
-    """Arguments override the file, which has the name at home."""
+def test_a_spark_driver_gets_the_name_of_its_delegate():
+    """Arguments override the properties file, which contains the name of the proxy."""
     properties = ["--properties-file", "/opt/spark/conf/spark.properties"]
     driver = {"args": ["driver", "--proxy-user", "a", *properties, "--class", "Pi", "pi.jar"]}
     others = [{}, {"args": properties[1:]}, {"args": ["cat", *properties[1:]]}]
     spec = {"containers": [driver, *copy.deepcopy(others)]}
 
-    name_sparks_driver(spec, "c1-a-pi")
+    set_spark_driver_pod_name(spec, "c1-a-pi")
 
     named = ["--conf", "spark.kubernetes.driver.pod.name=c1-a-pi"]
     assert driver["args"] == [
@@ -60,7 +60,7 @@ def test_sparks_driver_finds_its_own_pod():
     assert spec["containers"][1:] == others
 
 
-def test_files_of_every_kind_of_volume_show_the_proxys_values():
+def test_downward_api_and_projected_volumes_read_the_values_of_the_proxy():
     item = {"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}
     whole = {"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}}
     cpu = {"path": "cpu", "resourceFieldRef": {"resource": "limits.cpu"}}
@@ -72,7 +72,7 @@ def test_files_of_every_kind_of_volume_show_the_proxys_values():
         ]
     }
 
-    needed = read_proxys_fields(spec, LABELS, KEYS)
+    needed = rewrite_field_refs(spec, LABELS, KEYS)
 
     assert needed == {KEYS.proxy_labels: 'app="web"\nteam="blue"'}
     assert item["fieldRef"]["fieldPath"] == f"metadata.annotations['{KEYS.proxy_name}']"

@@ -1,4 +1,4 @@
-from mcs.kubernetes.pods.own_labels import state_label_keys
+from mcs.kubernetes.pods.own_labels import expand_match_label_keys
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -9,15 +9,16 @@ def rule(**labels):
     return {"topologyKey": "zone", "labelSelector": {"matchLabels": labels}}
 
 
-def test_label_keys_become_the_expressions_that_they_stand_for():
+def test_match_label_keys_are_expanded_to_selector_expressions():
     same = {"key": "hash", "operator": "In", "values": ["5d"]}
     other = {"key": "app", "operator": "NotIn", "values": ["web"]}
-    for before in ([], [same]):  # an API server may have added them
+    # The source's API server may already have added the expression.
+    for before in ([], [same]):
         selector = {"labelSelector": {"matchExpressions": before}}
         keys = {"matchLabelKeys": ["hash", "none"], "mismatchLabelKeys": ["app"]}
         spec = {"topologySpreadConstraints": [{**selector, **keys}]}
 
-        state_label_keys(spec, LABELS)
+        expand_match_label_keys(spec, LABELS)
 
         assert spec["topologySpreadConstraints"] == [
             {"labelSelector": {"matchExpressions": [same, other]}}

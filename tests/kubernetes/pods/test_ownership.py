@@ -29,13 +29,14 @@ def test_a_delegates_labels_give_its_source_and_placement():
         {**LABELS, KEYS.attempt: "x"},
         {**LABELS, KEYS.attempt: ""},
         {**LABELS, KEYS.source: ""},
-        {**LABELS, KEYS.source: "a..b"},  # it would be part of a subject of the log
+        # The source name becomes part of a NATS subject.
+        {**LABELS, KEYS.source: "a..b"},
         {**LABELS, KEYS.source: "_operator"},
         {**LABELS, KEYS.proxy_uid: ""},
         {KEYS.proxy_uid: "u-1"},
     ],
 )
-def test_a_pod_without_all_three_labels_is_no_delegate(labels):
+def test_a_pod_without_three_valid_ownership_labels_is_not_a_delegate(labels):
     assert owner(pod(labels), KEYS) is None
     assert role(pod(labels), KEYS) is Role.OTHER
 
@@ -52,7 +53,7 @@ def test_a_pod_with_a_delegates_labels_is_never_a_proxy():
     assert role(pod(LABELS, schedulerName="mcs", tolerations=list(OURS)), KEYS) is Role.DELEGATE
 
 
-def test_pods_of_others_on_a_virtual_node_are_foreign():
+def test_other_pods_on_a_virtual_node_are_foreign():
     here = frozenset({"mcs-c2"})
 
     assert role(pod(nodeName="mcs-c2"), KEYS, virtual_nodes=here) is Role.FOREIGN
@@ -66,7 +67,7 @@ def test_a_daemon_sets_pod_belongs_to_the_node_in_its_affinity():
     assert node_of(unbound) == "mcs-c2"
     assert node_of(daemon_pod("mcs-c2", nodeName="n1")) == "n1"
     assert node_of(daemon_pod("mcs-c2", owner="ReplicaSet")) == ""
-    # It may be seen before its node.
+    # The pod can be observed before its virtual node.
     assert role(unbound, KEYS) is Role.FOREIGN
     assert role(daemon_pod("n1", nodeName="n1"), KEYS) is Role.OTHER
 
@@ -82,7 +83,7 @@ def test_a_daemon_sets_pod_belongs_to_the_node_in_its_affinity():
         {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchFields": [{"key": "x"}]}]}}},
     ],
 )
-def test_a_pod_whose_affinity_names_no_node_belongs_to_none(affinity):
+def test_a_daemon_set_pod_without_a_node_in_its_affinity_has_no_node(affinity):
     assert node_of(daemon_pod("mcs-c2", affinity=affinity)) == ""
 
 

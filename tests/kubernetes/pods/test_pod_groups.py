@@ -1,4 +1,4 @@
-"""Which group a pod belongs to."""
+"""Parsing of the group that a pod belongs to."""
 
 import msgspec
 import pytest
@@ -6,7 +6,11 @@ import pytest
 from mcs.errors import BadGroup
 from mcs.events.constraints import Group
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.pod_groups import group_of, named, readable_group
+from mcs.kubernetes.pods.pod_groups import (
+    find_native_group_name,
+    parse_group,
+    parse_group_leniently,
+)
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -19,7 +23,7 @@ def pod(*, name=None, size=None, placement=None, labels=None, **spec):
 
 
 def group(document):
-    return group_of(msgspec.convert(document, Pod), KEYS)
+    return parse_group(msgspec.convert(document, Pod), KEYS)
 
 
 def test_annotations_name_a_group():
@@ -30,7 +34,7 @@ def test_annotations_name_a_group():
     )
 
 
-def test_other_pods_have_none():
+def test_a_pod_without_group_annotations_has_no_group():
     assert group({}) is None
     assert group({"metadata": {"annotations": None, "labels": None}, "spec": {}}) is None
     assert group(pod()) is None
@@ -48,8 +52,8 @@ def test_other_pods_have_none():
         ({"labels": {"scheduling.x-k8s.io/pod-group": "nginx"}}, "nginx"),
     ],
 )
-def test_a_kubernetes_group_name_counts_with_a_size(native, name):
-    assert named(msgspec.convert(pod(**native), Pod)) == name
+def test_a_native_group_name_is_used_only_with_a_size_annotation(native, name):
+    assert find_native_group_name(msgspec.convert(pod(**native), Pod)) == name
     assert group(pod(**native)) is None
     assert group(pod(size="3", **native)) == Group(name=name, size=3)
     assert group(pod(name="ours", size="3", **native)) == Group(name="ours", size=3)
@@ -75,15 +79,15 @@ def test_a_kubernetes_group_name_counts_with_a_size(native, name):
         ({"name": "g", "size": "3", "placement": "two"}, "use 'one-cluster' or 'spread'"),
     ],
 )
-def test_invalid_group_annotations_are_rejected_by_name(fields, message):
+def test_the_error_for_an_invalid_group_annotation_names_the_annotation(fields, message):
     with pytest.raises(BadGroup) as caught:
         group(pod(**fields))
 
     assert message in str(caught.value)
 
 
-def test_a_saved_pod_with_invalid_annotations_has_no_group():
+def test_lenient_parsing_ignores_invalid_group_annotations():
     valid, invalid = (msgspec.convert(pod(name="g", size=size), Pod) for size in ("2", "two"))
 
-    assert readable_group(valid, KEYS) == Group(name="g", size=2)
-    assert readable_group(invalid, KEYS) is None
+    assert parse_group_leniently(valid, KEYS) == Group(name="g", size=2)
+    assert parse_group_leniently(invalid, KEYS) is None

@@ -3,7 +3,13 @@ import json
 import pytest
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.pods.proxy import STAND_IN, is_proxied, is_proxy, proxied, restored
+from mcs.kubernetes.pods.proxy import (
+    PLACEHOLDER_CLAIM,
+    build_proxy_spec,
+    is_proxy,
+    restore_user_spec,
+    tolerates_virtual_nodes,
+)
 from mcs.kubernetes.pods.tolerations import OURS
 
 GPU = {"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}
@@ -13,8 +19,8 @@ RESOURCE = {"name": "gpu", "resourceClaimTemplateName": "one-gpu"}
 
 
 def there_and_back(spec):
-    made, aside = proxied(spec)
-    return restored(made, json.dumps(aside))
+    made, aside = build_proxy_spec(spec)
+    return restore_user_spec(made, json.dumps(aside))
 
 
 def test_a_proxy_differs_in_scheduler_and_tolerations_only():
@@ -27,14 +33,14 @@ def test_a_proxy_differs_in_scheduler_and_tolerations_only():
         "schedulingGates": [{"name": "kueue"}],
     }
 
-    made, aside = proxied(spec)
+    made, aside = build_proxy_spec(spec)
 
     assert made == {**spec, "schedulerName": "mcs", "tolerations": list(OURS)}
     assert aside == {}
     assert there_and_back(spec) == spec
 
 
-def test_what_makes_claims_in_the_source_is_replaced_by_one_that_does_not_exist():
+def test_ephemeral_volumes_and_resource_claims_are_replaced_by_placeholders():
     containers = [
         {
             "name": "c",
@@ -48,32 +54,32 @@ def test_what_makes_claims_in_the_source_is_replaced_by_one_that_does_not_exist(
         "containers": containers,
     }
 
-    made, aside = proxied(spec)
+    made, aside = build_proxy_spec(spec)
 
     assert made["volumes"] == [
         CLAIM,
-        {"name": "e", "persistentVolumeClaim": {"claimName": STAND_IN}},
+        {"name": "e", "persistentVolumeClaim": {"claimName": PLACEHOLDER_CLAIM}},
     ]
-    assert made["resourceClaims"] == [{"name": "gpu", "resourceClaimName": STAND_IN}]
+    assert made["resourceClaims"] == [{"name": "gpu", "resourceClaimName": PLACEHOLDER_CLAIM}]
     assert made["containers"] == containers
     assert aside == {"volumes": [EPHEMERAL], "resourceClaims": [RESOURCE]}
     assert there_and_back(spec) == spec
 
 
 def test_another_schedulers_name_is_set_aside():
-    assert proxied({"schedulerName": "volcano"})[1] == {"schedulerName": "volcano"}
+    assert build_proxy_spec({"schedulerName": "volcano"})[1] == {"schedulerName": "volcano"}
     assert there_and_back({"schedulerName": "volcano"}) == {"schedulerName": "volcano"}
     assert there_and_back({"schedulerName": "default-scheduler"}) == {}
 
 
-def test_what_others_change_on_a_proxy_is_the_users():
-    made, aside = proxied({"volumes": [EPHEMERAL], "containers": [{"name": "c"}]})
+def test_later_changes_to_a_proxy_are_part_of_the_restored_user_spec():
+    made, aside = build_proxy_spec({"volumes": [EPHEMERAL], "containers": [{"name": "c"}]})
     made["containers"].append({"name": "istio"})
     made["volumes"].append(CLAIM)
     made["tolerations"].append(GPU)
     made["schedulerName"] = "kueue"
 
-    assert restored(made, json.dumps(aside)) == {
+    assert restore_user_spec(made, json.dumps(aside)) == {
         "containers": [{"name": "c"}, {"name": "istio"}],
         "volumes": [EPHEMERAL, CLAIM],
         "tolerations": [GPU],
@@ -81,8 +87,8 @@ def test_what_others_change_on_a_proxy_is_the_users():
     }
 
 
-def test_a_forged_annotation_changes_only_what_is_set_aside():
-    made, _ = proxied({"containers": [{"name": "c"}], "volumes": [CLAIM, EPHEMERAL]})
+def test_a_forged_annotation_can_change_only_the_set_aside_fields():
+    made, _ = build_proxy_spec({"containers": [{"name": "c"}], "volumes": [CLAIM, EPHEMERAL]})
     forged = {
         "containers": [{"name": "c", "securityContext": {"privileged": True}}],
         "volumes": [
@@ -96,26 +102,26 @@ def test_a_forged_annotation_changes_only_what_is_set_aside():
         "resourceClaims": [RESOURCE],
     }
 
-    assert restored(made, json.dumps(forged)) == {
+    assert restore_user_spec(made, json.dumps(forged)) == {
         "containers": [{"name": "c"}],
         "volumes": [CLAIM, {"name": "e", "ephemeral": {"x": 1}}],
     }
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "{", '{"volumes": 1}', '{"volumes": [1]}'])
-def test_a_stand_in_without_its_original_is_an_error(text):
-    made, _ = proxied({"volumes": [EPHEMERAL]})
+def test_a_placeholder_without_its_original_is_an_error(text):
+    made, _ = build_proxy_spec({"volumes": [EPHEMERAL]})
 
     with pytest.raises(BadManifest):
-        restored(made, text)
+        restore_user_spec(made, text)
 
 
-def test_a_proxy_has_the_scheduler_and_the_toleration_of_one():
-    made, _ = proxied({})
+def test_a_proxy_needs_both_the_mcs_scheduler_name_and_the_proxy_toleration():
+    made, _ = build_proxy_spec({})
 
-    assert is_proxied(made)
+    assert tolerates_virtual_nodes(made)
     assert is_proxy(made)
-    assert is_proxied({**made, "schedulerName": "other"})
+    assert tolerates_virtual_nodes({**made, "schedulerName": "other"})
     assert not is_proxy({**made, "schedulerName": "other"})
     assert not is_proxy({**made, "tolerations": []})
-    assert not is_proxied({})
+    assert not tolerates_virtual_nodes({})

@@ -1,4 +1,4 @@
-"""Every case was computed by hand from PodRequests in component-helpers v0.36.3."""
+"""Pod requests, with expected values derived from `PodRequests` in component-helpers v0.36.3."""
 
 import msgspec
 import pytest
@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Pod, PodSpec
-from mcs.kubernetes.pods.resource_requests import bound_requests, effective_requests
+from mcs.kubernetes.pods.resource_requests import compute_bound_requests, effective_requests
 from mcs.quantities import MAX_AMOUNT
 
 MI = 1024 * 1024
@@ -195,10 +195,10 @@ BOUND = {
 
 
 @pytest.mark.parametrize("case", BOUND)
-def test_a_bound_pod_uses_its_maximum(case):
+def test_a_bound_pod_uses_the_maximum_of_requested_and_allocated_resources(case):
     pod, cpu = BOUND[case]
 
-    assert bound_requests(pod) == {"cpu": cpu}
+    assert compute_bound_requests(pod) == {"cpu": cpu}
 
 
 def test_requests_beyond_64_bits_are_capped():

@@ -1,4 +1,4 @@
-"""The pods in manifests of any kind, as people save them."""
+"""Discovery of pod templates in manifests of any kind."""
 
 from itertools import pairwise
 
@@ -66,12 +66,12 @@ spec:
 
 
 def found(text, namespace="default"):
-    """Name, number of pods, and namespace of each template."""
+    """Return the name, pod count and namespace of each template."""
     templates = pod_templates(list(yaml.safe_load_all(text)), namespace)
     return [(each.name, each.pods, each.metadata["namespace"]) for each in templates]
 
 
-def test_each_kind_of_workload_names_its_pods():
+def test_pod_templates_and_counts_are_found_in_each_kind_of_workload():
     assert [(name, pods) for name, pods, _ in found(WORKLOADS)] == [
         ("Pod/p", 1),
         ("Deployment/web", 3),
@@ -86,7 +86,7 @@ def test_each_kind_of_workload_names_its_pods():
     ]
 
 
-def test_lists_and_documents_without_pods_are_read():
+def test_lists_are_expanded_and_documents_without_pods_are_skipped():
     text = """
 ---
 {apiVersion: v1, kind: Service, metadata: {name: s}}
@@ -99,36 +99,36 @@ items:
     assert found(text, "ml") == [("Pod/p", 1, "own")]
 
 
-def test_what_has_no_pods_is_refused():
+def test_a_manifest_without_pods_is_refused():
     for text in ("{apiVersion: v1, kind: Service, metadata: {name: s}}", "just text", ""):
         with pytest.raises(BadManifest, match="no pod"):
             found(text)
 
 
 def test_too_many_pods_are_refused():
-    with pytest.raises(BadManifest, match="10,000 at most"):
+    with pytest.raises(BadManifest, match="the limit is 10,000"):
         found(WORKLOADS.replace("replicas: 3", f"replicas: {MAX_PODS}"))
 
 
-def test_aliases_that_name_each_other_are_refused_soon():
+def test_exponentially_expanding_aliases_are_refused():
     lines = ["a: &a [1, 1, 1, 1, 1, 1, 1, 1, 1, 1]"]
     for before, after in pairwise("abcdefgh"):
         lines.append(f"{after}: &{after} [{', '.join(['*' + before] * 10)}]")
-    with pytest.raises(BadManifest, match="100,000 parts"):
+    with pytest.raises(BadManifest, match="100,000 values"):
         found("\n".join(lines))
 
 
-def test_lists_that_name_each_other_are_read_once():
+def test_aliased_lists_are_searched_only_once():
     lines = ["a: &a {items: [1]}"]
     lines += [
         f"{b}: &{b} {{items: [*{a}, *{a}]}}" for a, b in pairwise("abcdefghijklmnopqrstuvwxyz")
     ]
-    with pytest.raises(BadManifest, match="100,000 parts"):
+    with pytest.raises(BadManifest, match="100,000 values"):
         found("\n".join([*lines, "items: [*z, *z, *z, *z, *z]"]))
 
 
-def test_a_part_of_itself_is_refused():
-    with pytest.raises(BadManifest, match="nested too deep"):
+def test_a_recursive_alias_is_refused():
+    with pytest.raises(BadManifest, match="nested too deeply"):
         found("&a {kind: List, items: [*a]}")
 
 
@@ -149,7 +149,7 @@ def test_a_pod_has_the_requests_that_the_api_server_would_fill_in():
         ("{containers: [3]}", BadManifest),
     ],
 )
-def test_a_wrong_pod_is_refused_by_name(spec, error):
+def test_an_invalid_pod_template_is_refused(spec, error):
     document = yaml.safe_load(f"{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}")
     (template,) = pod_templates([document])
     with pytest.raises(error):

@@ -5,29 +5,29 @@ from hypothesis import strategies as st
 from mcs.kubernetes.pods.tolerations import (
     NOT_READY,
     OURS,
-    UNREACHABLE,
-    is_default,
-    of_proxy,
-    of_user,
-    set_aside,
+    UNREACHABLE_TAINT,
+    is_default_toleration,
+    select_set_aside,
+    to_proxy_tolerations,
+    to_user_tolerations,
 )
 
 BLANKET = {"operator": "Exists"}
 PATIENT = {"key": NOT_READY, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
 DEFAULTS = [
     {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}
-    for key in (NOT_READY, UNREACHABLE)
+    for key in (NOT_READY, UNREACHABLE_TAINT)
 ]
 
 
 def kept(*stated):
-    made = of_proxy(stated)
+    made = to_proxy_tolerations(stated)
     assert made[-2:] == list(OURS)
     return made[:-2]
 
 
 def test_a_proxy_tolerates_virtual_nodes_and_unreachable_ones_without_limit():
-    assert of_proxy([]) == [
+    assert to_proxy_tolerations([]) == [
         {
             "key": "virtual-kubelet.io/provider",
             "operator": "Equal",
@@ -44,35 +44,35 @@ def test_the_users_time_limit_for_lost_clusters_is_kept():
 
 
 def test_a_time_limit_for_unreachable_nodes_is_dropped():
-    assert kept({**PATIENT, "key": UNREACHABLE}) == []
+    assert kept({**PATIENT, "key": UNREACHABLE_TAINT}) == []
 
 
 @pytest.mark.parametrize("effect", ["NoSchedule", "PreferNoSchedule", "NoExecute", ""])
-def test_all_others_are_kept(effect):
-    for key in ("gpu", "", UNREACHABLE):
+def test_tolerations_without_a_time_limit_are_kept(effect):
+    for key in ("gpu", "", UNREACHABLE_TAINT):
         stated = {"key": key, "operator": "Exists", "effect": effect}
         assert kept(stated) == ([] if stated in OURS else [stated])
     assert kept(BLANKET) == [BLANKET]
 
 
-def test_a_toleration_of_all_taints_with_a_limit_becomes_one_for_lost_clusters():
+def test_a_time_limited_toleration_of_all_taints_is_narrowed_to_not_ready():
     blanket = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
 
     assert kept(blanket) == [PATIENT]
 
 
-def test_only_the_plugins_own_tolerations_are_default():
-    assert [is_default(item) for item in DEFAULTS] == [True, True]
-    assert not is_default(PATIENT)
-    assert not is_default({**DEFAULTS[0], "operator": "Equal"})
-    assert not is_default(BLANKET)
+def test_only_the_tolerations_of_default_toleration_seconds_count_as_default():
+    assert [is_default_toleration(item) for item in DEFAULTS] == [True, True]
+    assert not is_default_toleration(PATIENT)
+    assert not is_default_toleration({**DEFAULTS[0], "operator": "Equal"})
+    assert not is_default_toleration(BLANKET)
 
 
 ALL_FOR_10_S = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 10}
 toleration = st.fixed_dictionaries(
     {},
     optional={
-        "key": st.sampled_from(["", NOT_READY, UNREACHABLE, "gpu"]),
+        "key": st.sampled_from(["", NOT_READY, UNREACHABLE_TAINT, "gpu"]),
         "operator": st.sampled_from(["Exists", "Equal"]),
         "effect": st.sampled_from(["", "NoExecute", "NoSchedule"]),
         "tolerationSeconds": st.sampled_from([0, 10, 300]),
@@ -82,36 +82,40 @@ toleration = st.fixed_dictionaries(
 
 @given(st.lists(toleration, max_size=5))
 def test_unreachable_nodes_are_tolerated_without_limit_and_the_result_is_idempotent(stated):
-    made = of_proxy(stated)
+    made = to_proxy_tolerations(stated)
 
-    matching = [item for item in made if item.get("key") in {"", None, UNREACHABLE}]
+    matching = [item for item in made if item.get("key") in {"", None, UNREACHABLE_TAINT}]
     assert all("tolerationSeconds" not in item for item in matching)
-    assert of_proxy(made) == made
+    assert to_proxy_tolerations(made) == made
 
 
 def without_key(item):
-    """One of all taints has an empty key or none."""
+    """Remove the key, which is either empty or missing in a toleration of all taints."""
     return {name: value for name, value in item.items() if name != "key"}
 
 
 @given(st.lists(toleration, max_size=5))
 @example([ALL_FOR_10_S, {**ALL_FOR_10_S, "key": NOT_READY}])
-def test_the_users_tolerations_are_known_from_those_of_the_proxy(stated):
-    found = of_user(of_proxy(stated), set_aside(stated))
+def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated):
+    found = to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated))
 
-    # One for ``not-ready`` is redundant beside an equal one for all taints.
+    # A toleration of `not-ready` is redundant next to an equal toleration of all taints.
     blanket = [without_key(item) for item in found if not item.get("key")]
     assert all(
-        item in found or without_key(item) in blanket for item in stated if not is_default(item)
+        item in found or without_key(item) in blanket
+        for item in stated
+        if not is_default_toleration(item)
     )
-    assert of_proxy(found) == of_proxy(of_user(of_proxy(found), set_aside(found)))
+    assert to_proxy_tolerations(found) == to_proxy_tolerations(
+        to_user_tolerations(to_proxy_tolerations(found), select_set_aside(found))
+    )
 
 
-def test_what_a_proxy_shows_cannot_be_set_aside():
-    assert of_user([], [BLANKET, {"key": "gpu"}, PATIENT]) == []
+def test_the_set_aside_annotation_cannot_add_ordinary_tolerations():
+    assert to_user_tolerations([], [BLANKET, {"key": "gpu"}, PATIENT]) == []
 
 
-def test_what_was_stated_twice_is_restored_twice():
+def test_a_duplicate_toleration_is_restored_twice():
     stated = [{**BLANKET, "effect": "NoExecute", "tolerationSeconds": 0}] * 2
 
-    assert of_user(of_proxy(stated), set_aside(stated)) == stated
+    assert to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated)) == stated

@@ -18,7 +18,7 @@ FILLED_IN = {
 
 
 def users(*, written=None, annotations=None, **spec):
-    """The manifest that is derived from the proxy of a pod, whose client wrote those fields."""
+    """Return the user's pod for a proxy whose `managedFields` list the fields in `written`."""
     pod = {
         "metadata": {
             "name": "a",
@@ -62,12 +62,12 @@ def test_annotations_of_mcs_and_of_admission_are_left_out():
     assert users(annotations=notes)["metadata"]["annotations"] == {"note": "x"}
 
 
-def test_what_no_client_wrote_is_left_out():
+def test_fields_that_admission_plugins_filled_in_are_removed():
     assert users(written=written(), **FILLED_IN)["spec"] == {"containers": [MAIN]}
 
 
 @pytest.mark.parametrize("field", FILLED_IN)
-def test_what_a_client_wrote_is_kept(field):
+def test_a_field_that_a_client_wrote_is_kept(field):
     found = users(written=written(field), **FILLED_IN)["spec"]
 
     assert found == {"containers": [MAIN], field: FILLED_IN[field]}
@@ -87,7 +87,8 @@ def test_requests_of_limit_ranger_are_left_out():
 
     [main, other] = found["containers"]
     assert main["resources"] == {"requests": {"memory": "1Mi"}}
-    assert other == sidecar  # another webhook injected it with these limits
+    # Another webhook injected the sidecar with these limits.
+    assert other == sidecar
     found = users(written=stated, containers=containers)["spec"]
     assert found["containers"] == containers
 
