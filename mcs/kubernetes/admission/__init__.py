@@ -1,1 +1,1 @@
-"""Webhooks and admission policies: who is elected, refused or warned. PURE."""
+"""The logic of the admission webhooks, and the admission policies that protect mcs."""

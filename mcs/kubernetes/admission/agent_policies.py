@@ -1,8 +1,8 @@
-"""ValidatingAdmissionPolicies that limit the agent itself, so that a stolen token is worth little.
+"""ValidatingAdmissionPolicies that restrict the agent, to limit the damage of a stolen token.
 
-RBAC can limit writes neither to namespaces with a label nor to the pods and nodes of mcs, so these
-policies do. They concern requests of the agent only. Reads are not subject to admission: see
-``mcs.deployment.rbac``.
+RBAC cannot restrict writes to namespaces with a label, or to the pods and nodes of mcs, so these
+policies do. They apply only to requests of the agent. Reads are not subject to admission, so only
+RBAC restricts them (see `mcs.deployment.rbac`).
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from typing import Final, cast
 
 from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
-    NOT_OPTED_IN,
-    gated,
-    label,
-    literal,
-    policy,
+    NOT_OPTED_IN_SELECTOR,
+    build_policy,
+    build_refusal,
+    build_rule,
+    cel_is_gated,
+    cel_label,
     policy_binding,
-    refusal,
-    rule,
+    quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
@@ -35,80 +35,89 @@ from mcs.names import (
 )
 
 COPIES_ROLE: Final = "mcs-copies"
-"""The ClusterRole that the agent binds itself to in namespaces that opted in."""
+"""The ClusterRole that the agent binds to itself in each namespace that opted in."""
 
-_ALL: Final = ("CREATE", "UPDATE", "DELETE")
+_WRITE_OPERATIONS: Final = ("CREATE", "UPDATE", "DELETE")
 _CREATED: Final = "request.operation == 'CREATE'"
 _DELETED: Final = "request.operation == 'DELETE'"
-_OPTED_IN: Final = f"{label('namespaceObject', NAMESPACE_LABEL)} == {literal(NAMESPACE_ENABLED)}"
-_PREFIX: Final = literal(VIRTUAL_NODE_PREFIX)
+_OPTED_IN: Final = (
+    f"{cel_label('namespaceObject', NAMESPACE_LABEL)} == {quote_cel(NAMESPACE_ENABLED)}"
+)
+_PREFIX: Final = quote_cel(VIRTUAL_NODE_PREFIX)
 _RBAC: Final = "rbac.authorization.k8s.io"
-_OF_DAEMON_SETS: Final = "pod-template-generation"  # a label that only their pods have
+_DAEMON_SET_LABEL: Final = "pod-template-generation"
+"""A label that only DaemonSet pods have."""
 
 
-def agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
-    """The policies and their bindings, for the agent ``user``, which runs in ``namespace``."""
+def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
+    """Build the policies and bindings that restrict the agent.
+
+    Args:
+        namespace: The namespace in which the agent runs.
+        user: The user name of the agent's service account.
+        keys: The annotation and label keys of mcs.
+    """
     return [
-        *_limit(
+        *_build_restriction(
             "mcs-agent-pods",
             user,
-            [rule(_ALL, ["pods"]), rule(["UPDATE"], ["pods/status"])],
-            _writes_pod(namespace, keys),
-            "it creates delegates, in namespaces that opted in, and writes to no pod but elected "
-            "ones, delegates and those on virtual nodes",
+            [build_rule(_WRITE_OPERATIONS, ["pods"]), build_rule(["UPDATE"], ["pods/status"])],
+            _cel_allows_pod_write(namespace, keys),
+            "create only delegates, in namespaces that opted in, and may change only elected pods, "
+            "delegates and pods on virtual nodes",
         ),
-        *_limit(
+        *_build_restriction(
             "mcs-agent-bindings",
             user,
-            [rule(["CREATE"], ["pods/binding"])],
+            [build_rule(["CREATE"], ["pods/binding"])],
             f"object.target.name.startsWith({_PREFIX}) && "
-            f"({_OPTED_IN} || {label('object', VIRTUAL_NODE_TAINT)} == {literal(PROVIDER)})",
-            "it binds pods to virtual nodes only, in namespaces that opted in",
+            f"({_OPTED_IN} || {cel_label('object', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)})",
+            "bind pods only to virtual nodes, in namespaces that opted in",
         ),
-        *_daemon_pods(user),
-        *_limit(
+        *_build_daemon_pod_policy(user),
+        *_build_restriction(
             "mcs-agent-evictions",
             user,
-            [rule(["CREATE"], ["pods/eviction"])],
+            [build_rule(["CREATE"], ["pods/eviction"])],
             _OPTED_IN,
-            f"it evicts pods only where the namespace has {NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
+            f"evict pods only in namespaces with the label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
         ),
-        *_limit(
+        *_build_restriction(
             "mcs-agent-events",
             user,
-            [rule(["CREATE", "UPDATE"], ["events"])],
-            f"{_OPTED_IN} || object.reason == {literal(NOT_ELECTED)}",
-            "outside of namespaces that opted in, its Events say why a pod is not elected",
+            [build_rule(["CREATE", "UPDATE"], ["events"])],
+            f"{_OPTED_IN} || object.reason == {quote_cel(NOT_ELECTED)}",
+            "write only NotElected Events in namespaces that did not opt in",
         ),
-        *_limit(
+        *_build_restriction(
             "mcs-agent-nodes",
             user,
-            [rule(_ALL, ["nodes", "nodes/status"], scope="Cluster")],
-            _writes_node(),
-            "it writes to virtual nodes only, and they keep their taint and have no room for pods",
+            [build_rule(_WRITE_OPERATIONS, ["nodes", "nodes/status"], scope="Cluster")],
+            _cel_allows_node_write(),
+            "write only virtual nodes, which must keep their taint and have no allocatable pods",
         ),
-        *_services(user, keys),
-        *_limit(
+        *_build_service_policy(user, keys),
+        *_build_restriction(
             "mcs-agent-endpoints",
             user,
-            [rule(_ALL, [SLICES.plural], group=SLICES.group)],
-            f"({_CREATED} || {label('oldObject', MANAGED_BY)} == {literal(GATEWAY)}) && "
-            f"({_DELETED} || {label('object', MANAGED_BY)} == {literal(GATEWAY)})",
-            "it writes only the EndpointSlices that lead to itself",
+            [build_rule(_WRITE_OPERATIONS, [SLICES.plural], group=SLICES.group)],
+            f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
+            f"({_DELETED} || {_cel_is_gateway_slice('object')})",
+            "write only the EndpointSlices of its gateway",
         ),
-        *_limit(
+        *_build_restriction(
             "mcs-agent-leases",
             user,
-            [rule(_ALL, ["leases"], group="coordination.k8s.io")],
-            _ours(),
-            "it renews the Leases of virtual nodes only",
+            [build_rule(_WRITE_OPERATIONS, ["leases"], group="coordination.k8s.io")],
+            _cel_is_virtual_node(),
+            "write only the Leases of virtual nodes in this namespace",
             namespaces={"matchLabels": {"kubernetes.io/metadata.name": LEASE_NAMESPACE}},
         ),
-        *_roles(namespace, user),
+        *_build_role_binding_policy(namespace, user),
     ]
 
 
-def _limit(
+def _build_restriction(
     name: str,
     user: str,
     rules: Sequence[Json],
@@ -118,112 +127,134 @@ def _limit(
     namespaces: Json | None = None,
     objects: Json | None = None,
 ) -> list[Json]:
-    """A policy that refuses the agent's requests unless ``allowed``, and its binding."""
-    made = policy(
+    """Build a policy and its binding that refuse the agent's requests unless `allowed` is true.
+
+    `allowed` is a CEL expression, and `message` completes the sentence "the agent may".
+    """
+    restriction = build_policy(
         name,
         rules=rules,
-        conditions={"by-the-agent": f"request.userInfo.username == {literal(user)}"},
-        validations=[refusal(f"not a right of the agent of mcs: {message}", unless=allowed)],
+        conditions={"by-the-agent": f"request.userInfo.username == {quote_cel(user)}"},
+        validations=[build_refusal(f"the agent of mcs may {message}", unless=allowed)],
         namespaces=namespaces,
         objects=objects,
     )
-    return [made, policy_binding(name)]
+    return [restriction, policy_binding(name)]
 
 
-def _writes_pod(namespace: str, keys: Keys) -> str:
-    """Creates only delegates. Changes only those, and of elected pods of this cluster what decides
-    where they run; status and deletions also concern proxies, and pods of others on virtual nodes.
+def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
+    """Return a CEL expression that matches the writes to pods that the agent may make.
+
+    The agent may:
+
+    - create delegates in namespaces that opted in, except in its own namespace
+    - make any change to a delegate
+    - update a gated or local elected pod, except its containers and volumes
+    - delete proxies and pods on virtual nodes, and update their status
     """
 
-    def delegate(place: str) -> str:
-        return f"{label(place, keys.proxy_uid)} != ''"
+    def is_delegate(variable: str) -> str:
+        return f"{cel_label(variable, keys.proxy_uid)} != ''"
 
-    waits = gated("oldObject")
-    home = f"oldObject.metadata.?annotations[?{literal(keys.placement)}].orValue('') != ''"
-    runs = " && ".join(
+    was_gated = cel_is_gated("oldObject")
+    was_local = f"oldObject.metadata.?annotations[?{quote_cel(keys.placement)}].orValue('') != ''"
+    same_workload = " && ".join(
         f"object.spec.?{kind}.orValue([]) == oldObject.spec.?{kind}.orValue([])"
         for kind in ("containers", "initContainers", "volumes")
     )
-    ours = (
-        f"oldObject.spec.?schedulerName.orValue('') == {literal(SCHEDULER_NAME)} || "
-        f"oldObject.spec.?nodeName.orValue('').startsWith({_PREFIX}) || {waits} || "
-        f"oldObject.spec.?nodeSelector[?{literal(VIRTUAL_NODE_TAINT)}].orValue('') != '' || "
-        f"{literal(keys.finalizer)} in oldObject.metadata.?finalizers.orValue([])"
+    is_managed = (
+        f"oldObject.spec.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "
+        f"oldObject.spec.?nodeName.orValue('').startsWith({_PREFIX}) || {was_gated} || "
+        f"oldObject.spec.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('') != '' || "
+        f"{quote_cel(keys.finalizer)} in oldObject.metadata.?finalizers.orValue([])"
     )
-    created = f"{delegate('object')} && {_OPTED_IN} && request.namespace != {literal(namespace)}"
-    changed = "request.operation == 'UPDATE' && request.?subResource.orValue('') == ''"
+    created = (
+        f"{is_delegate('object')} && {_OPTED_IN} && request.namespace != {quote_cel(namespace)}"
+    )
+    is_plain_update = "request.operation == 'UPDATE' && request.?subResource.orValue('') == ''"
     return (
-        f"{_CREATED} ? {created} : {delegate('oldObject')} || "
-        f"({changed} ? ({waits} || {home}) && {runs} : ({ours}))"
+        f"{_CREATED} ? {created} : {is_delegate('oldObject')} || "
+        f"({is_plain_update} ? ({was_gated} || {was_local}) && {same_workload} : ({is_managed}))"
     )
 
 
-def _roles(namespace: str, user: str) -> list[Json]:
-    """Lets the agent bind one role, to itself, where a namespace opted in."""
-    return _limit(
+def _build_role_binding_policy(namespace: str, user: str) -> list[Json]:
+    """Build the policy that lets the agent bind only `COPIES_ROLE`, and only to itself."""
+    return _build_restriction(
         "mcs-agent-roles",
         user,
-        [rule(["CREATE", "UPDATE"], ["rolebindings"], group=_RBAC)],
-        f"{_OPTED_IN} && request.namespace != {literal(namespace)} && "
-        f"object.roleRef.name == {literal(COPIES_ROLE)} && "
-        f"object.subjects.all(s, s.kind == 'User' && s.name == {literal(user)})",
-        f"it binds the role {COPIES_ROLE} to itself only, in namespaces with the label "
+        [build_rule(["CREATE", "UPDATE"], ["rolebindings"], group=_RBAC)],
+        f"{_OPTED_IN} && request.namespace != {quote_cel(namespace)} && "
+        f"object.roleRef.name == {quote_cel(COPIES_ROLE)} && "
+        f"object.subjects.all(s, s.kind == 'User' && s.name == {quote_cel(user)})",
+        f"bind only the role {COPIES_ROLE}, only to itself, and only in namespaces with the label "
         f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}",
     )
 
 
-def _services(user: str, keys: Keys) -> list[Json]:
-    """Limits the agent to copies of Services, which take no traffic from pods or addresses of the
-    cluster's own.
+def _build_service_policy(user: str, keys: Keys) -> list[Json]:
+    """Build the policy that lets the agent write only copies of Services.
+
+    A copy selects only the delegates of one source and has no external IPs, so it cannot capture
+    traffic for the cluster's own pods or addresses.
     """
-    source = label("object", keys.source)
-    copy = (
-        f"{source} != '' && object.spec.?selector[?{literal(keys.source)}].orValue('') == {source}"
+    source = cel_label("object", keys.source)
+    is_copy = (
+        f"{source} != '' && "
+        f"object.spec.?selector[?{quote_cel(keys.source)}].orValue('') == {source}"
         " && object.spec.type == 'ClusterIP' && !has(object.spec.externalIPs)"
     )
-    return _limit(
+    return _build_restriction(
         "mcs-agent-services",
         user,
-        [rule(_ALL, ["services"])],
-        f"({_CREATED} || {label('oldObject', keys.source)} != '') && ({_DELETED} || ({copy}))",
-        "it writes only to its copies of Services, which select delegates of one cluster",
+        [build_rule(_WRITE_OPERATIONS, ["services"])],
+        f"({_CREATED} || {cel_label('oldObject', keys.source)} != '') && "
+        f"({_DELETED} || ({is_copy}))",
+        "write only its copies of Services, which must select the delegates of one source cluster",
     )
 
 
-def _writes_node() -> str:
-    taint = (
-        f"object.spec.?taints.orValue([]).exists(t, t.key == {literal(VIRTUAL_NODE_TAINT)} && "
+def _cel_is_gateway_slice(variable: str) -> str:
+    """Return a CEL expression that matches an EndpointSlice that the gateway manages."""
+    return f"{cel_label(variable, MANAGED_BY)} == {quote_cel(GATEWAY)}"
+
+
+def _cel_allows_node_write() -> str:
+    """Return a CEL expression that matches writes that keep a virtual node unschedulable."""
+    has_taint = (
+        f"object.spec.?taints.orValue([]).exists(t, t.key == {quote_cel(VIRTUAL_NODE_TAINT)} && "
         "t.effect == 'NoSchedule')"
     )
-    full = "object.status.?allocatable[?'pods'].orValue('0') == '0'"
-    return f"({_ours()}) && ({_DELETED} || ({taint} && {full}))"
+    has_no_capacity = "object.status.?allocatable[?'pods'].orValue('0') == '0'"
+    return f"({_cel_is_virtual_node()}) && ({_DELETED} || ({has_taint} && {has_no_capacity}))"
 
 
-def _ours() -> str:
-    """A virtual node, or its Lease."""
-    ours = f"{label('{}', VIRTUAL_NODE_TAINT)} == {literal(PROVIDER)}"
-    created = f"object.metadata.name.startsWith({_PREFIX}) && {ours.replace('{}', 'object')}"
-    return f"{_CREATED} ? {created} : {ours.replace('{}', 'oldObject')}"
+def _cel_is_virtual_node() -> str:
+    """Return a CEL expression that matches a virtual node or its Lease."""
+    has_label = f"{cel_label('{}', VIRTUAL_NODE_TAINT)} == {quote_cel(PROVIDER)}"
+    created = f"object.metadata.name.startsWith({_PREFIX}) && {has_label.replace('{}', 'object')}"
+    return f"{_CREATED} ? {created} : {has_label.replace('{}', 'oldObject')}"
 
 
-def _daemon_pods(user: str) -> list[Json]:
-    """Limits the agent's bindings in other namespaces to pods of DaemonSets.
+def _build_daemon_pod_policy(user: str) -> list[Json]:
+    """Build the policy that lets the agent bind only DaemonSet pods outside opted-in namespaces.
 
-    A Binding does not show its pod. So the policy's parameters are the namespace's other pods: none
-    of them may be the one. The agent labels these Bindings, so no other one is compared.
+    A Binding does not contain its pod. The parameters of the policy are therefore all pods of the
+    namespace that are not DaemonSet pods, and none of them may have the Binding's name. The agent
+    labels these Bindings, so the policy does not need to check any others.
     """
-    made, binding = _limit(
+    restriction, binding = _build_restriction(
         "mcs-agent-daemon-pods",
         user,
-        [rule(["CREATE"], ["pods/binding"])],
+        [build_rule(["CREATE"], ["pods/binding"])],
         "params.metadata.name != object.metadata.name",
-        "in namespaces that did not opt in, it binds only pods of DaemonSets",
-        namespaces=NOT_OPTED_IN,
+        "bind only DaemonSet pods in namespaces that did not opt in",
+        namespaces=NOT_OPTED_IN_SELECTOR,
         objects={"matchLabels": {VIRTUAL_NODE_TAINT: PROVIDER}},
     )
-    cast(Json, made["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Pod"}
+    cast(Json, restriction["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Pod"}
     cast(Json, binding["spec"])["paramRef"] = {
-        "selector": {"matchExpressions": [{"key": _OF_DAEMON_SETS, "operator": "DoesNotExist"}]},
+        "selector": {"matchExpressions": [{"key": _DAEMON_SET_LABEL, "operator": "DoesNotExist"}]},
         "parameterNotFoundAction": "Allow",
     }
-    return [made, binding]
+    return [restriction, binding]

@@ -11,12 +11,12 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.kubernetes.admission.policies import (
-    annotation,
-    annotation_changed,
-    literal,
-    policy,
-    refusal,
-    rule,
+    build_policy,
+    build_refusal,
+    build_rule,
+    cel_annotation,
+    cel_annotation_changed,
+    quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -25,35 +25,35 @@ ANNOTATIONS_POLICY: Final = "mcs-annotations"
 BINDINGS_POLICY: Final = "mcs-bindings"
 
 
-def annotations_policy(agent: str, keys: Keys) -> Json:
+def build_annotations_policy(agent: str, keys: Keys) -> Json:
     """Build the policy that keeps the creator and placement annotations of all pods correct.
 
     A new pod may name only the user who creates it, whether or not the webhook was called. After
-    that, only the user ``agent`` may change the annotations. A new pod may have a placement
+    that, only the user `agent` may change the annotations. A new pod may have a placement
     annotation, because the annotation has no effect unless it contains the pod's own UID.
     """
-    # This is the CEL version of ``Creator.annotations``.
+    # This is the CEL version of `Creator.to_annotations`.
     groups = r"request.userInfo.?groups.orValue([]).filter(g, !g.contains('\n')).join('\n')"
     names_another_user = " || ".join(
-        f"!({annotation('object', key)} in ['', {actual}])"
+        f"!({cel_annotation('object', key)} in ['', {actual}])"
         for key, actual in (
             (keys.creator, "request.userInfo.username"),
             (keys.creator_groups, groups),
         )
     )
     protected = (*keys.creators(), keys.placement)
-    changed = " || ".join(map(annotation_changed, protected))
-    return policy(
+    changed = " || ".join(map(cel_annotation_changed, protected))
+    return build_policy(
         ANNOTATIONS_POLICY,
-        rules=[rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
+        rules=[build_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
-                f"request.userInfo.username != {literal(agent)} && "
+                f"request.userInfo.username != {quote_cel(agent)} && "
                 f"(request.operation == 'CREATE' ? ({names_another_user}) : ({changed}))"
             )
         },
         validations=[
-            refusal(
+            build_refusal(
                 f"only mcs writes the annotations {', '.join(protected)}. Leave them unchanged on "
                 f"an existing pod, and remove them from the manifest of a new pod"
             )
@@ -61,7 +61,7 @@ def annotations_policy(agent: str, keys: Keys) -> Json:
     )
 
 
-def bindings_policy(agent: str, keys: Keys) -> Json:
+def build_bindings_policy(agent: str, keys: Keys) -> Json:
     """Build the policy that refuses Bindings with the annotations or labels that mcs trusts.
 
     The API server copies the annotations of a Binding to the pod, and newer versions also copy the
@@ -72,16 +72,18 @@ def bindings_policy(agent: str, keys: Keys) -> Json:
         "labels": (keys.proxy_uid, keys.attempt, keys.source),
     }
     has_protected_key = " || ".join(
-        f"object.metadata.?{field}[?{literal(key)}].hasValue()"
+        f"object.metadata.?{field}[?{quote_cel(key)}].hasValue()"
         for field, names in protected.items()
         for key in names
     )
     listed = " and ".join(f"the {field} {', '.join(names)}" for field, names in protected.items())
-    return policy(
+    return build_policy(
         BINDINGS_POLICY,
-        rules=[rule(["CREATE"], ["pods/binding", "bindings"])],
+        rules=[build_rule(["CREATE"], ["pods/binding", "bindings"])],
         conditions={
-            "not-by-mcs": f"request.userInfo.username != {literal(agent)} && ({has_protected_key})"
+            "not-by-mcs": (
+                f"request.userInfo.username != {quote_cel(agent)} && ({has_protected_key})"
+            )
         },
-        validations=[refusal(f"only mcs writes {listed}. Remove them from the Binding")],
+        validations=[build_refusal(f"only mcs writes {listed}. Remove them from the Binding")],
     )

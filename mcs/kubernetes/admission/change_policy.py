@@ -1,10 +1,17 @@
-"""The admission policy that refuses changes of an elected pod which cannot reach its delegate."""
+"""The admission policy that refuses changes to a proxy that mcs cannot apply to its delegate."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from mcs.kubernetes.admission.policies import gated, literal, policy, proxy_marks, refusal, rule
+from mcs.kubernetes.admission.policies import (
+    build_policy,
+    build_refusal,
+    build_rule,
+    cel_is_gated,
+    cel_is_ungated_proxy,
+    quote_cel,
+)
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 
@@ -12,52 +19,57 @@ CHANGES_POLICY: Final = "mcs-changes"
 
 _DEBUG: Final = "ephemeralcontainers"
 _RESIZE: Final = "resize"
-_ELECTION: Final = "election"  # no subresource: the pod becomes a proxy
+# This is not a subresource. It stands for an update that turns a pod into a proxy.
+_ELECTION: Final = "election"
 _SUBRESOURCE: Final = "(has(request.subResource) ? request.subResource : '')"
-_MESSAGES: Final = {  # by subresource
-    _DEBUG: "an elected pod takes no debug containers here: its Event Placed names cluster and pod "
-    "where it runs; add them to that pod",
-    _RESIZE: "the resources of an elected pod cannot be changed: delete it, and create it again "
-    "with the new ones",
-    _ELECTION: "pods are elected when they are created: delete it, and create it again",
-    "": "an elected pod that has a node stays in its cluster: delete it, and create it again with "
-    "the new annotation",
+_MESSAGES: Final = {
+    _DEBUG: "cannot add a debug container to a proxy pod. Add it to the delegate instead, whose "
+    "cluster and name are in the Placed Event of this pod",
+    _RESIZE: "the resources of an elected pod cannot be changed. Delete the pod, and create it "
+    "again with the new resources",
+    _ELECTION: "pods are elected when they are created, so an existing pod cannot become a proxy. "
+    "Delete the pod, and create it again",
+    "": "an elected pod that has a node stays in its cluster. Delete the pod, and create it again "
+    "with the new annotation",
 }
+"""The refusal message for each subresource. The empty key stands for the pod itself."""
 
 
 def changes_policy(keys: Keys) -> Json:
-    """Refuses ephemeral containers, new resources, another election of a pod with a node, and the
-    toleration that would make an existing pod a proxy.
+    """Build the policy that refuses the changes to a pod that mcs cannot support.
 
-    All other changes that Kubernetes allows are carried over; see ``delegate_patches``.
+    The policy refuses ephemeral containers and resizing for proxies, changes to the election
+    annotations of a bound proxy, and the toleration that would turn an existing pod into a proxy.
+    mcs applies all other changes that Kubernetes allows to the delegate (see `delegate_patches`).
     """
-    elect, cluster = literal(keys.elect), literal(keys.clustername)
+    elect, cluster = quote_cel(keys.elect), quote_cel(keys.clustername)
     elected_again = (
-        f"has(oldObject.spec.nodeName) && ({_value('object', elect)} != "
-        f"{_value('oldObject', elect)} || {_value('object', cluster)} != "
-        f"{_value('oldObject', cluster)})"
+        f"has(oldObject.spec.nodeName) && ({_cel_annotation_as_list('object', elect)} != "
+        f"{_cel_annotation_as_list('oldObject', elect)} || "
+        f"{_cel_annotation_as_list('object', cluster)} != "
+        f"{_cel_annotation_as_list('oldObject', cluster)})"
     )
     was_proxy, is_proxy = (
-        f"{gated('oldObject')} || {proxy_marks('oldObject')}",
-        proxy_marks("object"),
+        f"{cel_is_gated('oldObject')} || {cel_is_ungated_proxy('oldObject')}",
+        cel_is_ungated_proxy("object"),
     )
-    return policy(
+    return build_policy(
         CHANGES_POLICY,
-        rules=[rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],
-        variables={"change": f"({was_proxy}) ? {_SUBRESOURCE} : {literal(_ELECTION)}"},
+        rules=[build_rule(["UPDATE"], ["pods", f"pods/{_DEBUG}", f"pods/{_RESIZE}"])],
+        variables={"change": f"({was_proxy}) ? {_SUBRESOURCE} : {quote_cel(_ELECTION)}"},
         conditions={
             "cannot-be-carried-over": (
                 f"({was_proxy}) ? ({_SUBRESOURCE} != '' || ({elected_again})) : ({is_proxy})"
             )
         },
         validations=[
-            refusal(message, unless=f"variables.change != {literal(change)}")
+            build_refusal(message, unless=f"variables.change != {quote_cel(change)}")
             for change, message in _MESSAGES.items()
         ],
     )
 
 
-def _value(place: str, key: str) -> str:
-    """An annotation's value in a list, so that an empty one differs from none."""
-    found = f"has({place}.metadata.annotations) && {key} in {place}.metadata.annotations"
-    return f"({found} ? [{place}.metadata.annotations[{key}]] : [])"
+def _cel_annotation_as_list(variable: str, key: str) -> str:
+    """Return CEL for an annotation as a list, so that an empty value differs from a missing one."""
+    is_present = f"has({variable}.metadata.annotations) && {key} in {variable}.metadata.annotations"
+    return f"({is_present} ? [{variable}.metadata.annotations[{key}]] : [])"

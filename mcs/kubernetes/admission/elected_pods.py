@@ -1,8 +1,9 @@
-"""The webhook's decision: turns an elected pod into a proxy, or rejects it. PURE.
+"""The decision of the pod webhook, which turns an elected pod into a proxy or refuses it.
 
-The webhook is called again after other webhooks changed the pod (reinvocationPolicy IfNeeded), and
-whenever the spec of a proxy changes: ``kubectl apply`` states the user's tolerations
-again. So the answer for a proxy contains only what is missing, mostly nothing.
+The API server calls the webhook again after other webhooks have changed the pod
+(`reinvocationPolicy: IfNeeded`). It also calls the webhook whenever the spec of a proxy changes,
+because `kubectl apply` writes the user's tolerations again. The patch for an existing proxy
+therefore contains only the missing changes, and is usually empty.
 """
 
 from __future__ import annotations
@@ -15,38 +16,43 @@ import msgspec
 
 from mcs.errors import BadGroup, BadManifest
 from mcs.events.constraints import Group
-from mcs.kubernetes.admission.hints import MAX_HINTS, hints
-from mcs.kubernetes.admission.not_elected import elects
+from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints
+from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import Creator
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import dependencies
-from mcs.kubernetes.observations import log_size, size_problem
+from mcs.kubernetes.observations import check_log_size, measure_log_bytes
 from mcs.kubernetes.pods.cluster_labels import requires_any
-from mcs.kubernetes.pods.constraints import constraints
-from mcs.kubernetes.pods.pod_groups import group_of, named
+from mcs.kubernetes.pods.constraints import extract_constraints
+from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_group
 from mcs.kubernetes.pods.proxy import (
-    gated,
+    add_gate,
+    add_proxy_tolerations,
+    build_proxy_spec,
     is_gated,
-    is_proxied,
     is_proxy,
-    proxied,
-    restored,
-    tolerant,
-    ungated,
+    remove_gate,
+    restore_user_spec,
+    tolerates_virtual_nodes,
 )
-from mcs.kubernetes.pods.tolerations import identity, is_default
+from mcs.kubernetes.pods.tolerations import is_default_toleration, make_toleration_key
 from mcs.names import GATE, SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys
 
 _TOO_LARGE: Final = 413
 _INVALID: Final = 422
-_LIFE_BYTES: Final = 3000  # of the events of a small pod (docs/performance.md)
+_LIFETIME_LOG_BYTES: Final = 3000
+"""The size of all events in the life of a small pod (see docs/performance.md)."""
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
-class Admitted(msgspec.Struct, frozen=True, kw_only=True):
-    """The pod is accepted with these JSON Patch operations; ``warnings`` are shown to the user.
-    ``log_bytes``: about how much a new proxy will add to the log.
+class PodAdmission(msgspec.Struct, frozen=True, kw_only=True):
+    """The webhook's decision to accept a pod.
+
+    Attributes:
+        operations: The JSON Patch operations to apply to the pod.
+        warnings: Warnings that the API server shows to the user.
+        log_bytes: An estimate of how many bytes a new proxy will add to the log.
     """
 
     operations: tuple[Json, ...] = ()
@@ -55,7 +61,12 @@ class Admitted(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Refused(msgspec.Struct, frozen=True, kw_only=True):
-    """The pod is rejected; the message names it and what to change."""
+    """The webhook's decision to refuse a pod.
+
+    Attributes:
+        message: The error for the user, which names the pod and what to change.
+        code: The HTTP status code for the user's request.
+    """
 
     message: str
     code: int
@@ -71,110 +82,132 @@ def mutate(
     home: str = "",
     labels: Mapping[str, str] = {},
     away: str = "",
-) -> Admitted | Refused:
-    """The answer for a pod that ``creator`` creates, or that is changed from ``old``.
+) -> PodAdmission | Refused:
+    """Decide whether to accept a new or updated pod, and how to patch it.
 
-    ``namespace``: the request's, for pods that state none. ``home``: this cluster's name, if pods
-    may run in it; they do at once while mcs is ``away``: the reason. ``labels``: the cluster's.
+    Args:
+        pod: The pod in the admission request.
+        keys: The annotation and label keys of mcs.
+        namespace: The namespace of the request, for pods that do not declare one.
+        old: The stored pod if the request is an update, or None if it creates the pod.
+        creator: The user who sent the request.
+        home: The name of this cluster if elected pods may run in it, or else an empty string.
+        labels: The labels of this cluster.
+        away: The reason why mcs is unavailable, or an empty string if it is available. While mcs is
+            unavailable, a pod that may run locally is admitted as an ordinary pod.
     """
     metadata = cast(Json, pod.get("metadata") or {})
     spec = cast(Json, pod.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    name = _name(metadata, namespace)
-    copied = is_proxy(spec)
+    name = _format_pod_name(metadata, namespace)
+    # A new pod already looks like a proxy if it is a copy of one, or if the webhook is reinvoked.
+    is_copy = is_proxy(spec)
     if old is not None:
-        return _changed(pod, old, keys, namespace)
-    if not copied and not elects(annotations, keys):
-        return Admitted()
+        return _admit_update(pod, old, keys, namespace)
+    if not is_copy and not has_elect_annotation(annotations, keys):
+        return PodAdmission()
     try:
-        user = _user_spec(spec, annotations, keys)
+        user_spec = _recover_user_spec(spec, annotations, keys)
     except BadManifest as error:
-        return Refused(message=_incomplete(name, error, keys), code=_INVALID)
+        return Refused(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
     pinned_to = annotations.get(keys.clustername, "").strip()
-    may_stay = bool(home) and pinned_to in {"", home} and not requires_any(user, labels)
-    plain = f"{away}, so it runs in this cluster" if away and may_stay else ""
-    if reason := _stays(metadata, user.get("nodeName"), keys) or plain:
-        return Admitted(
-            operations=_plain(metadata, spec, user, keys)
-            if copied
-            else tuple(_annotate(metadata, {}, drops=_marks(keys))),
-            warnings=(f"pod {name} is not elected: {reason}",),
-        )
-    asked = _read(pod, user)
-    described = constraints(asked.spec), dependencies(user)
-    if problem := size_problem(described):
+    may_stay = bool(home) and pinned_to in {"", home} and not requires_any(user_spec, labels)
+    fallback_reason = f"{away}, so it runs in this cluster" if away and may_stay else ""
+    if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys) or fallback_reason:
+        patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys)
+        return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
+    user_pod = _decode_with_spec(pod, user_spec)
+    description = extract_constraints(user_pod.spec), dependencies(user_spec)
+    if problem := check_log_size(description):
         return Refused(message=f"pod {name}: {problem}", code=_TOO_LARGE)
     try:
-        group = group_of(asked, keys)
+        group = parse_group(user_pod, keys)
     except BadGroup as error:
         return Refused(message=f"pod {name}: {error}", code=_INVALID)
-    wanted, aside = (gated(user), {}) if may_stay else proxied(user)
-    return Admitted(
+    wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
+    trusted = (creator or Creator()).to_annotations(keys)
+    unsized_group = find_native_group_name(user_pod) if group is None else ""
+    return PodAdmission(
         operations=(
-            *_name_group(asked, group, keys),
-            *_held(metadata, aside, keys, (creator or Creator()).annotations(keys)),
-            *_replace(spec, wanted),
+            *_annotate_group_name(user_pod, group, keys),
+            *_patch_proxy_metadata(metadata, aside, keys, trusted),
+            *_patch_spec(spec, wanted),
         ),
         warnings=(
-            *(_sizeless(name, named(asked), keys) if group is None else ()),
-            *(_hints(pod, keys) if not items(metadata, "ownerReferences") else ()),
+            *_warn_about_missing_group_size(name, unsized_group, keys),
+            # The user of a controller-created pod was already warned about its template.
+            *(_list_hints(pod, keys) if not items(metadata, "ownerReferences") else ()),
         ),
-        log_bytes=0 if copied else _LIFE_BYTES + log_size(described),  # not if called again
+        # A reinvocation must not count the same pod twice.
+        log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_log_bytes(description),
     )
 
 
-def _hints(pod: Mapping[str, object], keys: Keys) -> Iterator[str]:
-    """Warnings about annotations that are nearly right."""
-    return islice(hints("Pod", pod, keys), MAX_HINTS)
+def _list_hints(pod: Mapping[str, object], keys: Keys) -> Iterator[str]:
+    """Return a limited number of warnings about misspelled or misplaced annotations."""
+    return islice(find_hints("Pod", pod, keys), MAX_HINTS)
 
 
-def _read(pod: Mapping[str, object], user: Json) -> Pod:
-    """The pod with the spec of its ``user``."""
-    stated = msgspec.json.encode({**pod, "spec": user})  # convert() refuses Raw fields
-    return msgspec.json.decode(stated, type=Pod)
+def _decode_with_spec(pod: Mapping[str, object], user_spec: Json) -> Pod:
+    """Decode a pod with its spec replaced by the user's spec."""
+    # The detour through JSON is needed because `msgspec.convert` cannot produce `Raw` fields.
+    encoded = msgspec.json.encode({**pod, "spec": user_spec})
+    return msgspec.json.decode(encoded, type=Pod)
 
 
-def _changed(
+def _admit_update(
     pod: Mapping[str, object], old: Mapping[str, object], keys: Keys, namespace: str
-) -> Admitted | Refused:
-    """Answer an update of a pod, and restore what the update overwrites of the changes by mcs.
+) -> PodAdmission | Refused:
+    """Decide on an update of a pod, and restore the changes by mcs that the update overwrites.
 
-    For example, ``kubectl apply`` replaces the tolerations and the scheduling gates as a whole.
+    For example, `kubectl apply` replaces the tolerations and the scheduling gates as a whole.
     """
     metadata, spec = cast(Json, pod.get("metadata") or {}), cast(Json, pod.get("spec") or {})
-    was = cast(Json, old.get("spec") or {})
+    old_spec = cast(Json, old.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    before = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
-    marks = {key: str(before[key]) for key in keys.creators() if key in before}
-    if keys.placement in before:
+    old_annotations = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
+    trusted = {key: str(old_annotations[key]) for key in keys.creators() if key in old_annotations}
+    if keys.placement in old_annotations:
         # The agent may change the placement. An admission policy stops all other users.
-        marks[keys.placement] = annotations.get(keys.placement, str(before[keys.placement]))
-    if is_gated(was) or not (is_proxy(spec) or is_proxy(was)):
-        marked = tuple(_annotate(metadata, marks, drops=keys.creators()))
-        if not is_gated(was) or _opens_gate_on_purpose(pod, old, keys):
-            return Admitted(operations=marked)
-        gate = () if is_gated(spec) else _replace(spec, gated(spec))
-        return Admitted(
-            operations=(*marked, *_hold(metadata, keys.finalizer), *gate),
-            warnings=_warn_about_kept_gate(_name(metadata, namespace), spec, was),
+        trusted[keys.placement] = annotations.get(
+            keys.placement, str(old_annotations[keys.placement])
+        )
+    if is_gated(old_spec) or not (is_proxy(spec) or is_proxy(old_spec)):
+        annotation_patch = tuple(_patch_annotations(metadata, trusted, remove=keys.creators()))
+        if not is_gated(old_spec) or _opens_gate_on_purpose(pod, old, keys):
+            return PodAdmission(operations=annotation_patch)
+        gate = () if is_gated(spec) else _patch_spec(spec, add_gate(spec))
+        return PodAdmission(
+            operations=(*annotation_patch, *_add_finalizer(metadata, keys.finalizer), *gate),
+            warnings=_warn_about_kept_gate(_format_pod_name(metadata, namespace), spec, old_spec),
         )
     try:
-        kept = {**spec, "schedulerName": was.get("schedulerName")}  # it can never change
-        user = restored(kept, annotations.get(keys.set_aside, ""))
+        # The scheduler name is immutable, so the stored value applies.
+        kept = {**spec, "schedulerName": old_spec.get("schedulerName")}
+        user_spec = restore_user_spec(kept, annotations.get(keys.set_aside, ""))
     except BadManifest as error:
-        return Refused(message=_incomplete(_name(metadata, namespace), error, keys), code=_INVALID)
-    asked = _read(pod, user).spec
-    if problem := size_problem((constraints(asked), dependencies(user))):
-        return Refused(message=f"pod {_name(metadata, namespace)}: {problem}", code=_TOO_LARGE)
-    if was.get("schedulerName") == SCHEDULER_NAME:
-        wanted, aside = proxied(user)
+        return Refused(
+            message=_describe_incomplete_copy(_format_pod_name(metadata, namespace), error, keys),
+            code=_INVALID,
+        )
+    decoded_spec = _decode_with_spec(pod, user_spec).spec
+    if problem := check_log_size((extract_constraints(decoded_spec), dependencies(user_spec))):
+        return Refused(
+            message=f"pod {_format_pod_name(metadata, namespace)}: {problem}", code=_TOO_LARGE
+        )
+    if old_spec.get("schedulerName") == SCHEDULER_NAME:
+        wanted, aside = build_proxy_spec(user_spec)
     else:
-        # ``restored`` omits the default tolerations, but the API server forbids removing them.
-        defaults = filter(is_default, items(spec, "tolerations"))
-        stated, aside = tolerant([*items(user, "tolerations"), *defaults])
-        wanted = {**spec, "tolerations": stated}
-    return Admitted(
-        operations=(*_held(metadata, aside, keys, marks), *_replace(spec, wanted)),
+        # `restore_user_spec` omits the default tolerations, but the API server forbids removing
+        # them.
+        defaults = filter(is_default_toleration, items(spec, "tolerations"))
+        tolerations, aside = add_proxy_tolerations([*items(user_spec, "tolerations"), *defaults])
+        wanted = {**spec, "tolerations": tolerations}
+    return PodAdmission(
+        operations=(
+            *_patch_proxy_metadata(metadata, aside, keys, trusted),
+            *_patch_spec(spec, wanted),
+        ),
     )
 
 
@@ -183,147 +216,176 @@ def _opens_gate_on_purpose(
 ) -> bool:
     """Return whether an update of a gated pod may remove the gate and the finalizer.
 
-    See ``gate_policies``, which also checks that the user is the agent or an administrator.
+    See `gate_policies`, which also checks that the user is the agent or an administrator.
     """
-    now, before = (child(child(each, "metadata"), "annotations") for each in (pod, old))
-    spec = child(pod, "spec")
+    now, before = (get_dict(get_dict(version, "metadata"), "annotations") for version in (pod, old))
+    spec = get_dict(pod, "spec")
     return (
-        "deletionTimestamp" in child(old, "metadata")
+        "deletionTimestamp" in get_dict(old, "metadata")
         or keys.placement in now
         or (is_proxy(spec) and not is_gated(spec))
         or (now.get(keys.force_local) == "true" and before.get(keys.force_local) != "true")
     )
 
 
-def _warn_about_kept_gate(name: str, spec: Json, was: Json) -> tuple[str, ...]:
+def _warn_about_kept_gate(name: str, spec: Json, old_spec: Json) -> tuple[str, ...]:
     """Return a warning if the gate of mcs is the only gate that an update tried to remove."""
     if is_gated(spec) or len(items(spec, "schedulingGates")) + 1 < len(
-        items(was, "schedulingGates")
+        items(old_spec, "schedulingGates")
     ):
         return ()
     return (f"pod {name} keeps the scheduling gate {GATE} until mcs has chosen a cluster",)
 
 
-def _name_group(pod: Pod, group: Group | None, keys: Keys) -> Iterator[Json]:
-    """Note the name of a group that a field of Kubernetes states: where its feature is off, the API
-    server drops the field after this webhook.
+def _annotate_group_name(pod: Pod, group: Group | None, keys: Keys) -> Iterator[Json]:
+    """Yield the operation that copies a native Kubernetes group name into an annotation.
+
+    If the feature gate is off, the API server drops the native field after this webhook.
     """
-    stated = pod.spec.scheduling_group or pod.spec.workload_ref
-    if group is not None and stated and keys.group not in (pod.metadata.annotations or {}):
-        path = f"/metadata/annotations/{_escaped(keys.group)}"
+    native_group = pod.spec.scheduling_group or pod.spec.workload_ref
+    if group is not None and native_group and keys.group not in (pod.metadata.annotations or {}):
+        path = f"/metadata/annotations/{_escape_pointer(keys.group)}"
         yield {"op": "add", "path": path, "value": group.name.replace("/", ".")}
 
 
-def _sizeless(name: str, group: str, keys: Keys) -> tuple[str, ...]:
-    """A warning about a pod with a group name of Kubernetes but no group size."""
+def _warn_about_missing_group_size(name: str, group: str, keys: Keys) -> tuple[str, ...]:
+    """Return a warning for a pod that has a native group name but no group size."""
     if not group:
         return ()
-    words = f"pod {name} is placed by itself, not with its group {group!r}"
-    return (f"{words}: annotate {keys.group_size} to have so many placed all or none",)
+    problem = f"pod {name} is placed by itself, not with its group {group!r}"
+    return (f"{problem}. To place the group together, add the annotation {keys.group_size}",)
 
 
-def _name(metadata: Json, namespace: str) -> str:
-    """The pod's name for messages. With ``generateName`` it has none yet."""
+def _format_pod_name(metadata: Json, namespace: str) -> str:
+    """Return `namespace/name` for messages, or `namespace/prefix*` for a generated name."""
     name = metadata.get("name") or f"{metadata.get('generateName') or ''}*"
     return f"{metadata.get('namespace') or namespace}/{name}"
 
 
-def _incomplete(name: str, error: BadManifest, keys: Keys) -> str:
+def _describe_incomplete_copy(name: str, error: BadManifest, keys: Keys) -> str:
     return (
-        f"pod {name} is a copy of an elected pod without its annotation {keys.set_aside} ({error}):"
-        f" copy that, too (kubectl debug --keep-annotations), or create the pod from its manifest"
+        f"pod {name} is a copy of an elected pod, but lacks a valid annotation {keys.set_aside} "
+        f"({error}). Copy that annotation too (kubectl debug --keep-annotations), or create the "
+        f"pod from its original manifest"
     )
 
 
-def _stays(metadata: Json, bound: object, keys: Keys) -> str:
-    """Why a pod with the annotation, or a copy of a proxy, is not elected; empty: it is."""
-    stated = cast(dict[str, str], metadata.get("annotations") or {})
-    if keys.elect in stated and not elects(stated, keys):
-        return f"its annotation {keys.elect} is {stated[keys.elect]!r}"
-    if bound:
-        return f"it is bound to node {bound} by hand and runs there; remove spec.nodeName"
-    if _owned_by("DaemonSet", metadata):
-        return f"it belongs to a DaemonSet and so to a node; remove {keys.elect} from its template"
+def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
+    """Return why an annotated pod or a copy of a proxy is not elected, or "" if it is elected."""
+    annotations = cast(dict[str, str], metadata.get("annotations") or {})
+    if keys.elect in annotations and not has_elect_annotation(annotations, keys):
+        return f"its annotation {keys.elect} is {annotations[keys.elect]!r}"
+    if node_name:
+        return f"it is bound to node {node_name} by hand. To let mcs place it, remove spec.nodeName"
+    if _is_controlled_by("DaemonSet", metadata):
+        return f"a DaemonSet pod must run on its node. Remove {keys.elect} from the pod template"
     return ""
 
 
-def _owned_by(kind: str, metadata: Json) -> bool:
+def _is_controlled_by(kind: str, metadata: Json) -> bool:
     return any(
         reference.get("kind") == kind and reference.get("controller")
         for reference in items(metadata, "ownerReferences")
     )
 
 
-def _user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> Json:
-    """The user's spec as admission completed it, of a new pod or of a copy of a proxy.
+def _recover_user_spec(spec: Json, annotations: dict[str, str], keys: Keys) -> Json:
+    """Return the spec of a new pod without the changes by mcs, even if it is a copy of a proxy.
 
     Raises:
-        BadManifest: what the proxy set aside is not known.
+        BadManifest: The pod is a copy of a proxy, and its set-aside fields are missing.
     """
-    if not is_proxied(spec):
-        return ungated(spec)
-    user = restored(spec, annotations.get(keys.set_aside, ""))
+    if not tolerates_virtual_nodes(spec):
+        return remove_gate(spec)
+    user = restore_user_spec(spec, annotations.get(keys.set_aside, ""))
     if str(user.get("nodeName", "")).startswith(VIRTUAL_NODE_PREFIX):
-        del user["nodeName"]  # a copy is elected again
+        # A copy of a bound proxy gets a placement of its own.
+        del user["nodeName"]
     return user
 
 
-def _held(metadata: Json, aside: Json, keys: Keys, trusted: Mapping[str, str]) -> Iterator[Json]:
-    """The operations on a proxy's metadata; ``aside``: what its spec sets aside; ``trusted``: the
-    annotations with its creator and its placement.
+def _patch_proxy_metadata(
+    metadata: Json, aside: Json, keys: Keys, trusted: Mapping[str, str]
+) -> Iterator[Json]:
+    """Yield the operations that give a proxy its annotations and its finalizer.
+
+    Args:
+        metadata: The current metadata of the pod.
+        aside: The fields that were set aside from the spec.
+        keys: The annotation and label keys of mcs.
+        trusted: The verified annotations with the pod's creator and placement.
     """
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     marks = {keys.elect: annotations.get(keys.elect, ""), **trusted}
     if aside:
         marks[keys.set_aside] = _encoder.encode(aside).decode()
-    yield from _annotate(metadata, marks, drops=_marks(keys))
-    yield from _hold(metadata, keys.finalizer)
+    yield from _patch_annotations(metadata, marks, remove=_list_reserved_annotations(keys))
+    yield from _add_finalizer(metadata, keys.finalizer)
 
 
-def _marks(keys: Keys) -> tuple[str, ...]:
-    """The annotations that only mcs writes on pods of users."""
+def _list_reserved_annotations(keys: Keys) -> tuple[str, ...]:
+    """Return the annotations that only mcs may write on a user's pod."""
     return (keys.set_aside, keys.placement, keys.delegate_name, *keys.creators())
 
 
-def _plain(metadata: Json, spec: Json, user: Json, keys: Keys) -> tuple[Json, ...]:
-    """The operations that make the copy of a proxy an ordinary pod."""
-    held = cast(list[str], metadata.get("finalizers") or [])
-    others = [finalizer for finalizer in held if finalizer != keys.finalizer]
-    let_go: Json = {"op": "add", "path": "/metadata/finalizers", "value": others}
-    return (*_annotate(metadata, {}, drops=_marks(keys)), let_go, *_replace(spec, user))
+def _patch_to_ordinary_pod(
+    metadata: Json, spec: Json, user_spec: Json, keys: Keys
+) -> tuple[Json, ...]:
+    """Return the operations that remove the changes by mcs from a pod that is not elected."""
+    if not is_proxy(spec):
+        return tuple(_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)))
+    finalizers = cast(list[str], metadata.get("finalizers") or [])
+    others = [finalizer for finalizer in finalizers if finalizer != keys.finalizer]
+    drop_finalizer: Json = {"op": "add", "path": "/metadata/finalizers", "value": others}
+    return (
+        *_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)),
+        drop_finalizer,
+        *_patch_spec(spec, user_spec),
+    )
 
 
-def _annotate(metadata: Json, marks: Mapping[str, str], *, drops: Sequence[str]) -> Iterator[Json]:
-    """Set the annotations ``marks``, and remove those of ``drops`` that are not among them."""
+def _patch_annotations(
+    metadata: Json, values: Mapping[str, str], *, remove: Sequence[str]
+) -> Iterator[Json]:
+    """Yield operations that set the annotations in `values` and delete the others in `remove`."""
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
-    if marks and not annotations:
+    if values and not annotations:
         yield {"op": "add", "path": "/metadata/annotations", "value": {}}
-    for key, value in marks.items():
+    for key, value in values.items():
         if annotations.get(key) != value:
-            yield {"op": "add", "path": f"/metadata/annotations/{_escaped(key)}", "value": value}
-    for key in drops:
-        if key in annotations and key not in marks:
-            yield {"op": "remove", "path": f"/metadata/annotations/{_escaped(key)}"}
+            yield {
+                "op": "add",
+                "path": f"/metadata/annotations/{_escape_pointer(key)}",
+                "value": value,
+            }
+    for key in remove:
+        if key in annotations and key not in values:
+            yield {"op": "remove", "path": f"/metadata/annotations/{_escape_pointer(key)}"}
 
 
-def _hold(metadata: Json, finalizer: str) -> Iterator[Json]:
-    held = cast(list[str], metadata.get("finalizers") or [])
-    if finalizer not in held:
-        yield {"op": "add", "path": "/metadata/finalizers", "value": [*held, finalizer]}
+def _add_finalizer(metadata: Json, finalizer: str) -> Iterator[Json]:
+    finalizers = cast(list[str], metadata.get("finalizers") or [])
+    if finalizer not in finalizers:
+        yield {"op": "add", "path": "/metadata/finalizers", "value": [*finalizers, finalizer]}
 
 
-def _replace(spec: Json, wanted: Json) -> Iterator[Json]:
-    """One operation for each field of the spec that differs."""
+def _patch_spec(spec: Json, wanted: Json) -> Iterator[Json]:
+    """Yield one JSON Patch operation for each top-level field of the spec that differs.
+
+    The order of tolerations does not count as a difference.
+    """
     for key in sorted(spec.keys() | wanted.keys()):
         if key not in wanted:
-            yield {"op": "remove", "path": f"/spec/{_escaped(key)}"}
+            yield {"op": "remove", "path": f"/spec/{_escape_pointer(key)}"}
         elif spec.get(key) != wanted[key] and not (
             key == "tolerations"
-            and len(items(spec, key)) == len(items(wanted, key))  # in any order
-            and {*map(identity, items(spec, key))} == {*map(identity, items(wanted, key))}
+            and len(items(spec, key)) == len(items(wanted, key))
+            and {*map(make_toleration_key, items(spec, key))}
+            == {*map(make_toleration_key, items(wanted, key))}
         ):
-            yield {"op": "add", "path": f"/spec/{_escaped(key)}", "value": wanted[key]}
+            yield {"op": "add", "path": f"/spec/{_escape_pointer(key)}", "value": wanted[key]}
 
 
-def _escaped(key: str) -> str:
+def _escape_pointer(key: str) -> str:
+    """Escape a key for use in a JSON Pointer (RFC 6901)."""
     return key.replace("~", "~0").replace("/", "~1")

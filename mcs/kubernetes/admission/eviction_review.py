@@ -1,4 +1,4 @@
-"""The wire format of a validating webhook for evictions (``pods/eviction``), as bytes. PURE."""
+"""Decoding and encoding of AdmissionReviews for the eviction webhook (`pods/eviction`)."""
 
 from __future__ import annotations
 
@@ -6,44 +6,50 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.admission.review_response import review_request, review_response
-from mcs.kubernetes.json_data import Json, child
+from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.names import PodKey
 
 _TOO_MANY_REQUESTS: Final = 429
 
 
 class EvictionReview(msgspec.Struct, frozen=True, kw_only=True):
-    """A question of the API server: may this pod be evicted?"""
+    """An admission request for the eviction of a pod.
+
+    Attributes:
+        uid: The UID of the request, which the response must repeat.
+        pod: The namespace and name of the pod.
+        dry_run: Whether the eviction is a dry run.
+    """
 
     uid: str
     pod: PodKey
     dry_run: bool = False
 
     def answer(self, refusal: str) -> bytes:
-        """The response: allowed if ``refusal`` is empty.
+        """Encode the response, which allows the eviction if the message `refusal` is empty.
 
-        A refusal has status 429, as that of a disruption budget, so ``kubectl drain`` and the
-        Cluster Autoscaler try again.
+        A refusal has status 429, like a refusal by a PodDisruptionBudget, so `kubectl drain` and
+        the Cluster Autoscaler retry the eviction.
         """
         if not refusal:
-            return review_response(self.uid)
+            return encode_review_response(self.uid)
         status: Json = {
             "code": _TOO_MANY_REQUESTS,
             "reason": "TooManyRequests",
             "message": refusal,
         }
-        return review_response(self.uid, refusal=status)
+        return encode_review_response(self.uid, refusal=status)
 
 
 def eviction_review(body: bytes) -> EvictionReview:
-    """Read an AdmissionReview (v1).
+    """Decode the AdmissionReview (v1) of an eviction.
 
     Raises:
-        msgspec.DecodeError: it is none of an eviction.
+        msgspec.DecodeError: The body is not a valid AdmissionReview.
     """
-    request = review_request(body)
-    name = request.name or str(child(request.object or {}, "metadata").get("name", ""))
+    request = decode_review_request(body)
+    name = request.name or str(get_dict(request.object or {}, "metadata").get("name", ""))
     return EvictionReview(
         uid=request.uid, pod=PodKey(request.namespace, name), dry_run=bool(request.dry_run)
     )

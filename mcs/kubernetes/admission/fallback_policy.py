@@ -1,8 +1,8 @@
 """The admission policy that keeps pods with cluster rules from falling back to their source.
 
-While no agent answers, the API server admits most elected pods as ordinary pods. Real nodes do not
-have the labels of their cluster, so they satisfy a rule such as ``country NotIn [de]`` even in a
-cluster with the label ``country=de``. Only the agent knows the cluster's labels. The agent records
+While the agent is unavailable, the API server admits most elected pods as ordinary pods. Real nodes
+do not have the labels of their cluster, so they satisfy a rule such as `country NotIn [de]` even in
+a cluster with the label `country=de`. Only the agent knows the cluster's labels. The agent records
 them on the virtual node of its own cluster, and that Node is the parameter of this policy.
 """
 
@@ -11,15 +11,15 @@ from __future__ import annotations
 from typing import Final, cast
 
 from mcs.kubernetes.admission.policies import (
-    OPTED_IN,
-    annotation,
-    elected,
-    gated,
-    policy,
+    OPTED_IN_SELECTOR,
+    build_policy,
+    build_refusal,
+    build_rule,
+    cel_annotation,
+    cel_is_elected,
+    cel_is_gated,
+    cel_is_ungated_proxy,
     policy_binding,
-    proxy_marks,
-    refusal,
-    rule,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -27,47 +27,49 @@ from mcs.names import Keys
 FALLBACK_POLICY: Final = "mcs-fallback"
 
 
-def fallback_policy(keys: Keys) -> list[Json]:
-    """Build the policy, and its binding, that refuses such a pod unless the webhook admitted it."""
+def build_fallback_policy(keys: Keys) -> list[Json]:
+    """Build the policy and binding that refuse pods with cluster rules if the webhook is down."""
     of_daemon_set = (
         "object.metadata.?ownerReferences.orValue([])"
         ".exists(o, o.kind == 'DaemonSet' && o.?controller.orValue(false))"
     )
     falls_back = (
-        f"{elected('object.metadata', keys)} && !{gated('object')} && !({proxy_marks('object')}) "
-        f"&& !has(object.spec.nodeName) && !{of_daemon_set}"
+        f"{cel_is_elected('object.metadata', keys)} && !{cel_is_gated('object')} && "
+        f"!({cel_is_ungated_proxy('object')}) && !has(object.spec.nodeName) && !{of_daemon_set}"
     )
-    labels = f"(',' + {annotation('params', keys.cluster_labels)} + ',')"
-    made = policy(
+    labels = f"(',' + {cel_annotation('params', keys.cluster_labels)} + ',')"
+    fallback = build_policy(
         FALLBACK_POLICY,
-        rules=[rule(["CREATE"], ["pods"])],
-        conditions={"has-cluster-rule": f"{falls_back} && ({depends_on_cluster_labels(labels)})"},
+        rules=[build_rule(["CREATE"], ["pods"])],
+        conditions={
+            "has-cluster-rule": f"{falls_back} && ({cel_depends_on_cluster_labels(labels)})"
+        },
         validations=[
-            refusal(
+            build_refusal(
                 "the node selector or node affinity of this pod uses a cluster label, so only mcs "
                 "can place the pod, but the mcs webhook did not admit it. Create the pod again "
                 "when the mcs agent of this cluster is running"
             )
         ],
-        namespaces=OPTED_IN,
+        namespaces=OPTED_IN_SELECTOR,
     )
-    cast(Json, made["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
+    cast(Json, fallback["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
     binding = policy_binding(FALLBACK_POLICY)
     cast(Json, binding["spec"])["paramRef"] = {
         "selector": {"matchLabels": {keys.local: "true"}},
         "parameterNotFoundAction": "Allow",
     }
-    return [made, binding]
+    return [fallback, binding]
 
 
-def depends_on_cluster_labels(labels: str) -> str:
+def cel_depends_on_cluster_labels(labels: str) -> str:
     """Return a CEL expression that matches pods that kube-scheduler would place incorrectly.
 
     A requirement on a cluster label is harmless only if both the cluster and a node without the
-    label satisfy it. That is the case for ``NotIn`` with values other than the cluster's value.
+    label satisfy it. That is the case for `NotIn` with values other than the cluster's value.
 
     Args:
-        labels: A CEL expression for the cluster's labels, in the form ``,key=value,key=value,``.
+        labels: A CEL expression for the cluster's labels, in the form `,key=value,key=value,`.
     """
     terms = (
         "object.spec.?affinity.?nodeAffinity.?requiredDuringSchedulingIgnoredDuringExecution"

@@ -1,6 +1,6 @@
-"""Warnings for who annotates nearly right: at the wrong object, as a label, or with another key.
+"""Warnings about mcs annotations that are misspelled, on the wrong object, or set as labels.
 
-Only objects with a key that resembles one of mcs are looked at, and none is ever refused.
+The webhook sees only objects with a key that resembles an mcs key, and never refuses an object.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.admission.policies import literal
-from mcs.kubernetes.admission.review_response import review_request, review_response
+from mcs.kubernetes.admission.policies import quote_cel
+from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 
-GROUPS: Final = (
+WORKLOAD_API_GROUPS: Final = (
     "apps",
     "argoproj.io",
     "batch",
@@ -30,9 +30,9 @@ GROUPS: Final = (
     "sparkoperator.k8s.io",
     "trainer.kubeflow.org",
 )
-"""Kinds that create pods from a template, and do not hand them their own annotations."""
+"""API groups whose kinds create pods from a template without passing on their own annotations."""
 
-_TEMPLATES: Final = {
+_TEMPLATE_PATHS: Final = {
     **dict.fromkeys(
         ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Job"),
         "spec.template.metadata",
@@ -43,109 +43,121 @@ _TEMPLATES: Final = {
     "CronWorkflow": "spec.workflowSpec.podMetadata",
 }
 MAX_HINTS: Final = 5
-_MAX_KEYS: Final = 100  # of an object's annotations or labels, that are compared
-_LIKE: Final = 0.75
+_MAX_KEYS: Final = 100
+"""The maximum number of annotations or labels of an object that are compared with mcs keys."""
+_MIN_SIMILARITY: Final = 0.75
+"""The `difflib` ratio from which a key counts as a misspelled mcs key."""
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
 
 
 def hint_review(body: bytes, keys: Keys) -> tuple[int, bytes]:
-    """HTTP status and body of the response to an AdmissionReview (v1), with warnings at most."""
+    """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings."""
     try:
-        request = review_request(body)
-        found = hints(request.kind.kind, request.object or {}, keys)
-        warnings = [*dict.fromkeys(islice(found, MAX_HINTS))]
+        request = decode_review_request(body)
+        messages = find_hints(request.kind.kind, request.object or {}, keys)
+        warnings = [*dict.fromkeys(islice(messages, MAX_HINTS))]
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        return _BAD_REQUEST, msgspec.json.encode({"message": f"not an AdmissionReview: {error}"})
-    return _OK, review_response(request.uid, warnings=warnings)
+        message = f"the body is not a valid AdmissionReview: {error}"
+        return _BAD_REQUEST, msgspec.json.encode({"message": message})
+    return _OK, encode_review_response(request.uid, warnings=warnings)
 
 
-def hints(kind: str, manifest: Mapping[str, object], keys: Keys) -> Iterator[str]:
-    """What is nearly right in a pod, or in an object that creates pods."""
-    own = _map(manifest, "metadata")
-    pods = [own] if kind == "Pod" else [*_nested(manifest.get("spec"))]
+def find_hints(kind: str, manifest: Mapping[str, object], keys: Keys) -> Iterator[str]:
+    """Yield warnings about misspelled or misplaced mcs annotations in a pod or a workload."""
+    metadata = _get_mapping(manifest, "metadata")
+    pod_metadata = [metadata] if kind == "Pod" else [*_find_nested_metadata(manifest.get("spec"))]
     if kind == "DaemonSet":
-        if any(keys.elect in _map(place, "annotations") for place in (own, *pods)):
+        if any(
+            keys.elect in _get_mapping(candidate, "annotations")
+            for candidate in (metadata, *pod_metadata)
+        ):
             yield f"pods of a DaemonSet belong to nodes and are not elected: remove {keys.elect}"
         return
-    for place in pods:
-        yield from _of_pods(place, keys)
-    if kind == "Pod" or any(keys.elect in _map(place, "annotations") for place in pods):
+    for candidate in pod_metadata:
+        yield from _check_pod_metadata(candidate, keys)
+    if kind == "Pod" or any(
+        keys.elect in _get_mapping(candidate, "annotations") for candidate in pod_metadata
+    ):
         return
-    where = f"{_TEMPLATES[kind]}.annotations" if kind in _TEMPLATES else "their template"
+    location = (
+        f"{_TEMPLATE_PATHS[kind]}.annotations" if kind in _TEMPLATE_PATHS else "the pod template"
+    )
     for field in ("annotations", "labels"):
-        for _, meant in _near(own, field, keys):
-            yield f"{meant} does nothing on a {kind}: annotate its pods, in {where}"
+        for _, meant in _find_similar_keys(metadata, field, keys):
+            yield f"{meant} does nothing on a {kind}: annotate its pods, in {location}"
 
 
-def resembles(keys: Keys) -> str:
-    """Matches objects of users that have a key like ours, in CEL. New elected pods are left out:
-    another webhook sees them.
+def cel_has_similar_key(keys: Keys) -> str:
+    """Return CEL that matches user-created objects with a key that resembles an mcs key.
+
+    Elected pods do not match, because the pod webhook checks them.
     """
-    places = (
+    paths = (
         "metadata",
         "?spec.?template.?metadata",
         "?spec.?jobTemplate.?spec.?template.?metadata",
     )
     maps = ", ".join(
-        f"object.{place}.?{field}.orValue({{}})"
-        for place in places
+        f"object.{path}.?{field}.orValue({{}})"
+        for path in paths
         for field in ("annotations", "labels")
     )
     return (
         f"!has(object.metadata.ownerReferences) && "
-        f"[{maps}].exists(m, m.exists(k, k.matches({literal(_like(keys))}))) && "
+        f"[{maps}].exists(m, m.exists(k, k.matches({quote_cel(_build_key_pattern(keys))}))) && "
         f"!(request.resource.resource == 'pods' && "
-        f"{literal(keys.elect)} in object.metadata.?annotations.orValue({{}}))"
+        f"{quote_cel(keys.elect)} in object.metadata.?annotations.orValue({{}}))"
     )
 
 
-def _of_pods(place: Json, keys: Keys) -> Iterator[str]:
-    """What is nearly right in the metadata of pods."""
-    annotations = _map(place, "annotations")
-    for key, meant in _near(place, "annotations", keys):
+def _check_pod_metadata(metadata: Json, keys: Keys) -> Iterator[str]:
+    """Yield warnings about misspelled or misplaced mcs keys in the metadata of a pod."""
+    annotations = _get_mapping(metadata, "annotations")
+    for key, meant in _find_similar_keys(metadata, "annotations", keys):
         if key != meant:
             yield f"annotation {key!r} does nothing: did you mean {meant}?"
         elif keys.elect not in annotations:
             yield f"annotation {key} does nothing without {keys.elect}"
-    for key, meant in _near(place, "labels", keys):
+    for key, meant in _find_similar_keys(metadata, "labels", keys):
         yield f"label {key!r} does nothing: make it an annotation, {meant}"
 
 
-def _near(place: Json, field: str, keys: Keys) -> Iterator[tuple[str, str]]:
-    """Keys that resemble one for users, each with that one."""
-    users = {each.rpartition("/")[2]: each for each in _users(keys)}
-    pattern = _like(keys) + ("|^clustername$" if field == "annotations" else "")  # a common label
-    resembling = (key for key in _map(place, field) if re.search(pattern, key))
+def _find_similar_keys(metadata: Json, field: str, keys: Keys) -> Iterator[tuple[str, str]]:
+    """Yield each key that resembles a user-facing mcs annotation, paired with that annotation."""
+    by_name = {user_key.rpartition("/")[2]: user_key for user_key in _list_user_annotations(keys)}
+    # `clustername` without a domain is a common label, so it counts only as an annotation.
+    pattern = _build_key_pattern(keys) + ("|^clustername$" if field == "annotations" else "")
+    resembling = (key for key in _get_mapping(metadata, field) if re.search(pattern, key))
     for key in islice(resembling, _MAX_KEYS):
         name = key.rpartition("/")[2].lower()
-        for found in difflib.get_close_matches(name, users, n=1, cutoff=_LIKE):
-            yield key, users[found]
+        for match in difflib.get_close_matches(name, by_name, n=1, cutoff=_MIN_SIMILARITY):
+            yield key, by_name[match]
 
 
 @lru_cache(maxsize=1)
-def _users(keys: Keys) -> tuple[str, ...]:
-    """The annotations that users set."""
+def _list_user_annotations(keys: Keys) -> tuple[str, ...]:
+    """Return the mcs annotations that users set."""
     return keys.elect, keys.clustername, keys.group, keys.group_size, keys.group_placement
 
 
-def _like(keys: Keys) -> str:
-    """A regular expression, for Python and CEL: keys of our domain, or of one like it."""
+def _build_key_pattern(keys: Keys) -> str:
+    """Return a regular expression for Python and CEL that matches keys similar to mcs keys."""
     return f"(?i)(^|/)elect$|^{keys.domain}/|admir"
 
 
-def _nested(place: object) -> Iterator[Json]:
-    """Everything with annotations or labels in a specification."""
-    if isinstance(place, list):
-        for item in place:
-            yield from _nested(item)
-    elif isinstance(place, dict):
-        if _map(place, "annotations") or _map(place, "labels"):
-            yield place
-        for item in place.values():
-            yield from _nested(item)
+def _find_nested_metadata(value: object) -> Iterator[Json]:
+    """Yield every mapping inside a value that has annotations or labels."""
+    if isinstance(value, list):
+        for item in value:
+            yield from _find_nested_metadata(item)
+    elif isinstance(value, dict):
+        if _get_mapping(value, "annotations") or _get_mapping(value, "labels"):
+            yield value
+        for item in value.values():
+            yield from _find_nested_metadata(item)
 
 
-def _map(place: Mapping[str, object], field: str) -> Json:
-    found = place.get(field)
-    return found if isinstance(found, dict) else {}
+def _get_mapping(parent: Mapping[str, object], field: str) -> Json:
+    value = parent.get(field)
+    return value if isinstance(value, dict) else {}

@@ -1,4 +1,4 @@
-"""Why mcs does not place a pod that seems to ask for it, with the remedy."""
+"""Explanations of why mcs does not place a pod that seems to request it, and how to fix that."""
 
 from __future__ import annotations
 
@@ -6,48 +6,57 @@ from collections.abc import Mapping
 from typing import Final
 
 from mcs.kubernetes.kinds import Namespace, Pod
-from mcs.kubernetes.pods.ownership import of_daemon_set
+from mcs.kubernetes.pods.ownership import is_daemon_set_pod
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
 NOT_ELECTED: Final = "NotElected"
-"""The reason of the Event that says so."""
+"""The reason of the Event that reports that a pod is not elected."""
 
-DECLINED: Final = frozenset({"false", "no", "off", "0"})
-"""Values of the annotation ``elect`` that mean what they say; every other one elects the pod."""
+OPT_OUT_VALUES: Final = frozenset({"false", "no", "off", "0"})
+"""The values of the `elect` annotation that turn election off. Any other value elects the pod."""
 
 
-def elects(annotations: Mapping[str, str], keys: Keys) -> bool:
-    """Whether the annotations of a pod ask for its election."""
+def has_elect_annotation(annotations: Mapping[str, str], keys: Keys) -> bool:
+    """Return whether the annotations contain `elect` with a value that does not opt out."""
     value = annotations.get(keys.elect)
-    return value is not None and value.strip().lower() not in DECLINED
+    return value is not None and value.strip().lower() not in OPT_OUT_VALUES
 
 
 def asks(pod: Pod, keys: Keys) -> bool:
-    """Whether the pod has an annotation that chooses a cluster, or waits for our scheduler."""
+    """Return whether a pod's annotations or scheduler name show that mcs should place it."""
     annotations = pod.metadata.annotations or {}
     return (
-        elects(annotations, keys)
+        has_elect_annotation(annotations, keys)
         or (keys.clustername in annotations and keys.elect not in annotations)
         or (pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name)
     )
 
 
 def why_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:
-    """Why a pod that ``asks`` is no proxy. ``namespace``: its own; None: not known."""
-    waits = pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name
-    where = f"waits for scheduler {SCHEDULER_NAME}, but is" if waits else "is"
+    """Return a message that explains why a pod is not a proxy, and what its user can do.
+
+    Args:
+        pod: A pod for which `requests_election` is true.
+        namespace: The namespace of the pod, or None if it is unknown.
+        keys: The annotation and label keys of mcs.
+    """
+    is_waiting = pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name
+    subject = f"the pod waits for scheduler {SCHEDULER_NAME}, but" if is_waiting else "the pod"
     labels = (namespace.metadata.labels or {}) if namespace is not None else None
     if keys.elect not in (pod.metadata.annotations or {}):
         reason = f"it lacks the annotation {keys.elect}"
-        remedy = f"create it again with {keys.elect}, or without "
-        remedy += "spec.schedulerName" if waits else keys.clustername
+        remedy = f"create the pod again with {keys.elect}, or without "
+        remedy += "spec.schedulerName" if is_waiting else keys.clustername
     elif labels is not None and labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
         reason = f"its namespace lacks the label {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
         remedy = "label the namespace, then create the pod again"
-    elif of_daemon_set(pod):
-        reason = "it belongs to a DaemonSet, and so to a node"
+    elif is_daemon_set_pod(pod):
+        reason = "a DaemonSet pod must run on its node"
         remedy = f"remove {keys.elect} from the DaemonSet's template"
     else:
-        reason = "pods are elected when they are created, if mcs answers then, and without a node"
-        remedy = f"create it again with {keys.elect} and without spec.nodeName"
-    return f"{where} not elected, as {reason}: {remedy}"
+        reason = (
+            "pods are elected when they are created, and only if mcs is available at that time "
+            "and they have no node"
+        )
+        remedy = f"create the pod again with {keys.elect} and without spec.nodeName"
+    return f"{subject} is not elected because {reason}. To fix this, {remedy}"

@@ -1,12 +1,15 @@
-"""ValidatingAdmissionPolicies: no user makes a pod that mcs takes for its own, and no controller
-deletes a virtual node while its pods run.
+"""Admission policies for proxies, delegates and virtual nodes, and builders for policies and CEL.
 
-They run inside the API server, also while no agent runs, and never change: `mcs manifests agent`
-prints them, and the agent has no right to write them.
+The policies keep users from creating pods that mcs would mistake for its own, and keep controllers
+from deleting a virtual node whose pods may still run. They run inside the API server, so they also
+apply while no agent runs. `mcs manifests agent` prints them, and the agent has no permission to
+change them.
 
-The API server converts a pod again for each list of expressions, so selectors and match conditions
-leave out almost all pods, and validations see the forbidden cases only. The other way round,
-policies took a sixth of its CPU during a burst of pods.
+The API server converts a pod again for each list of expressions. Selectors and match conditions
+therefore exclude almost all pods, and validations see only the forbidden cases. With the checks in
+the validations instead, the policies took a sixth of the API server's CPU during a burst of pods.
+
+In the `cel_` functions, `variable` is a CEL variable such as `object` or `oldObject`.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from mcs.kubernetes.admission.not_elected import DECLINED
+from mcs.kubernetes.admission.not_elected import OPT_OUT_VALUES
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import OURS
 from mcs.kubernetes.pods import tolerations
@@ -34,8 +37,8 @@ DELEGATES_POLICY: Final = "mcs-delegates"
 NODES_POLICY: Final = "mcs-virtual-nodes"
 
 API: Final = "admissionregistration.k8s.io/v1"
-OPTED_IN: Final[Json] = {"matchLabels": {NAMESPACE_LABEL: NAMESPACE_ENABLED}}
-NOT_OPTED_IN: Final[Json] = {
+OPTED_IN_SELECTOR: Final[Json] = {"matchLabels": {NAMESPACE_LABEL: NAMESPACE_ENABLED}}
+NOT_OPTED_IN_SELECTOR: Final[Json] = {
     "matchExpressions": [
         {"key": NAMESPACE_LABEL, "operator": "NotIn", "values": [NAMESPACE_ENABLED]}
     ]
@@ -43,71 +46,78 @@ NOT_OPTED_IN: Final[Json] = {
 
 
 def proxies_policy() -> Json:
-    """Refuses new pods that look like proxies in namespaces where no webhook makes them."""
-    return policy(
+    """Build the policy that refuses pods that look like proxies outside opted-in namespaces."""
+    return build_policy(
         PROXIES_POLICY,
-        rules=[rule(["CREATE"], ["pods"])],
-        conditions={"is-a-proxy": f"{gated('object')} || ({proxy_marks('object')})"},
+        rules=[build_rule(["CREATE"], ["pods"])],
+        conditions={
+            "is-a-proxy": f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
+        },
         validations=[
-            refusal(
-                f"mcs runs no pods of this namespace: label it "
-                f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}, or remove spec.schedulerName, the "
-                f"scheduling gate {GATE} and the toleration of {VIRTUAL_NODE_TAINT}"
+            build_refusal(
+                f"this pod looks like a proxy, but mcs is not enabled in its namespace. Label the "
+                f"namespace with {NAMESPACE_LABEL}={NAMESPACE_ENABLED}, or remove "
+                f"spec.schedulerName, the scheduling gate {GATE} and the toleration of "
+                f"{VIRTUAL_NODE_TAINT} from the pod"
             )
         ],
-        namespaces=NOT_OPTED_IN,
+        namespaces=NOT_OPTED_IN_SELECTOR,
     )
 
 
-def delegates_policy(user: str, keys: Keys) -> Json:
-    """Lets only ``user``, the agent, write the labels by which it knows its delegates."""
+def build_delegates_policy(user: str, keys: Keys) -> Json:
+    """Build the policy that lets only the agent's `user` write the labels that mark delegates."""
     labels = [keys.proxy_uid, keys.attempt, keys.source]
-    changed = " || ".join(f"{label('object', key)} != {label('oldObject', key)}" for key in labels)
-    return policy(
+    changed = " || ".join(
+        f"{cel_label('object', key)} != {cel_label('oldObject', key)}" for key in labels
+    )
+    return build_policy(
         DELEGATES_POLICY,
-        rules=[rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
+        rules=[build_rule(["CREATE", "UPDATE"], ["pods", "pods/status"])],
         conditions={
             "not-by-mcs": (
-                f"request.userInfo.username != {literal(user)} && "
+                f"request.userInfo.username != {quote_cel(user)} && "
                 f"(request.operation == 'CREATE' || {changed})"
             )
         },
         validations=[
-            refusal(
-                f"only mcs writes the labels {', '.join(labels)}, which tie a pod to one of "
-                f"another cluster: leave them as they are, and out of copies"
+            build_refusal(
+                f"only mcs writes the labels {', '.join(labels)}, which link a delegate to its "
+                f"proxy. Leave them unchanged on an existing pod, and remove them from the "
+                f"manifest of a new pod"
             )
         ],
         objects={"matchExpressions": [{"key": keys.proxy_uid, "operator": "Exists"}]},
     )
 
 
-def nodes_policy() -> Json:
-    """Refuses to delete virtual nodes that are not ready, without a grace period of 0.
+def build_nodes_policy() -> Json:
+    """Build the policy that refuses to delete a NotReady virtual node without `--force`.
 
-    Kubernetes deletes the pods of a missing node, and the agent then ends those that run elsewhere.
-    Controllers of clouds delete nodes that are not ready, whoever they log in as; they give no
-    grace period, which has no other meaning for nodes.
+    Kubernetes deletes the pods of a missing node, and mcs then deletes their delegates. Cloud
+    controllers delete nodes that are not ready, and do so under many different user names. They
+    never set a grace period, which has no other meaning for nodes, so a grace period of zero
+    identifies a deliberate deletion.
     """
     conditions = "oldObject.?status.?conditions.orValue([])"
     lost = f"{conditions}.exists(c, c.type == 'Ready' && c.status != 'True')"
     forced = "request.options.?gracePeriodSeconds.orValue(-1) == 0"
-    return policy(
+    return build_policy(
         NODES_POLICY,
-        rules=[rule(["DELETE"], ["nodes"], scope="Cluster")],
+        rules=[build_rule(["DELETE"], ["nodes"], scope="Cluster")],
         conditions={"not-forced": f"{lost} && !({forced})"},
         validations=[
-            refusal(
-                "without this node, Kubernetes deletes the pods that it shows, though they may run "
-                "well in another cluster. It is ready again once the agent of mcs runs here and "
-                "hears from that cluster. To delete it all the same, add --force"
+            build_refusal(
+                "deleting this virtual node would delete its pods, which may still be running in "
+                "the target cluster. The node becomes ready again when the agent of mcs is running "
+                "and receives heartbeats from that cluster. To delete the node anyway, add --force"
             )
         ],
         objects={"matchLabels": dict(OURS)},
     )
 
 
-def policy(
+def build_policy(
     name: str,
     *,
     rules: Sequence[Json],
@@ -117,7 +127,17 @@ def policy(
     namespaces: Json | None = None,
     objects: Json | None = None,
 ) -> Json:
-    """A ValidatingAdmissionPolicy; ``namespaces`` and ``objects`` are label selectors."""
+    """Build a ValidatingAdmissionPolicy.
+
+    Args:
+        name: The name of the policy.
+        rules: The resource rules, from `build_rule`.
+        conditions: The match conditions, as CEL expressions by name.
+        validations: The validations, from `build_refusal`.
+        variables: The variables, as CEL expressions by name.
+        namespaces: A label selector for namespaces.
+        objects: A label selector for objects.
+    """
     return {
         "apiVersion": API,
         "kind": "ValidatingAdmissionPolicy",
@@ -130,15 +150,15 @@ def policy(
                 "objectSelector": objects or {},
                 "resourceRules": list(rules),
             },
-            "matchConditions": named(conditions),
-            "variables": named(variables or {}),
+            "matchConditions": build_named_expressions(conditions),
+            "variables": build_named_expressions(variables or {}),
             "validations": list(validations),
         },
     }
 
 
 def policy_binding(name: str, action: str = "Deny") -> Json:
-    """Build the binding that applies a policy to the whole cluster, to ``Deny`` or to ``Warn``."""
+    """Build the binding that applies a policy to the whole cluster, to `Deny` or to `Warn`."""
     return {
         "apiVersion": API,
         "kind": "ValidatingAdmissionPolicyBinding",
@@ -147,24 +167,24 @@ def policy_binding(name: str, action: str = "Deny") -> Json:
     }
 
 
-def refusal(message: str, *, unless: str = "false") -> Json:
-    """A validation: 403 with this message."""
+def build_refusal(message: str, *, unless: str = "false") -> Json:
+    """Build a validation that refuses a request with status 403 if the CEL `unless` is false."""
     return {"expression": unless, "message": message, "reason": "Forbidden"}
 
 
-def named(expressions: Mapping[str, str]) -> list[Json]:
-    """Match conditions or variables."""
+def build_named_expressions(expressions: Mapping[str, str]) -> list[Json]:
+    """Convert CEL expressions by name into a list of match conditions or variables."""
     return [{"name": name, "expression": text} for name, text in expressions.items()]
 
 
-def rule(
+def build_rule(
     operations: Sequence[str],
     resources: Sequence[str],
     *,
     group: str = "",
     scope: str = "Namespaced",
 ) -> Json:
-    """A resource rule of a policy or a webhook."""
+    """Build a resource rule for a policy or a webhook."""
     return {
         "apiGroups": [group],
         "apiVersions": ["v1"],
@@ -174,60 +194,62 @@ def rule(
     }
 
 
-def proxy_marks(place: str) -> str:
-    """What ``proxy.is_proxy`` checks of pods without a gate, in CEL."""
-    spec = f"{place}.spec"
+def cel_is_ungated_proxy(variable: str) -> str:
+    """Return the CEL version of `proxy.is_proxy_spec`, without its check of the gate."""
+    spec = f"{variable}.spec"
     # The toleration must match exactly. Otherwise, the policies would treat a pod with a similar
     # toleration as a proxy, and its user could turn it into a real proxy without admission.
     is_ours = " && ".join(
-        f"t.?{field}.orValue('') == {literal(str(value))}"
+        f"t.?{field}.orValue('') == {quote_cel(str(value))}"
         for field, value in tolerations.OURS[0].items()
     )
     return (
-        f"({spec}.?schedulerName.orValue('') == {literal(SCHEDULER_NAME)} || "
-        f"{spec}.?nodeSelector[?{literal(VIRTUAL_NODE_TAINT)}].orValue('') == {literal(PROVIDER)} "
-        f"|| {spec}.?nodeName.orValue('').startsWith({literal(VIRTUAL_NODE_PREFIX)})) && "
+        f"({spec}.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "
+        f"{spec}.?nodeSelector[?{quote_cel(VIRTUAL_NODE_TAINT)}].orValue('') == "
+        f"{quote_cel(PROVIDER)} || "
+        f"{spec}.?nodeName.orValue('').startsWith({quote_cel(VIRTUAL_NODE_PREFIX)})) && "
         f"{spec}.?tolerations.orValue([]).exists(t, {is_ours})"
     )
 
 
-def gated(place: str) -> str:
-    """What ``proxy.is_gated`` checks, in CEL."""
-    return f"{place}.spec.?schedulingGates.orValue([]).exists(g, g.name == {literal(GATE)})"
+def cel_is_gated(variable: str) -> str:
+    """Return a CEL expression that is true if a pod has the scheduling gate of mcs."""
+    return f"{variable}.spec.?schedulingGates.orValue([]).exists(g, g.name == {quote_cel(GATE)})"
 
 
-def elected(metadata: str, keys: Keys) -> str:
-    """Return the CEL version of ``not_elected.elects``."""
-    elect, declined = literal(keys.elect), ", ".join(map(literal, sorted(DECLINED)))
+def cel_is_elected(metadata: str, keys: Keys) -> str:
+    """Return the CEL version of `has_elect_annotation` for the metadata at a CEL path."""
+    elect, declined = quote_cel(keys.elect), ", ".join(map(quote_cel, sorted(OPT_OUT_VALUES)))
     return (
         f"has({metadata}.annotations) && {elect} in {metadata}.annotations && "
         f"!({metadata}.annotations[{elect}].trim().lowerAscii() in [{declined}])"
     )
 
 
-def label(place: str, key: str) -> str:
-    """A label's value in CEL, empty if missing."""
-    return f"{place}.metadata.?labels[?{literal(key)}].orValue('')"
+def cel_label(variable: str, key: str) -> str:
+    """Return a CEL expression for a label's value, which is empty if the label is missing."""
+    return f"{variable}.metadata.?labels[?{quote_cel(key)}].orValue('')"
 
 
-def annotation(place: str, key: str) -> str:
+def cel_annotation(variable: str, key: str) -> str:
     """Return a CEL expression for an annotation's value, which is empty if it is missing."""
-    return f"{place}.metadata.?annotations[?{literal(key)}].orValue('')"
+    return f"{variable}.metadata.?annotations[?{quote_cel(key)}].orValue('')"
 
 
-def has_annotation(place: str, key: str) -> str:
+def cel_has_annotation(variable: str, key: str) -> str:
     """Return a CEL expression that is true if an object has an annotation."""
-    return f"{place}.metadata.?annotations[?{literal(key)}].hasValue()"
+    return f"{variable}.metadata.?annotations[?{quote_cel(key)}].hasValue()"
 
 
-def annotation_changed(key: str) -> str:
+def cel_annotation_changed(key: str) -> str:
     """Return a CEL expression that is true if an update adds, changes or removes an annotation."""
     old, new = (
-        f"{place}.metadata.?annotations[?{literal(key)}]" for place in ("oldObject", "object")
+        f"{variable}.metadata.?annotations[?{quote_cel(key)}]"
+        for variable in ("oldObject", "object")
     )
     return f"{new} != {old}"
 
 
-def literal(value: str) -> str:
-    """A string in CEL."""
+def quote_cel(value: str) -> str:
+    """Quote a value as a CEL string literal."""
     return "'" + value.replace("\\", "\\\\").replace("'", "\\'") + "'"

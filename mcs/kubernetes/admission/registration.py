@@ -1,13 +1,21 @@
-"""The registration of the webhooks with an API server.
+"""The MutatingWebhookConfiguration that registers the webhooks of mcs with an API server.
 
-Kubernetes calls the webhooks only in namespaces that opted in: for new pods with the annotation,
-new copies of proxies, changes of a proxy's spec, updates that overwrite what mcs added to a pod,
-newly elected workloads, evictions, and results of delegates. So no other pod depends on mcs, and
-neither does a status or the removal of a deleted pod's finalizer.
+Kubernetes calls the webhooks only in namespaces that opted in, and only for:
 
-API servers show webhooks no credentials. So the registered paths end in a random word
-(``/evict/3f9c…``), which only API servers and readers of the registration know, and agents answer
-on no other path.
+- new pods with the `elect` annotation, and new copies of proxies
+- changes to the spec of a proxy, and updates that overwrite what mcs added to a pod
+- newly elected workloads, and objects with a key that resembles an mcs annotation
+- evictions, and Argo task results that delegates write
+
+Other pods therefore do not depend on mcs. Neither do status updates, or the removal of a finalizer
+from a deleted pod.
+
+API servers send no credentials to webhooks. Each registered path therefore ends in a random secret
+(`/evict/3f9c…`) that only API servers and readers of the configuration know. Agents respond on no
+other path.
+
+The agent compares the stored configuration with the one that it builds, so the names and
+expressions of match conditions are data and must keep their spelling.
 """
 
 from __future__ import annotations
@@ -20,51 +28,56 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from mcs.kubernetes.admission.fallback_policy import depends_on_cluster_labels
-from mcs.kubernetes.admission.gate_policies import drops_gate_or_finalizer
-from mcs.kubernetes.admission.hints import GROUPS, resembles
+from mcs.kubernetes.admission.fallback_policy import cel_depends_on_cluster_labels
+from mcs.kubernetes.admission.gate_policies import cel_drops_gate_or_finalizer
+from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, cel_has_similar_key
 from mcs.kubernetes.admission.policies import (
     API,
-    OPTED_IN,
-    annotation_changed,
-    elected,
-    gated,
-    has_annotation,
-    literal,
-    named,
-    proxy_marks,
-    rule,
+    OPTED_IN_SELECTOR,
+    build_named_expressions,
+    build_rule,
+    cel_annotation_changed,
+    cel_has_annotation,
+    cel_is_elected,
+    cel_is_gated,
+    cel_is_ungated_proxy,
+    quote_cel,
 )
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.objects.results import INSTANCE, INSTANCE_LABEL, TASK_RESULTS
+from mcs.kubernetes.objects.results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
 from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
 from mcs.names import Keys
 
 WEBHOOK: Final = "mcs-elected-pods"
+"""The name of the MutatingWebhookConfiguration."""
 PATH: Final = "/mutate"
 EVICTION_PATH: Final = "/evict"
 RESULTS_PATH: Final = "/results"
 WORKLOADS_PATH: Final = "/workloads"
 HINTS_PATH: Final = "/hints"
-WORKLOADS: Final = ("deployments", "replicasets", "statefulsets")
+WORKLOAD_RESOURCES: Final = ("deployments", "replicasets", "statefulsets")
 TIMEOUT_S: Final = 10
-HINT_S: Final = 2  # a warning is not worth more
-AWAY_S: Final = 3  # then a pod that may run here does so without mcs
+HINT_TIMEOUT_S: Final = 2
+"""The timeout of the hints webhook, which is short because it only produces warnings."""
+FALLBACK_TIMEOUT_S: Final = 3
+"""The timeout after which the API server admits a pod without mcs, if it may run locally."""
 ANSWERS: Final = {"mcs/webhook-paths": "as-registered"}
-"""Annotation of the agents in a Deployment: older ones know the paths without a word only."""
+"""The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
 
-_HOME: Final = re.compile(r"in \['', '([^']+)'\]")
-_OF_DELEGATE: Final = f"object.metadata.?labels['{INSTANCE_LABEL}'].orValue('') == '{INSTANCE}'"
+_LOCAL_CLUSTER_PATTERN: Final = re.compile(r"in \['', '([^']+)'\]")
+_WRITTEN_BY_DELEGATE: Final = (
+    f"object.metadata.?labels['{INSTANCE_LABEL}'].orValue('') == '{MCS_INSTANCE_ID}'"
+)
 
 
 class Url(msgspec.Struct, frozen=True):
-    """The webhook outside the cluster: ``https://host:port``, without a path."""
+    """The address of a webhook server outside the cluster, as `https://host:port`."""
 
     url: str
 
 
 class Service(msgspec.Struct, frozen=True, kw_only=True):
-    """The webhook behind a Service of the cluster."""
+    """The Service through which the API server reaches a webhook server inside the cluster."""
 
     namespace: str
     name: str
@@ -72,7 +85,7 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def hosts(self) -> tuple[str, ...]:
-        """DNS names that the API server may use."""
+        """The DNS names that the API server may use for the Service."""
         name = f"{self.name}.{self.namespace}.svc"
         return (name, f"{name}.cluster.local", f"{self.name}.{self.namespace}")
 
@@ -87,40 +100,49 @@ def webhook_configuration(
     home: str = "",
     word: str = "",
 ) -> Json:
-    """The MutatingWebhookConfiguration of a cluster with these roles; ``ca_bundle``: all trusted
-    authorities, as PEM. ``home``: the cluster's name, if elected pods run in it while no agent
-    answers. ``word``: what all paths end in.
+    """Build the MutatingWebhookConfiguration of a cluster.
 
-    If no agent answers, other elected pods are refused, delegates are evicted without their source,
-    and those that write results try again.
+    While the agent is unavailable, the API server refuses elected pods that cannot run locally,
+    evicts delegates without a check in their source, and refuses task results, which Argo retries.
+
+    Args:
+        at: The address of the webhook server.
+        ca_bundle: All trusted CA certificates, in PEM format.
+        keys: The annotation and label keys of mcs.
+        source: Whether the cluster is a source.
+        target: Whether the cluster is a target.
+        home: The name of the cluster, if elected pods may run locally while the agent is
+            unavailable.
+        word: The secret that ends every path.
     """
-    end = f"/{word}" if word else ""
+    suffix = f"/{word}" if word else ""
     workloads: Json = {
-        **_webhook("workloads", at, ca_bundle, keys, WORKLOADS_PATH + end),
-        "rules": [rule(["CREATE", "UPDATE"], WORKLOADS, group="apps")],
-        "matchConditions": named({"newly-elected": _newly_elected(keys)}),
+        **_build_webhook("workloads", at, ca_bundle, keys, WORKLOADS_PATH + suffix),
+        "rules": [build_rule(["CREATE", "UPDATE"], WORKLOAD_RESOURCES, group="apps")],
+        "matchConditions": build_named_expressions({"newly-elected": _cel_is_newly_elected(keys)}),
     }
     hints: Json = {
-        **_webhook("hints", at, ca_bundle, keys, HINTS_PATH + end),
+        **_build_webhook("hints", at, ca_bundle, keys, HINTS_PATH + suffix),
         "rules": [
-            rule(["CREATE", "UPDATE"], ["pods", "replicationcontrollers"]),
-            rule(["CREATE", "UPDATE"], ["*"]) | {"apiGroups": [*GROUPS], "apiVersions": ["*"]},
+            build_rule(["CREATE", "UPDATE"], ["pods", "replicationcontrollers"]),
+            build_rule(["CREATE", "UPDATE"], ["*"])
+            | {"apiGroups": [*WORKLOAD_API_GROUPS], "apiVersions": ["*"]},
         ],
-        "matchConditions": named({"nearly-right": resembles(keys)}),
-        "timeoutSeconds": HINT_S,
+        "matchConditions": build_named_expressions({"nearly-right": cel_has_similar_key(keys)}),
+        "timeoutSeconds": HINT_TIMEOUT_S,
     }
-    evicted: Json = {
-        **_webhook("eviction", at, ca_bundle, keys, EVICTION_PATH + end),
-        "rules": [rule(["CREATE"], ["pods/eviction"])],
+    evictions: Json = {
+        **_build_webhook("eviction", at, ca_bundle, keys, EVICTION_PATH + suffix),
+        "rules": [build_rule(["CREATE"], ["pods/eviction"])],
         "sideEffects": "NoneOnDryRun",
     }
     results: Json = {
-        **_webhook("results", at, ca_bundle, keys, RESULTS_PATH + end),
+        **_build_webhook("results", at, ca_bundle, keys, RESULTS_PATH + suffix),
         "rules": [
-            rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
+            build_rule(["CREATE"], [TASK_RESULTS.plural], group=TASK_RESULTS.group)
             | {"apiVersions": ["*"]}
         ],
-        "matchConditions": named({"of-a-delegate": _OF_DELEGATE}),
+        "matchConditions": build_named_expressions({"of-a-delegate": _WRITTEN_BY_DELEGATE}),
         "failurePolicy": "Fail",
     }
     return {
@@ -128,60 +150,70 @@ def webhook_configuration(
         "kind": "MutatingWebhookConfiguration",
         "metadata": {"name": WEBHOOK},
         "webhooks": [
-            *(_elections(at, ca_bundle, keys, home, PATH + end) if source else []),
-            *([workloads, hints, _restoring(at, ca_bundle, keys, PATH + end)] if source else []),
-            *([evicted, results] if target else []),
+            *(_build_election_webhooks(at, ca_bundle, keys, home, PATH + suffix) if source else []),
+            *(
+                [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, PATH + suffix)]
+                if source
+                else []
+            ),
+            *([evictions, results] if target else []),
         ],
     }
 
 
-def _elections(at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path: str) -> list[Json]:
-    """The webhooks of elected pods: of all, or of those that cannot run ``home`` and the others."""
+def _build_election_webhooks(
+    at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path: str
+) -> list[Json]:
+    """Build the webhooks for elected pods.
+
+    Without `home`, one mandatory webhook handles all elected pods. With `home`, new pods that may
+    run locally go to a second webhook whose failure the API server ignores.
+    """
     required: Json = {
-        **_webhook("proxypod", at, ca_bundle, keys, path),
-        "rules": [rule(["CREATE", "UPDATE"], ["pods"])],
-        "matchConditions": named({"elected": _elected(keys)}),
+        **_build_webhook("proxypod", at, ca_bundle, keys, path),
+        "rules": [build_rule(["CREATE", "UPDATE"], ["pods"])],
+        "matchConditions": build_named_expressions({"elected": _cel_needs_election(keys)}),
         "failurePolicy": "Fail",
         "reinvocationPolicy": "IfNeeded",
     }
     if not home:
         return [required]
-    stays = _stays(home, keys)
-    elsewhere = {
-        "elected": _elected(keys),
-        "runs-elsewhere": f"request.operation != 'CREATE' || !({stays})",
+    may_run_locally = _cel_may_run_locally(home, keys)
+    remote_only = {
+        "elected": _cel_needs_election(keys),
+        "runs-elsewhere": f"request.operation != 'CREATE' || !({may_run_locally})",
     }
-    staying = {
+    optional = {
         **required,
-        **_webhook("here", at, ca_bundle, keys, path),
-        "rules": [rule(["CREATE"], ["pods"])],
-        "matchConditions": named({"may-run-here": stays}),
+        **_build_webhook("here", at, ca_bundle, keys, path),
+        "rules": [build_rule(["CREATE"], ["pods"])],
+        "matchConditions": build_named_expressions({"may-run-here": may_run_locally}),
         "failurePolicy": "Ignore",
         "reinvocationPolicy": "IfNeeded",
-        "timeoutSeconds": AWAY_S,
+        "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
-    return [{**required, "matchConditions": named(elsewhere)}, staying]
+    return [{**required, "matchConditions": build_named_expressions(remote_only)}, optional]
 
 
-def _restoring(at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+def _build_restore_webhook(at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
     """Build the webhook that restores the gate, the finalizer and the annotations of mcs.
 
-    If no agent answers, the admission policies refuse the update and explain what to do. Delegates
-    are excluded, because the agent itself writes their annotations.
+    If the agent is unavailable, the admission policies refuse the update and explain what to do.
+    Delegates are excluded, because the agent itself writes their annotations.
     """
     return {
-        **_webhook("restore", at, ca_bundle, keys, path),
-        "rules": [rule(["UPDATE"], ["pods"])],
+        **_build_webhook("restore", at, ca_bundle, keys, path),
+        "rules": [build_rule(["UPDATE"], ["pods"])],
         "objectSelector": {
             "matchExpressions": [{"key": keys.proxy_uid, "operator": "DoesNotExist"}]
         },
-        "matchConditions": named({"drops-marks": _drops_marks(keys)}),
-        "timeoutSeconds": AWAY_S,
+        "matchConditions": build_named_expressions({"drops-marks": _cel_drops_marks(keys)}),
+        "timeoutSeconds": FALLBACK_TIMEOUT_S,
     }
 
 
-def _webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
-    """The fields that most webhooks share; without an answer, the API server goes on."""
+def _build_webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+    """Build the fields that most webhooks share, including the failure policy `Ignore`."""
     client: Json = {"caBundle": base64.b64encode(ca_bundle).decode()}
     match at:
         case Url(url=url):
@@ -196,7 +228,7 @@ def _webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: s
     return {
         "name": f"{name}.{keys.domain}",
         "clientConfig": client,
-        "namespaceSelector": OPTED_IN,
+        "namespaceSelector": OPTED_IN_SELECTOR,
         "objectSelector": {},
         "matchPolicy": "Equivalent",
         "timeoutSeconds": TIMEOUT_S,
@@ -208,99 +240,113 @@ def _webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: s
 
 
 def registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
-    """The paths on which API servers call the webhooks."""
+    """Return the paths on which a stored configuration makes API servers call the webhooks."""
     hooks = cast(list[Json], registered.get("webhooks") or [])
-    clients = [cast(Json, each.get("clientConfig") or {}) for each in hooks]
+    clients = [cast(Json, entry.get("clientConfig") or {}) for entry in hooks]
     return frozenset(
-        str(cast(Json, each["service"]).get("path", ""))
-        if each.get("service")
-        else urlsplit(str(each.get("url", ""))).path
-        for each in clients
+        str(cast(Json, entry["service"]).get("path", ""))
+        if entry.get("service")
+        else urlsplit(str(entry.get("url", ""))).path
+        for entry in clients
     )
 
 
 def registered_word(registered: Mapping[str, object]) -> str:
-    """The word that all registered paths end in; empty if there is none."""
-    words = {path[1:].partition("/")[2] for path in registered_paths(registered)}
-    return words.pop() if len(words) == 1 else ""
+    """Return the secret that ends all registered paths, or "" if they do not share one."""
+    secrets = {path[1:].partition("/")[2] for path in registered_paths(registered)}
+    return secrets.pop() if len(secrets) == 1 else ""
 
 
 def registered_home(registered: Mapping[str, object]) -> str:
-    """The cluster whose pods run in it while no agent answers; empty if they are refused."""
-    found = _HOME.search(msgspec.json.encode(registered.get("webhooks")).decode())
-    return found[1] if found else ""
+    """Return the cluster name in the webhook for pods that may run locally without the agent.
+
+    Return an empty string if the configuration refuses all elected pods while the agent is
+    unavailable.
+    """
+    match = _LOCAL_CLUSTER_PATTERN.search(msgspec.json.encode(registered.get("webhooks")).decode())
+    return match[1] if match else ""
 
 
 def drift(wanted: Mapping[str, object], actual: Mapping[str, object]) -> Json | None:
-    """The merge patch that restores a registered object's top-level fields; None: nothing differs.
+    """Return a merge patch that restores the top-level fields of `wanted`, or None if they match.
 
-    Fields that others add (labels, the API server's defaults) stay. Lists are replaced.
+    Fields that others have added, such as labels and API server defaults, do not count as drift.
+    Lists are replaced as a whole.
     """
     patch = {
         key: value
         for key, value in wanted.items()
-        if key not in {"apiVersion", "kind", "metadata"} and not _holds(actual.get(key), value)
+        if key not in {"apiVersion", "kind", "metadata"} and not _contains(actual.get(key), value)
     }
     return patch or None
 
 
-def _holds(actual: object, wanted: object) -> bool:
+def _contains(actual: object, wanted: object) -> bool:
+    """Return whether `actual` has all values of `wanted`, ignoring additional keys at any depth."""
     if isinstance(wanted, Mapping):
         if not isinstance(actual, Mapping):
             return not wanted and actual is None
-        return all(_holds(actual.get(key), value) for key, value in wanted.items())
+        return all(_contains(actual.get(key), value) for key, value in wanted.items())
     if isinstance(wanted, list):
-        found = cast(list[object], actual) if isinstance(actual, list) else []
-        return len(found) == len(wanted) and all(map(_holds, found, wanted))
+        values = cast(list[object], actual) if isinstance(actual, list) else []
+        return len(values) == len(wanted) and all(map(_contains, values, wanted))
     return actual == wanted
 
 
-def _elected(keys: Keys) -> str:
-    """Matches new elected pods and copies of proxies, and changes of a proxy's spec or creator.
+def _cel_needs_election(keys: Keys) -> str:
+    """Return CEL that matches the requests that the webhook for elected pods must see.
 
-    For a gated pod, only a change of the creator matches. ``_restoring`` protects the gate.
+    These are new elected pods, new copies of proxies, and changes to a proxy's spec or creator. For
+    a gated pod, only a change of the creator matches, because the restore webhook protects the
+    gate.
     """
-    changed = " || ".join(map(annotation_changed, keys.creators()))
-    now, before, waits = proxy_marks("object"), proxy_marks("oldObject"), gated("oldObject")
-    asks = f"({elected('object.metadata', keys)}) || {gated('object')} || ({now})"
+    changed = " || ".join(map(cel_annotation_changed, keys.creators()))
+    is_proxy, was_proxy, was_gated = (
+        cel_is_ungated_proxy("object"),
+        cel_is_ungated_proxy("oldObject"),
+        cel_is_gated("oldObject"),
+    )
+    is_elected = (
+        f"({cel_is_elected('object.metadata', keys)}) || {cel_is_gated('object')} || ({is_proxy})"
+    )
     return (
-        f"request.operation == 'CREATE' ? {asks} "
-        f": ({waits} ? ({changed}) "
-        f": (({now}) || ({before})) && (object.spec != oldObject.spec || {changed}))"
+        f"request.operation == 'CREATE' ? {is_elected} "
+        f": ({was_gated} ? ({changed}) "
+        f": (({is_proxy}) || ({was_proxy})) && (object.spec != oldObject.spec || {changed}))"
     )
 
 
-def _drops_marks(keys: Keys) -> str:
+def _cel_drops_marks(keys: Keys) -> str:
     """Return a CEL expression that matches updates that overwrite what mcs added to a pod."""
     drops_placement = (
-        f"{has_annotation('oldObject', keys.placement)} && "
-        f"!{has_annotation('object', keys.placement)}"
+        f"{cel_has_annotation('oldObject', keys.placement)} && "
+        f"!{cel_has_annotation('object', keys.placement)}"
     )
-    changes_creator = " || ".join(map(annotation_changed, keys.creators()))
-    return f"{changes_creator} || ({drops_placement}) || ({drops_gate_or_finalizer(keys)})"
+    changes_creator = " || ".join(map(cel_annotation_changed, keys.creators()))
+    return f"{changes_creator} || ({drops_placement}) || ({cel_drops_gate_or_finalizer(keys)})"
 
 
-def _stays(home: str, keys: Keys) -> str:
-    """Matches new elected pods that may run in this cluster, without copies of proxies.
+def _cel_may_run_locally(home: str, keys: Keys) -> str:
+    """Return CEL that matches new elected pods that may run locally, except copies of proxies.
 
-    The cluster's name is the only cluster label that is known here. ``fallback_policy`` checks the
+    The cluster's name is the only cluster label that is known here. `fallback_policy` checks the
     other labels.
     """
-    asks = elected("object.metadata", keys)
-    pinned = f"object.metadata.?annotations[?{literal(keys.clustername)}].orValue('').trim()"
-    copied = f"{gated('object')} || ({proxy_marks('object')})"
-    has_rule = depends_on_cluster_labels(literal(f",{CLUSTER_LABEL}={home},"))
-    # ``registered_home`` finds the cluster's name in this expression.
-    return f"{asks} && {pinned} in ['', {literal(home)}] && !({copied}) && !({has_rule})"
+    is_elected = cel_is_elected("object.metadata", keys)
+    pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername)}].orValue('').trim()"
+    is_copy = f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
+    has_rule = cel_depends_on_cluster_labels(quote_cel(f",{CLUSTER_LABEL}={home},"))
+    # `find_fallback_cluster` finds the cluster's name in this expression.
+    return f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule})"
 
 
-def _newly_elected(keys: Keys) -> str:
-    """Matches workloads of users whose pods are elected from now on."""
+def _cel_is_newly_elected(keys: Keys) -> str:
+    """Return CEL that matches user-created workloads whose pod template becomes elected."""
 
-    def template_elected(place: str) -> str:
-        return f"({elected(f'{place}.spec.template.metadata', keys)})"
+    def is_template_elected(variable: str) -> str:
+        return f"({cel_is_elected(f'{variable}.spec.template.metadata', keys)})"
 
     return (
-        f"{template_elected('object')} && !has(object.metadata.ownerReferences) && "
-        f"(request.operation == 'CREATE' || !{template_elected('oldObject')})"
+        f"{is_template_elected('object')} && !has(object.metadata.ownerReferences) && "
+        f"(request.operation == 'CREATE' || !{is_template_elected('oldObject')})"
     )

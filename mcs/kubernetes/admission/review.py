@@ -1,4 +1,4 @@
-"""The webhook's wire format: an AdmissionReview in, an AdmissionReview out, as bytes. PURE."""
+"""Decoding and encoding of AdmissionReviews for the pod webhook."""
 
 from __future__ import annotations
 
@@ -8,15 +8,20 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.admission.elected_pods import Admitted, Refused, mutate
-from mcs.kubernetes.admission.review_response import Request, review_request, review_response
+from mcs.kubernetes.admission.elected_pods import PodAdmission, Refused, mutate
+from mcs.kubernetes.admission.review_response import (
+    AdmissionRequest,
+    decode_review_request,
+    encode_review_response,
+)
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 
-JSON: Final = "application/json"
+JSON_CONTENT_TYPE: Final = "application/json"
 _OK: Final = 200
 _BAD_REQUEST: Final = 400
-_TOO_MANY_REQUESTS: Final = 429  # controllers try again later
+# Controllers retry a request that fails with this status.
+_TOO_MANY_REQUESTS: Final = 429
 _encode: Final = msgspec.json.Encoder().encode
 
 
@@ -29,38 +34,48 @@ def review(
     labels: Mapping[str, str] = {},
     away: str = "",
 ) -> tuple[int, bytes]:
-    """HTTP status and body of the response to an AdmissionReview (v1).
+    """Return the HTTP status and body that respond to the AdmissionReview (v1) of a pod.
 
-    ``over_budget`` counts the bytes that a namespace adds to the log, or says why it may not.
-    ``home``, ``labels`` and ``away``: see ``mutate``.
+    An invalid body gets status 400. The API server counts that as a failed webhook call and applies
+    the `failurePolicy`.
 
-    An invalid body gets status 400: the API server counts that as a failed webhook and applies its
-    ``failurePolicy``.
+    Args:
+        body: The body of the request.
+        keys: The annotation and label keys of mcs.
+        over_budget: A function that charges a number of log bytes to a namespace. It returns a
+            refusal message if the namespace exceeds its budget, or else an empty string.
+        home: See `admit_pod`.
+        labels: See `admit_pod`.
+        away: See `admit_pod`.
     """
     try:
-        request = review_request(body)
-        here = partial(mutate, keys=keys, home=home, labels=labels, away=away)
-        answer = _answer(request, here)
-        if isinstance(answer, Admitted) and answer.log_bytes and not request.dry_run:
-            reason = over_budget(request.namespace, answer.log_bytes)
-            answer = Refused(message=reason, code=_TOO_MANY_REQUESTS) if reason else answer
+        request = decode_review_request(body)
+        admit = partial(mutate, keys=keys, home=home, labels=labels, away=away)
+        decision = _decide(request, admit)
+        if isinstance(decision, PodAdmission) and decision.log_bytes and not request.dry_run:
+            reason = over_budget(request.namespace, decision.log_bytes)
+            decision = Refused(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
     except (msgspec.DecodeError, UnicodeError) as error:
-        return _BAD_REQUEST, _complaint(f"not an AdmissionReview of a pod: {error}")
-    except (AttributeError, TypeError, ValueError) as error:  # valid JSON, but no pod
-        return _BAD_REQUEST, _complaint(f"not a pod: {error}")
-    match answer:
-        case Admitted(operations=operations, warnings=warnings):
-            return _OK, review_response(request.uid, patch=operations, warnings=warnings)
+        return _BAD_REQUEST, _encode_error(f"the body is not a valid AdmissionReview: {error}")
+    # These errors mean that the body is valid JSON, but a field of the pod has the wrong type.
+    except (AttributeError, TypeError, ValueError) as error:
+        return _BAD_REQUEST, _encode_error(f"the reviewed object is not a pod: {error}")
+    match decision:
+        case PodAdmission(operations=operations, warnings=warnings):
+            return _OK, encode_review_response(request.uid, patch=operations, warnings=warnings)
         case Refused(message=message, code=code):
             refusal: Json = {"message": message, "code": code}
-            return _OK, review_response(request.uid, refusal=refusal)
+            return _OK, encode_review_response(request.uid, refusal=refusal)
 
 
-def _answer(request: Request, mutate: Callable[..., Admitted | Refused]) -> Admitted | Refused:
+def _decide(
+    request: AdmissionRequest, admit: Callable[..., PodAdmission | Refused]
+) -> PodAdmission | Refused:
     if request.operation not in {"CREATE", "UPDATE", ""} or request.sub_resource:
-        return Admitted()  # only a wrong registration sends it
+        # The API server sends such a request only if the webhook is registered incorrectly.
+        return PodAdmission()
     old = request.old or {} if request.operation == "UPDATE" else None
-    return mutate(
+    return admit(
         request.object or {},
         namespace=request.namespace,
         old=old,
@@ -68,5 +83,5 @@ def _answer(request: Request, mutate: Callable[..., Admitted | Refused]) -> Admi
     )
 
 
-def _complaint(sentence: str) -> bytes:
-    return _encode({"kind": "Status", "apiVersion": "v1", "message": sentence, "code": 400})
+def _encode_error(message: str) -> bytes:
+    return _encode({"kind": "Status", "apiVersion": "v1", "message": message, "code": 400})

@@ -1,4 +1,4 @@
-"""An AdmissionReview (v1), as all webhooks read and answer it. PURE."""
+"""The AdmissionReview (v1) request and response that all webhooks share."""
 
 from __future__ import annotations
 
@@ -16,25 +16,31 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 class Creator(Camel, frozen=True, kw_only=True):
-    """The user who creates an object, as the API server authenticated it."""
+    """The user who sent an admission request, as the API server authenticated that user."""
 
     username: str = ""
     groups: tuple[str, ...] | None = None
     extra: dict[str, list[str] | None] | None = None
 
-    def annotations(self, keys: Keys) -> dict[str, str]:
-        """What proxy and delegate show of the user; nothing if it is not known."""
-        groups = [group for group in self.groups or () if "\n" not in group]  # would forge others
-        found = {keys.creator: self.username, keys.creator_groups: "\n".join(groups)}
-        return {key: value for key, value in found.items() if value}
+    def to_annotations(self, keys: Keys) -> dict[str, str]:
+        """Return the annotations that record this user on a pod, or none if the user is unknown."""
+        # The annotation has one group per line, so a name with a newline could forge other groups.
+        groups = [group for group in self.groups or () if "\n" not in group]
+        values = {keys.creator: self.username, keys.creator_groups: "\n".join(groups)}
+        return {key: value for key, value in values.items() if value}
 
 
 class _Kind(Camel, frozen=True, kw_only=True):
     kind: str = ""
 
 
-class Request(Camel, frozen=True, kw_only=True):
-    """A question of the API server: may ``object`` be written, in the place of ``old`` if any?"""
+class AdmissionRequest(Camel, frozen=True, kw_only=True):
+    """The request in an AdmissionReview.
+
+    Attributes:
+        object: The object that is about to be written.
+        old: The stored object that `object` replaces, or None if the request creates the object.
+    """
 
     uid: str
     kind: _Kind = _Kind()
@@ -49,30 +55,35 @@ class Request(Camel, frozen=True, kw_only=True):
 
 
 class _Review(Camel, frozen=True, kw_only=True):
-    request: Request
+    request: AdmissionRequest
 
 
 _decoder: Final = msgspec.json.Decoder(_Review)
 
 
-def review_request(body: bytes) -> Request:
-    """Read an AdmissionReview (v1).
+def decode_review_request(body: bytes) -> AdmissionRequest:
+    """Decode an AdmissionReview (v1) and return its request.
 
     Raises:
-        msgspec.DecodeError: it is none.
+        msgspec.DecodeError: The body is not a valid AdmissionReview.
     """
     return _decoder.decode(body).request
 
 
-def review_response(
+def encode_review_response(
     uid: str,
     *,
     patch: Sequence[object] = (),
     warnings: Sequence[str] = (),
     refusal: Json | None = None,
 ) -> bytes:
-    """The response to the request ``uid``. ``patch``: operations of a JSON Patch. ``refusal``: the
-    Status that its user gets; None: the request is allowed.
+    """Encode the AdmissionReview that responds to a request.
+
+    Args:
+        uid: The UID of the request.
+        patch: The JSON Patch operations to apply to the object.
+        warnings: Warnings that the API server shows to the user.
+        refusal: The fields of the Status that the user gets, or None to allow the request.
     """
     response: Json = {"uid": uid, "allowed": refusal is None}
     if patch:

@@ -1,4 +1,4 @@
-"""The wire format of a webhook that warns about elected workloads behind Services. PURE."""
+"""The webhook that warns when a Service selects the pods of an elected workload."""
 
 from __future__ import annotations
 
@@ -7,19 +7,20 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.admission.review_response import review_request, review_response
+from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import Camel, Metadata, Object, Service
 from mcs.kubernetes.objects.gateway_slices import forwarded
 from mcs.kubernetes.status.reachability import joined, serves
 from mcs.names import Keys
 
-_NOTHING: Final = "no traffic from here and are not ready"
-_SLOW: Final = "its traffic through the agent, at a few MiB a second and if their cluster allows it"
+_NO_TRAFFIC: Final = "no traffic from this cluster and are not ready"
+_SLOW_TRAFFIC: Final = "traffic through the agent, at a few MiB/s and only if the target allows it"
 
 
 class _Spec(Camel, frozen=True, kw_only=True):
     template: Object = Object()
-    service_name: str = ""  # of a StatefulSet: its pods have their DNS names by it
+    # The Service that gives the pods of a StatefulSet their DNS names.
+    service_name: str = ""
 
 
 class _Workload(Camel, frozen=True, kw_only=True):
@@ -27,8 +28,13 @@ class _Workload(Camel, frozen=True, kw_only=True):
 
 
 class WorkloadReview(msgspec.Struct, frozen=True, kw_only=True):
-    """A Deployment, ReplicaSet or StatefulSet whose pods are elected; ``pods``: their metadata,
-    ``subdomain``: the Service by which they have their DNS names.
+    """An admission request for a Deployment, ReplicaSet or StatefulSet with elected pods.
+
+    Attributes:
+        uid: The UID of the request, which the response must repeat.
+        namespace: The namespace of the workload.
+        pods: The metadata in the pod template.
+        subdomain: The Service that gives the pods their DNS names, if any.
     """
 
     uid: str
@@ -37,17 +43,17 @@ class WorkloadReview(msgspec.Struct, frozen=True, kw_only=True):
     subdomain: str = ""
 
     def answer(self, warnings: Sequence[str]) -> bytes:
-        """The response, which allows the workload in any case."""
-        return review_response(self.uid, warnings=warnings)
+        """Encode the response, which always allows the workload."""
+        return encode_review_response(self.uid, warnings=warnings)
 
 
 def workload_review(body: bytes) -> WorkloadReview:
-    """Read an AdmissionReview (v1).
+    """Decode the AdmissionReview (v1) of a workload.
 
     Raises:
-        msgspec.DecodeError: it is none of a workload.
+        msgspec.DecodeError: The body is not a valid AdmissionReview of a workload.
     """
-    request = review_request(body)
+    request = decode_review_request(body)
     workload = msgspec.convert(request.object or {}, _Workload)
     return WorkloadReview(
         uid=request.uid,
@@ -64,19 +70,24 @@ def warnings(
     patterns: Sequence[str],
     keys: Keys,
 ) -> list[str]:
-    """A warning for each Service that gets little or no traffic to pods that run elsewhere.
+    """Return a warning for each Service that sends little or no traffic to remote pods.
 
-    ``home`` is this cluster; ``patterns``: the targets whose pod networks are joined with its own.
+    Args:
+        review: The request for the workload.
+        services: The Services in the workload's namespace.
+        home: The name of this cluster.
+        patterns: Name patterns for the targets whose pod networks are joined with this cluster's.
+        keys: The annotation and label keys of mcs.
     """
     pods = review.pods
     target = (pods.annotations or {}).get(keys.clustername, "").strip()
     if joined(target, (home, *patterns)) if target else "*" in patterns:
         return []
-    where = f"in cluster {target}" if target else "in other clusters"
+    location = f"in cluster {target}" if target else "in other clusters"
     labels = pods.labels or {}
     return [
-        f"Service {service.metadata.name} selects these pods: those that run {where} get "
-        + (_SLOW if forwarded(service.spec) else _NOTHING)
+        f"Service {service.metadata.name} selects these pods. Pods that run {location} get "
+        + (_SLOW_TRAFFIC if forwarded(service.spec) else _NO_TRAFFIC)
         + ", unless the pod networks are joined (mcs agent --joined-network)"
         for service in services
         if serves(service.spec, labels, peers=service.metadata.name == review.subdomain)

@@ -2,10 +2,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from mcs.kubernetes.admission.elected_pods import Admitted, Creator, Refused, mutate
-from mcs.kubernetes.pods.proxy import restored
+from mcs.kubernetes.admission.elected_pods import Creator, PodAdmission, Refused, mutate
+from mcs.kubernetes.pods.proxy import restore_user_spec
 from mcs.kubernetes.pods.tolerations import OURS
-from mcs.kubernetes.pods.tolerations import is_default as default
+from mcs.kubernetes.pods.tolerations import is_default_toleration as default
 from mcs.names import Keys
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted
 
@@ -17,7 +17,7 @@ NOT_READY = {
     "effect": "NoExecute",
     "tolerationSeconds": 300,
 }
-ACTING = {
+SET_ASIDE_FIELDS = {
     "schedulerName": "volcano",
     "tolerations": [{**NOT_READY, "key": "node.kubernetes.io/unreachable", "tolerationSeconds": 5}],
     "volumes": [{"name": "e", "ephemeral": {"volumeClaimTemplate": {}}}],
@@ -49,20 +49,21 @@ def test_an_elected_pod_becomes_a_proxy():
     assert proxy["metadata"]["annotations"] == ELECTED
 
 
-def test_fields_that_agents_pass_on_undecoded_are_admitted():
+def test_a_pod_with_fields_that_are_decoded_as_raw_json_is_admitted():
     rules = [{"action": "Restart", "exitCodes": {"operator": "In", "values": [42]}}]
     written = pod(containers=[{"name": "main", "restartPolicyRules": rules}])
-    written["status"] = {"containerStatuses": [{"name": "main"}]}  # get -o yaml | replace --force
+    # `kubectl get -o yaml | kubectl replace --force` creates a pod that has a status.
+    written["status"] = {"containerStatuses": [{"name": "main"}]}
     assert admitted(written)["spec"]["containers"] == written["spec"]["containers"]
 
 
-def test_finalizers_of_others_are_kept():
+def test_finalizers_of_other_controllers_are_kept():
     proxy = admitted(pod(metadata={"finalizers": ["a.io/b"]}))
 
     assert proxy["metadata"]["finalizers"] == ["a.io/b", KEYS.finalizer]
 
 
-def test_what_is_set_aside_is_in_an_annotation():
+def test_set_aside_fields_are_stored_in_an_annotation_that_users_cannot_forge():
     proxy = admitted(pod(schedulerName="volcano"))
 
     assert proxy["metadata"]["annotations"][KEYS.set_aside] == '{"schedulerName":"volcano"}'
@@ -79,8 +80,8 @@ def test_what_is_set_aside_is_in_an_annotation():
         {},
     ],
 )
-def test_other_pods_are_not_touched(untouched):
-    assert mutate(untouched, KEYS) == Admitted()
+def test_pods_that_are_not_elected_are_left_unchanged(untouched):
+    assert mutate(untouched, KEYS) == PodAdmission()
 
 
 @pytest.mark.parametrize(
@@ -103,7 +104,7 @@ def test_a_pod_that_cannot_be_delegated_is_unchanged_with_a_warning(staying, wor
 
 
 def copied(proxy, **metadata):
-    """What ``kubectl get -o yaml`` shows of a bound proxy."""
+    """Return a proxy as `kubectl get -o yaml` shows it after it is bound."""
     return {
         **proxy,
         "metadata": {**proxy["metadata"], **metadata},
@@ -112,18 +113,18 @@ def copied(proxy, **metadata):
 
 
 def test_a_copy_of_a_proxy_is_elected_again():
-    proxy = admitted(pod(**ACTING))
+    proxy = admitted(pod(**SET_ASIDE_FIELDS))
 
     assert admitted(copied(proxy)) == proxy
     simple = admitted(pod(nodeSelector={"a": "b"}))
     assert admitted(copied(simple, annotations=None)) == simple
 
 
-def test_a_copy_of_a_pod_that_ran_at_home_has_no_name_of_the_other():
+def test_a_copy_of_a_local_pod_loses_the_delegate_name_annotation():
     assert admitted(pod(annotations=ELECTED | {KEYS.delegate_name: "other"})) == admitted(pod())
 
 
-def test_a_copy_of_a_pod_that_runs_at_home_on_its_node_has_no_name_of_the_other():
+def test_a_bound_copy_of_a_local_pod_loses_its_placement_annotations():
     there = {KEYS.delegate_name: "other", KEYS.placement: "u.1"}
 
     copy = admitted(pod(annotations=ELECTED | there, nodeName="n1"), home="c1")
@@ -131,8 +132,8 @@ def test_a_copy_of_a_pod_that_runs_at_home_on_its_node_has_no_name_of_the_other(
     assert copy == pod(nodeName="n1")
 
 
-def test_a_copy_without_what_was_set_aside_is_rejected_with_the_remedy():
-    answer = mutate(copied(admitted(pod(**ACTING)), annotations=ELECTED), KEYS)
+def test_a_copy_of_a_proxy_without_its_set_aside_annotation_is_rejected_with_advice():
+    answer = mutate(copied(admitted(pod(**SET_ASIDE_FIELDS)), annotations=ELECTED), KEYS)
 
     assert isinstance(answer, Refused)
     assert "default/a" in answer.message
@@ -141,25 +142,25 @@ def test_a_copy_without_what_was_set_aside_is_rejected_with_the_remedy():
 
 
 def test_a_copy_bound_to_a_real_node_becomes_an_ordinary_pod():
-    copy = copied(admitted(pod(**ACTING)))
+    copy = copied(admitted(pod(**SET_ASIDE_FIELDS)))
     copy["spec"]["nodeName"] = "n1"
 
     made = admitted(copy)
 
-    assert made["spec"] == {**pod(**ACTING)["spec"], "nodeName": "n1"}
+    assert made["spec"] == {**pod(**SET_ASIDE_FIELDS)["spec"], "nodeName": "n1"}
     assert made["metadata"]["finalizers"] == []
 
 
-def test_a_change_that_states_the_users_fields_again_changes_nothing():
-    proxy = admitted(pod(**ACTING))
-    again = {**proxy, "spec": {**proxy["spec"], **ACTING}}
+def test_reapplying_the_original_manifest_leaves_a_proxy_unchanged():
+    proxy = admitted(pod(**SET_ASIDE_FIELDS))
+    again = {**proxy, "spec": {**proxy["spec"], **SET_ASIDE_FIELDS}}
 
     assert admitted(again, old=proxy) == proxy
-    assert mutate(pod(), KEYS, old=pod()) == Admitted()
+    assert mutate(pod(), KEYS, old=pod()) == PodAdmission()
 
 
-def test_a_pod_that_waits_still_does_when_its_user_replaces_it():
-    """``kubectl replace`` states neither the gate nor the finalizer; it may run elsewhere now."""
+def test_a_gated_pod_keeps_its_gate_and_finalizer_when_its_user_replaces_it():
+    """`kubectl replace` omits both, but the delegate may already run in another cluster."""
     waits = admitted(pod(), home="c1", creator=ANN)
 
     assert admitted(pod(), old=waits) == waits
@@ -179,7 +180,7 @@ def test_the_gate_is_not_restored_for_the_agent_or_for_a_forced_update(added):
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = pod(annotations=waits["metadata"]["annotations"] | added)
 
-    assert mutate(opened, KEYS, old=waits) == Admitted()
+    assert mutate(opened, KEYS, old=waits) == PodAdmission()
 
 
 def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation():
@@ -190,20 +191,20 @@ def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation(
     assert admitted(changed, old=left) == changed
 
 
-def test_a_pod_that_becomes_a_proxy_by_a_change_is_elected():
+def test_a_pod_that_an_update_turns_into_a_proxy_is_elected():
     waiting = pod(annotations={}, schedulerName="mcs")
     changed = pod(annotations={}, schedulerName="mcs", tolerations=list(OURS))
 
     assert admitted(changed, old=waiting) == admitted(pod())
 
 
-def test_a_second_call_changes_nothing():
+def test_reinvoking_the_webhook_on_a_proxy_changes_nothing():
     proxy = admitted(pod(nodeSelector={"gpu": "yes"}, tolerations=[GPU]))
 
-    assert mutate(proxy, KEYS) == Admitted()
+    assert mutate(proxy, KEYS) == PodAdmission()
 
 
-def test_a_toleration_with_a_limit_for_unreachable_nodes_is_removed_again():
+def test_a_time_limited_unreachable_toleration_is_removed_from_a_proxy():
     proxy = admitted(pod())
     wanted = list(proxy["spec"]["tolerations"])
     proxy["spec"]["tolerations"].append({**NOT_READY, "key": "node.kubernetes.io/unreachable"})
@@ -211,7 +212,7 @@ def test_a_toleration_with_a_limit_for_unreachable_nodes_is_removed_again():
     assert admitted(proxy)["spec"]["tolerations"] == wanted
 
 
-def test_a_pod_that_names_too_much_for_the_log_is_rejected_by_name():
+def test_a_pod_with_too_many_references_is_rejected_with_its_name():
     many = [{"secretRef": {"name": f"secret-{number}"}} for number in range(1000)]
     greedy = pod(
         metadata={"name": "", "generateName": "job-"}, containers=[{"name": "c", "envFrom": many}]
@@ -231,13 +232,13 @@ def test_environment_arguments_and_annotations_may_have_any_size():
 
     answer = mutate(pod(annotations=ELECTED | {"big": large}, containers=[container]), KEYS)
 
-    assert isinstance(answer, Admitted)
+    assert isinstance(answer, PodAdmission)
 
 
-def test_another_domain_gives_other_annotation_keys():
+def test_a_custom_domain_changes_the_annotation_keys():
     keys = Keys(domain="mcs.example.org")
 
-    assert mutate(pod(), keys) == Admitted()
+    assert mutate(pod(), keys) == PodAdmission()
     proxy = mutate(pod(annotations={keys.elect: ""}), keys).operations
     assert proxy[0]["value"] == ["mcs.example.org/delegate"]
 
@@ -302,14 +303,16 @@ OWNERS = st.sampled_from([[], [{"kind": "StatefulSet", "controller": True}], [{"
     },
     [],
 )
-def test_the_users_pod_is_known_from_its_proxy_and_the_answer_is_idempotent(spec, owners):
+def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempotent(spec, owners):
     original = pod(metadata={"ownerReferences": owners}, **spec)
 
     proxy = admitted(original)
 
-    assert mutate(proxy, KEYS) == Admitted()
-    assert mutate(proxy, KEYS, old=proxy) == Admitted()
-    found = restored(proxy["spec"], proxy["metadata"]["annotations"].get(KEYS.set_aside, ""))
+    assert mutate(proxy, KEYS) == PodAdmission()
+    assert mutate(proxy, KEYS, old=proxy) == PodAdmission()
+    found = restore_user_spec(
+        proxy["spec"], proxy["metadata"]["annotations"].get(KEYS.set_aside, "")
+    )
     tolerations = found.pop("tolerations", [])
     for item in spec.get("tolerations", ()):
         for_all_taints = {key: value for key, value in item.items() if key != "key"}
@@ -325,7 +328,7 @@ def test_the_users_pod_is_known_from_its_proxy_and_the_answer_is_idempotent(spec
         ({KEYS.group: "g"}, f"add annotation {KEYS.group_size}"),
     ],
 )
-def test_a_pod_with_invalid_group_annotations_is_rejected_by_name(stated, words):
+def test_a_pod_with_invalid_group_annotations_is_rejected_with_its_name(stated, words):
     answer = mutate(pod(annotations=ELECTED | stated), KEYS)
 
     assert isinstance(answer, Refused)
@@ -334,8 +337,8 @@ def test_a_pod_with_invalid_group_annotations_is_rejected_by_name(stated, words)
     assert words in answer.message
 
 
-def test_group_annotations_of_other_pods_are_not_checked():
-    assert mutate(pod(annotations={KEYS.group_size: "0"}), KEYS) == Admitted()
+def test_group_annotations_are_checked_only_on_elected_pods():
+    assert mutate(pod(annotations={KEYS.group_size: "0"}), KEYS) == PodAdmission()
 
 
 def test_a_pod_of_a_group_is_admitted():
@@ -357,15 +360,15 @@ def test_a_kubernetes_group_without_a_size_is_admitted_with_a_warning():
 
 
 @pytest.mark.parametrize("value", ["false", "False", " no ", "off", "0"])
-def test_an_annotation_that_says_no_means_no(value):
+def test_a_false_value_of_the_elect_annotation_opts_out(value):
     declined = {KEYS.elect: value}
 
-    assert mutate(pod(annotations=declined), KEYS) == Admitted()
+    assert mutate(pod(annotations=declined), KEYS) == PodAdmission()
     proxy = admitted(pod(nodeSelector={"a": "b"}))
     copy = {**proxy, "metadata": {**proxy["metadata"], "annotations": declined}}
     assert admitted(copy)["spec"] == {"containers": [{"name": "c"}], "nodeSelector": {"a": "b"}}
 
 
 @pytest.mark.parametrize("value", ["", "true", "yes", "1", "c2"])
-def test_any_other_value_elects(value):
+def test_any_other_value_of_the_elect_annotation_elects_the_pod(value):
     assert admitted(pod(annotations={KEYS.elect: value}))["spec"]["schedulerName"] == "mcs"

@@ -1,13 +1,17 @@
-"""The cost of a pod grows no faster than its text, so no user's pod delays those of others."""
+"""Processing time is linear in the size of a pod, so one large pod cannot delay others."""
 
 import sys
 
 import pytest
 
 from mcs.kubernetes.admission.elected_pods import Refused, mutate
-from mcs.kubernetes.pods.own_labels import state_label_keys
-from mcs.kubernetes.pods.tolerations import of_proxy, of_user, set_aside
-from mcs.kubernetes.pods.user_pod import LIMIT_RANGER, user_pod
+from mcs.kubernetes.pods.own_labels import expand_match_label_keys
+from mcs.kubernetes.pods.tolerations import (
+    select_set_aside,
+    to_proxy_tolerations,
+    to_user_tolerations,
+)
+from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 
 MANY = 1000
@@ -30,7 +34,7 @@ def tolerate():
         {"key": Compared(f"k{each}"), "operator": "Exists", "effect": "NoExecute"}
         for each in range(MANY)
     ]
-    assert len(of_user(of_proxy(stated), set_aside(stated))) == MANY
+    assert len(to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated))) == MANY
 
 
 def state_labels():
@@ -39,7 +43,7 @@ def state_labels():
         {"key": Compared(f"k{each}"), "operator": "In", "values": ["x"]} for each in range(MANY)
     ]
     rule = {"labelSelector": {"matchExpressions": others}, "matchLabelKeys": list(labels)}
-    state_label_keys({"topologySpreadConstraints": [rule]}, labels)
+    expand_match_label_keys({"topologySpreadConstraints": [rule]}, labels)
     assert len(rule["labelSelector"]["matchExpressions"]) == 2 * MANY
 
 
@@ -53,7 +57,7 @@ def test_a_list_is_not_compared_each_with_each(work):
 
 
 def calls(work):
-    """How many Python functions ``work`` calls."""
+    """Return the number of Python function calls that `work` makes."""
     count = 0
 
     def see(_, event, __):
@@ -75,7 +79,7 @@ def test_clients_that_apply_a_pod_are_not_looked_up_for_each_container():
             for each in range(number)
         ]
         containers = [{"name": f"c{each}", "resources": {}} for each in range(number)]
-        annotations = {**ELECTED, LIMIT_RANGER: "set"}
+        annotations = {**ELECTED, LIMIT_RANGER_ANNOTATION: "set"}
         metadata = {"name": "a", "annotations": annotations, "managedFields": fields}
         proxy = as_read(admitted({"metadata": metadata, "spec": {"containers": containers}}))
         return calls(lambda: user_pod(proxy, KEYS))
@@ -83,7 +87,7 @@ def test_clients_that_apply_a_pod_are_not_looked_up_for_each_container():
     assert applied(400) < 5 * applied(100)
 
 
-def test_a_change_that_states_too_much_is_refused_as_a_new_pod_is():
+def test_an_update_that_makes_a_pod_too_large_for_the_log_is_refused():
     proxy = admitted({"metadata": {"name": "a", "annotations": ELECTED}, "spec": {}})
     more = [{"key": f"k{each}", "operator": "Exists"} for each in range(MANY)]
     grown = {**proxy, "spec": {**proxy["spec"], "tolerations": more}}

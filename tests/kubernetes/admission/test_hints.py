@@ -1,11 +1,11 @@
-"""Who annotates nearly right gets a word."""
+"""Misspelled and misplaced mcs annotations produce warnings."""
 
 import json
 
 import pytest
 
 from mcs.kubernetes.admission.elected_pods import mutate
-from mcs.kubernetes.admission.hints import MAX_HINTS, hint_review, hints
+from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints, hint_review
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -47,7 +47,7 @@ def workflow(pods=None, **own):
             "in spec.jobTemplate.spec.template.metadata.annotations",
         ),
         ("Workflow", workflow(annotations={ELECT: ""}), "in spec.podMetadata.annotations"),
-        ("PyTorchJob", pod({ELECT: ""}, spec={"pytorchReplicaSpecs": {}}), "in their template"),
+        ("PyTorchJob", pod({ELECT: ""}, spec={"pytorchReplicaSpecs": {}}), "in the pod template"),
         ("Deployment", deployment(pod({CLUSTER: "c2"})), f"does nothing without {ELECT}"),
         ("Pod", pod({CLUSTER: "c2"}), f"annotation {CLUSTER} does nothing without {ELECT}"),
         ("Pod", pod(labels={ELECT: ""}), f"label '{ELECT}' does nothing: make it an annotation"),
@@ -59,11 +59,12 @@ def workflow(pods=None, **own):
         ("Pod", pod({ELECT: "", "clustername": "c2"}), f"did you mean {CLUSTER}?"),
     ],
 )
-def test_what_is_nearly_right_is_named_with_the_remedy(kind, manifest, words):
-    (hint,) = hints(kind, manifest, KEYS)
+def test_a_misspelled_or_misplaced_annotation_gets_a_warning_with_advice(kind, manifest, words):
+    (hint,) = find_hints(kind, manifest, KEYS)
 
     assert words in hint
-    assert len(hint) <= 256  # API servers cut longer ones
+    # API servers truncate longer warnings.
+    assert len(hint) <= 256
 
 
 @pytest.mark.parametrize(
@@ -79,11 +80,11 @@ def test_what_is_nearly_right_is_named_with_the_remedy(kind, manifest, words):
         ("Pod", {}),
     ],
 )
-def test_what_is_right_or_of_others_gets_no_word(kind, manifest):
-    assert [*hints(kind, manifest, KEYS)] == []
+def test_correct_and_unrelated_annotations_get_no_warning(kind, manifest):
+    assert [*find_hints(kind, manifest, KEYS)] == []
 
 
-def test_a_hint_never_refuses_anything():
+def test_the_hints_webhook_limits_its_warnings_and_never_refuses_an_object():
     many = {f"{KEYS.domain}/elect{number}": "" for number in range(1000)}
     request = {"uid": "u", "kind": {"kind": "Pod"}, "object": pod(many)}
 
@@ -94,9 +95,10 @@ def test_a_hint_never_refuses_anything():
     assert hint_review(b"[" * 100_000, KEYS)[0] == 400
 
 
-def test_who_elects_a_pod_by_hand_is_told_of_its_other_annotations():
+def test_an_elected_pod_gets_hints_only_if_no_controller_created_it():
     stated = pod({ELECT: "", "clustername": "c2"}, spec={})
 
     assert f"did you mean {CLUSTER}?" in mutate(stated, KEYS).warnings[0]
     stated["metadata"]["ownerReferences"] = [{"kind": "Job", "name": "j", "uid": "u"}]
-    assert mutate(stated, KEYS).warnings == ()  # its template's author was
+    # The author of the Job's template has already received the warning.
+    assert mutate(stated, KEYS).warnings == ()

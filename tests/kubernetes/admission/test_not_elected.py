@@ -34,13 +34,13 @@ def pod(annotations=None, *, owners=None, **spec):
         (pod(ELECTED, node_name="n"), None, ["when they are created"]),
     ],
 )
-def test_a_pod_that_is_not_elected_is_told_why_and_what_to_do(found, namespace, words):
+def test_a_pod_that_is_not_elected_gets_a_reason_and_a_remedy(found, namespace, words):
     assert asks(found, KEYS)
     sentence = why_not_elected(found, namespace, KEYS)
     assert [word for word in words if word not in sentence] == []
 
 
-def test_other_pods_ask_for_nothing():
+def test_ordinary_and_opted_out_pods_do_not_request_election():
     assert not asks(pod({"note": "1"}, scheduler_name="default-scheduler"), KEYS)
     assert not asks(pod(scheduler_name="mcs", node_name="n"), KEYS)
     assert not asks(pod({KEYS.elect: "false", KEYS.clustername: "c2"}), KEYS)

@@ -1,11 +1,11 @@
-from mcs.kubernetes.admission.agent_policies import agent_policies
+from mcs.kubernetes.admission.agent_policies import build_agent_policies
 from mcs.kubernetes.admission.change_policy import changes_policy
 from mcs.kubernetes.admission.policies import (
-    delegates_policy,
-    literal,
-    nodes_policy,
+    build_delegates_policy,
+    build_nodes_policy,
     policy_binding,
     proxies_policy,
+    quote_cel,
 )
 from mcs.names import Keys
 
@@ -13,20 +13,25 @@ KEYS = Keys()
 
 
 def policies():
-    made = agent_policies("mcs-system", "me", KEYS)
+    made = build_agent_policies("mcs-system", "me", KEYS)
     limits = [each for each in made if each["kind"] == "ValidatingAdmissionPolicy"]
-    of_all = [proxies_policy(), delegates_policy("me", KEYS), changes_policy(KEYS), nodes_policy()]
+    of_all = [
+        proxies_policy(),
+        build_delegates_policy("me", KEYS),
+        changes_policy(KEYS),
+        build_nodes_policy(),
+    ]
     return [*of_all, *limits]
 
 
-def test_a_match_condition_leaves_out_requests_that_are_allowed_anyway():
+def test_each_policy_has_one_match_condition_that_uses_no_variables():
     for policy in policies():
         [condition] = policy["spec"]["matchConditions"]
         assert "variables." not in condition["expression"]
 
 
-def test_each_limit_concerns_the_agent_only_and_is_in_force():
-    made = agent_policies("mcs-system", "it's me", KEYS)
+def test_each_agent_policy_applies_only_to_the_agent_and_has_a_binding():
+    made = build_agent_policies("mcs-system", "it's me", KEYS)
 
     names = {"ValidatingAdmissionPolicy": [], "ValidatingAdmissionPolicyBinding": []}
     for each in made:
@@ -37,11 +42,11 @@ def test_each_limit_concerns_the_agent_only_and_is_in_force():
     assert names["ValidatingAdmissionPolicy"] == names["ValidatingAdmissionPolicyBinding"]
 
 
-def test_a_binding_puts_a_policy_in_force():
+def test_a_policy_binding_denies_by_default():
     spec = policy_binding("p")["spec"]
 
     assert spec == {"policyName": "p", "validationActions": ["Deny"]}
 
 
-def test_quotes_and_backslashes_cannot_end_a_string():
-    assert literal("a'b\\") == r"'a\'b\\'"
+def test_cel_string_literals_escape_quotes_and_backslashes():
+    assert quote_cel("a'b\\") == r"'a\'b\\'"

@@ -33,7 +33,7 @@ def test_the_webhook_is_called_for_elected_pods_in_labelled_namespaces_only():
     assert hook["rules"][0]["resources"] == ["pods"]
 
 
-def test_pods_are_rejected_if_the_webhook_does_not_answer():
+def test_pods_are_rejected_if_the_webhook_is_unavailable():
     hook = webhook()
 
     assert (hook["failurePolicy"], hook["sideEffects"], hook["reinvocationPolicy"]) == (
@@ -67,7 +67,7 @@ def test_an_unchanged_registration_needs_no_repair():
     assert drift(WANTED, actual) is None
 
 
-def test_defaults_of_the_api_server_are_no_drift():
+def test_api_server_defaults_do_not_count_as_drift():
     actual = copy.deepcopy(WANTED)
     actual["webhooks"][0]["rules"][0]["more"] = "x"
     actual["webhooks"][0]["added"] = {}

@@ -17,7 +17,7 @@ def reviewed(extra):
     return json.loads(body)["response"]
 
 
-def test_the_writing_pod_replaces_the_owner():
+def test_the_pod_that_writes_a_task_result_becomes_its_owner():
     answer = reviewed({f"{POD}name": ["c1-ml-step"], f"{POD}uid": ["1-2"]})
 
     assert answer["allowed"]
@@ -31,10 +31,10 @@ def test_the_writing_pod_replaces_the_owner():
 @pytest.mark.parametrize(
     "extra", [None, {}, {f"{POD}name": ["a"]}, {f"{POD}name": [""]}, {f"{POD}uid": None}]
 )
-def test_a_result_that_no_pod_wrote_stays_as_it_is(extra):
+def test_a_task_result_that_was_not_written_by_a_pod_is_left_unchanged(extra):
     assert reviewed(extra) == {"uid": "u", "allowed": True}
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{}", b"\xff", b'{"request": {}}'])
-def test_another_body_is_refused(body):
+def test_an_invalid_review_body_gets_status_400(body):
     assert result_review(body)[0] == 400

@@ -14,7 +14,7 @@ KEYS = Keys()
 ELECTED = {"metadata": {"name": "a", "annotations": {KEYS.elect: ""}}, "spec": {"containers": []}}
 
 
-def asked(pod, **fields):
+def send_review(pod, **fields):
     request = {"uid": "r-1", "namespace": "default", "operation": "CREATE", "object": pod, **fields}
     status, body = review(json.dumps({"request": request}).encode(), KEYS)
     assert status == 200
@@ -25,12 +25,12 @@ def asked(pod, **fields):
 
 
 def jsonpatch(pod, response):
-    """The pod after the response's patch."""
+    """Return the pod with the response's patch applied."""
     return patched(pod, json.loads(base64.b64decode(response["patch"])), Patch.JSON)
 
 
-def test_an_elected_pod_is_answered_with_a_patch():
-    response = asked(ELECTED)
+def test_the_response_for_an_elected_pod_contains_a_patch():
+    response = send_review(ELECTED)
 
     assert response["allowed"] is True
     assert response["patchType"] == "JSONPatch"
@@ -38,41 +38,45 @@ def test_an_elected_pod_is_answered_with_a_patch():
     assert "/spec/schedulerName" in [operation["path"] for operation in operations]
 
 
-def test_the_creator_is_the_one_that_the_api_server_names():
+def test_the_creator_annotation_names_the_authenticated_user():
     forged = {KEYS.creator: "admin", KEYS.creator_groups: "system:masters"}
     pod = {**ELECTED, "metadata": {"name": "a", "annotations": {KEYS.elect: "", **forged}}}
     groups = ["team-a", "x\nsystem:masters", "system:authenticated"]
 
-    response = asked(pod, userInfo={"username": "eve", "uid": "1", "groups": groups})
+    response = send_review(pod, userInfo={"username": "eve", "uid": "1", "groups": groups})
 
     patch = jsonpatch(pod, response)
     assert patch["metadata"]["annotations"][KEYS.creator] == "eve"
     assert patch["metadata"]["annotations"][KEYS.creator_groups] == "team-a\nsystem:authenticated"
 
 
-def test_the_creator_stays_when_others_change_the_pod():
-    created = jsonpatch(ELECTED, asked(ELECTED, userInfo={"username": "ann", "groups": ["a"]}))
+def test_an_update_cannot_change_the_creator_annotations():
+    created = jsonpatch(
+        ELECTED, send_review(ELECTED, userInfo={"username": "ann", "groups": ["a"]})
+    )
     forged = json.loads(json.dumps(created))
     forged["metadata"]["annotations"] |= {KEYS.creator: "admin"}
     del forged["metadata"]["annotations"][KEYS.creator_groups]
 
-    response = asked(forged, oldObject=created, operation="UPDATE", userInfo={"username": "eve"})
+    response = send_review(
+        forged, oldObject=created, operation="UPDATE", userInfo={"username": "eve"}
+    )
 
     assert jsonpatch(forged, response) == created
 
 
-def test_a_forged_creator_is_removed_if_none_is_known():
+def test_a_forged_creator_is_removed_if_the_request_has_no_user():
     pod = {**ELECTED, "metadata": {"annotations": {KEYS.elect: "", KEYS.creator: "admin"}}}
 
-    assert KEYS.creator not in jsonpatch(pod, asked(pod))["metadata"]["annotations"]
+    assert KEYS.creator not in jsonpatch(pod, send_review(pod))["metadata"]["annotations"]
 
 
-def test_other_pods_are_admitted_unchanged():
-    assert asked({"metadata": {"name": "a"}}) == {"uid": "r-1", "allowed": True}
+def test_pods_that_are_not_elected_are_admitted_unchanged():
+    assert send_review({"metadata": {"name": "a"}}) == {"uid": "r-1", "allowed": True}
 
 
 def test_a_warning_reaches_the_user():
-    response = asked({**ELECTED, "spec": {"nodeName": "n1"}})
+    response = send_review({**ELECTED, "spec": {"nodeName": "n1"}})
 
     assert response["allowed"] is True
     assert "default/a" in response["warnings"][0]
@@ -80,7 +84,7 @@ def test_a_warning_reaches_the_user():
 
 
 def test_a_rejection_has_a_code_and_a_message():
-    response = asked({"metadata": {"annotations": {KEYS.elect: "", KEYS.group: "g"}}})
+    response = send_review({"metadata": {"annotations": {KEYS.elect: "", KEYS.group: "g"}}})
 
     assert response["allowed"] is False
     assert response["status"]["code"] == 422
@@ -88,8 +92,8 @@ def test_a_rejection_has_a_code_and_a_message():
 
 
 @pytest.mark.parametrize("fields", [{"operation": "UPDATE"}, {"subResource": "status"}])
-def test_other_requests_are_allowed_unchanged(fields):
-    assert asked(ELECTED, **fields) == {"uid": "r-1", "allowed": True}
+def test_updates_of_ordinary_pods_and_subresource_requests_are_allowed_unchanged(fields):
+    assert send_review(ELECTED, **fields) == {"uid": "r-1", "allowed": True}
 
 
 @pytest.mark.parametrize(
@@ -111,7 +115,8 @@ def test_other_requests_are_allowed_unchanged(fields):
 def test_a_body_without_a_pod_review_is_a_bad_request(body):
     status, answer = review(body, KEYS)
 
-    if status == 200:  # unusual, but without any key of mcs
+    # A malformed pod is allowed if the webhook finds no mcs key in it.
+    if status == 200:
         assert json.loads(answer)["response"]["allowed"] is True
     else:
         assert status == 400
@@ -136,7 +141,7 @@ JSON = st.recursive(
     ),
     st.fixed_dictionaries({}, optional={"labels": JSON, "ownerReferences": JSON, "name": JSON}),
 )
-def test_any_pod_gives_an_answer(spec, metadata):
+def test_a_malformed_pod_never_crashes_the_webhook(spec, metadata):
     pod = {"metadata": {"annotations": {KEYS.elect: ""}, **metadata}, "spec": spec}
     body = json.dumps({"request": {"uid": "r", "operation": "CREATE", "object": pod}}).encode()
 
@@ -144,5 +149,5 @@ def test_any_pod_gives_an_answer(spec, metadata):
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_give_an_answer(body):
+def test_arbitrary_bytes_get_status_400(body):
     assert review(body, KEYS)[0] == 400

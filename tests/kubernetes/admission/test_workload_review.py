@@ -24,21 +24,21 @@ def warned(patterns=(), target="", **fields):
     return warnings(review, [OTHER, WEB, PEERS], "c1", patterns, KEYS)
 
 
-def test_who_elects_pods_behind_a_service_is_warned():
+def test_an_elected_workload_behind_a_service_gets_a_warning():
     words, headless = warned()
-    assert words.startswith("Service web selects these pods: those that run in other clusters")
-    assert "get its traffic through the agent" in words
+    assert words.startswith("Service web selects these pods. Pods that run in other clusters")
+    assert "get traffic through the agent" in words
     assert "get no traffic" in headless
     words, _ = warned(("c3",), "c2")
     assert "in cluster c2" in words
 
 
-def test_members_that_find_each_other_by_a_service_do_so_anywhere():
+def test_the_governing_service_of_a_stateful_set_causes_no_warning():
     (words,) = warned(subdomain="peers")
     assert "Service web" in words
 
 
-def test_nobody_is_warned_where_the_pods_can_be_reached():
+def test_there_is_no_warning_for_local_pods_or_joined_networks():
     assert warned(("*",)) == warned(("c2",), "c2") == warned((), "c1") == []
 
 
@@ -55,6 +55,6 @@ def test_a_review_has_the_pods_metadata_and_allows_the_workload():
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{}", b'{"request": {"uid": "u", "object": []}}'])
-def test_another_body_is_no_review(body):
+def test_an_invalid_review_body_raises_a_decode_error(body):
     with pytest.raises(msgspec.DecodeError):
         workload_review(body)
