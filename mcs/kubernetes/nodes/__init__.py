@@ -1,1 +1,1 @@
-"""Virtual nodes, and what Kubernetes asks of their kubelet. PURE."""
+"""Virtual nodes, the kubelet API that they serve, and the node pools of a cluster."""

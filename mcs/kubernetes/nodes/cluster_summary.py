@@ -1,4 +1,4 @@
-"""A cluster in a few numbers, as its heartbeat reports it."""
+"""The capacity totals that a cluster reports in its heartbeat."""
 
 from __future__ import annotations
 
@@ -11,7 +11,14 @@ from mcs.quantities import PODS, Resources, bounded
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
-    """A heartbeat's numbers: totals, and what is free on schedulable nodes."""
+    """The capacity totals of a cluster.
+
+    Attributes:
+        totals: The allocatable resources of all real nodes.
+        free: The free capacity of the nodes that are ready and not cordoned.
+        nodes: The number of real nodes.
+        pods: The number of pods on these nodes.
+    """
 
     totals: Resources
     free: Resources
@@ -22,24 +29,28 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 def summary(
     nodes: Iterable[NodeObserved], used: Mapping[str, Resources], pods: Mapping[str, int]
 ) -> Summary:
-    """Add up a cluster's real nodes: some 20 ms for five thousand. ``used`` and ``pods``: requests
-    and number of the pods on each, by its name.
+    """Add up the capacity of a cluster's real nodes, which takes about 20 ms for 5,000 nodes.
+
+    Args:
+        nodes: The real nodes.
+        used: The total requests of the pods on each node, by node name.
+        pods: The number of pods on each node, by node name.
     """
     totals: dict[str, int] = {}
     free: dict[str, int] = {}
-    count = counted = 0
+    node_count = pod_count = 0
     for node in nodes:
-        here = pods.get(node.name, 0)
-        count, counted = count + 1, counted + here
+        on_node = pods.get(node.name, 0)
+        node_count, pod_count = node_count + 1, pod_count + on_node
         for name, amount in node.allocatable.items():
             totals[name] = totals.get(name, 0) + amount
-        for name, amount in left(node, used.get(node.name, {}), here).items():
+        for name, amount in compute_free_capacity(node, used.get(node.name, {}), on_node).items():
             free[name] = free.get(name, 0) + amount
-    return Summary(totals=bounded(totals), free=bounded(free), nodes=count, pods=counted)
+    return Summary(totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count)
 
 
-def left(node: NodeObserved, used: Mapping[str, int], pods: int) -> Resources:
-    """What a node has free after ``pods`` pods that use so much; nothing if it is unschedulable."""
+def compute_free_capacity(node: NodeObserved, used: Mapping[str, int], pods: int) -> Resources:
+    """Return the free capacity of a node, which is empty if it is cordoned or not ready."""
     if not node.ready or node.cordoned:
         return {}
     return {

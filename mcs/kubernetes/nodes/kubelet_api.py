@@ -1,7 +1,9 @@
-"""The kubelet's HTTP API, as API servers use it: which pod a request is about, and the request for
-a delegate's subresource (``pods/log``, ``exec``, ``attach``, ``portforward``) that means the same.
+"""Translation of kubelet API requests into requests for a subresource of the delegate.
 
-Paths and parameters are those of pkg/kubelet/server and of pkg/registry/core/pod/strategy.go.
+An API server sends `kubectl logs`, `exec`, `attach` and `port-forward` to the kubelet of a pod's
+node. For a proxy, the agent receives that request and forwards it to the delegate's API server.
+
+The paths and parameters are those of pkg/kubelet/server and pkg/registry/core/pod/strategy.go.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ Query = tuple[tuple[str, str], ...]
 
 
 class Subresource(StrEnum):
-    """What a request wants of a pod; the values are the API's."""
+    """A streaming subresource of a pod. The values are the names in the Kubernetes API."""
 
     LOG = "log"
     EXEC = "exec"
@@ -26,7 +28,15 @@ class Subresource(StrEnum):
 
 
 class PodRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A request about a running pod. ``query`` is in the API's words, without the container."""
+    """A request for a streaming subresource of a running pod.
+
+    Agents send this struct to each other, so the order of its fields must not change.
+
+    Attributes:
+        container: The name of the container, which is empty for port forwarding.
+        query: The query parameters as the API server names them, without the container.
+        headers: The headers that negotiate a protocol upgrade.
+    """
 
     subresource: Subresource
     namespace: str
@@ -37,10 +47,10 @@ class PodRequest(msgspec.Struct, frozen=True, array_like=True):
     headers: Headers = ()
 
     def target(self, namespace: str, name: str) -> str:
-        """The path and query of the same request for pod ``namespace``/``name``."""
-        chosen = (("container", self.container), *self.query) if self.container else self.query
+        """Return the API server path and query that make this request for another pod."""
+        query = (("container", self.container), *self.query) if self.container else self.query
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/{self.subresource}"
-        return f"{path}?{urlencode(chosen)}"
+        return f"{path}?{urlencode(query)}"
 
 
 _PATHS: Final = {
@@ -49,33 +59,34 @@ _PATHS: Final = {
     "attach": Subresource.ATTACH,
     "portForward": Subresource.PORT_FORWARD,
 }
-_LOG: Final = (
+_LOG_PARAMETERS: Final = (
     *("follow", "previous", "timestamps", "sinceSeconds", "sinceTime"),
     *("tailLines", "limitBytes", "stream"),
 )
 _PARAMETERS: Final = {
-    Subresource.LOG: {name: name for name in _LOG},
+    Subresource.LOG: {name: name for name in _LOG_PARAMETERS},
     Subresource.EXEC: {"command": "command"},
     Subresource.ATTACH: {},
     Subresource.PORT_FORWARD: {"port": "ports"},
 }
 _STREAMS: Final = {"input": "stdin", "output": "stdout", "error": "stderr", "tty": "tty"}
-_PASSED: Final = ("connection", "upgrade", "x-stream-protocol-version")
-_WEBSOCKET: Final = "sec-websocket-"
+_UPGRADE_HEADERS: Final = ("connection", "upgrade", "x-stream-protocol-version")
+_WEBSOCKET_PREFIX: Final = "sec-websocket-"
 
 
 def parse(method: str, target: str, headers: Headers) -> PodRequest | None:
-    """The request for a pod that a kubelet would serve; None if it is about something else."""
+    """Parse a kubelet API request, or return None if it is not about a pod's subresource."""
     url = urlsplit(target)
     first, *rest = (unquote(part) for part in url.path.strip("/").split("/"))
     subresource = _PATHS.get(first)
     if subresource is None:
         return None
     container = "" if subresource is Subresource.PORT_FORWARD else rest.pop() if rest else ""
-    if len(rest) not in (2, 3) or not all(rest):  # with or without the pod's uid
+    # The path contains the namespace, the pod name and optionally the pod's UID.
+    if len(rest) not in (2, 3) or not all(rest):
         return None
     query = [
-        _parameter(subresource, name, value)
+        _translate_parameter(subresource, name, value)
         for name, value in parse_qsl(url.query, keep_blank_values=True)
     ]
     return PodRequest(
@@ -83,33 +94,36 @@ def parse(method: str, target: str, headers: Headers) -> PodRequest | None:
         namespace=rest[0],
         pod=rest[1],
         container=container,
-        query=tuple(each for each in query if each is not None),
+        query=tuple(parameter for parameter in query if parameter is not None),
         method=method,
         headers=passed(headers),
     )
 
 
 def passed(headers: Headers) -> Headers:
-    """The headers that negotiate an upgrade. All others, such as credentials, stay here."""
+    """Return only the headers that negotiate an upgrade, so that no credentials are forwarded."""
     return tuple(
         (name, value)
         for name, value in headers
-        if name.lower() in _PASSED or name.lower().startswith(_WEBSOCKET)
+        if name.lower() in _UPGRADE_HEADERS or name.lower().startswith(_WEBSOCKET_PREFIX)
     )
 
 
 def node_subresource(path: str) -> str:
-    """The subresource of ``nodes`` that a user must have access to for a path
-    (pkg/kubelet/server/auth.go).
+    """Return the subresource of `nodes` that a user needs permission for to request a path.
+
+    The mapping is the same as in pkg/kubelet/server/auth.go.
     """
     first = path.strip("/").partition("/")[0]
     return {"metrics": "metrics", "stats": "stats", "logs": "log"}.get(first, "proxy")
 
 
-def _parameter(subresource: Subresource, name: str, value: str) -> tuple[str, str] | None:
+def _translate_parameter(subresource: Subresource, name: str, value: str) -> tuple[str, str] | None:
+    """Convert a kubelet query parameter to its API server form, or return None to drop it."""
     if subresource in (Subresource.EXEC, Subresource.ATTACH) and name in _STREAMS:
         return _STREAMS[name], "true" if value in ("1", "true") else "false"
     if (name, value) == ("stream", "All"):
-        return None  # the default, which API servers without split log streams refuse
-    known = _PARAMETERS[subresource].get(name)
-    return (known, value) if known else None
+        # This is the default, and API servers without split log streams refuse the parameter.
+        return None
+    api_name = _PARAMETERS[subresource].get(name)
+    return (api_name, value) if api_name else None

@@ -1,6 +1,6 @@
-"""Node pools that can grow: as an operator states them, and as Karpenter's objects describe them.
+"""Node pools that an autoscaler can scale up, from `--pool` options and Karpenter NodePools.
 
-The event counts no nodes: the observer adds how many there are.
+The events from this module have a node count of zero. The observer fills in the actual count.
 """
 
 from __future__ import annotations
@@ -25,57 +25,60 @@ from mcs.quantities import (
     parse_all,
 )
 
-KARPENTER_POOL: Final = "karpenter.sh/nodepool"
-"""The label of a node that Karpenter added."""
+KARPENTER_POOL_LABEL: Final = "karpenter.sh/nodepool"
+"""The label with the NodePool name on each node that Karpenter has provisioned."""
 
 _EXAMPLE: Final = "a100=8xnvidia.com/gpu,96cpu,1Ti,max=8"
 _NAME: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 _COUNT: Final = re.compile(r"(\d{1,9})x([a-z0-9][-a-z0-9./]*)")
 _CPU: Final = re.compile(r"(\d+m?)cpu")
 _MEMORY: Final = re.compile(r"\d+(k|[KMGTP]i|[MGTP])")
-_MOST: Final = re.compile(r"max=([1-9]\d{0,5})")
+_MAX_NODES: Final = re.compile(r"max=([1-9]\d{0,5})")
 _TAINT: Final = re.compile(r"([^=:,]+)(?:=([^=:,]*))?:(NoSchedule|NoExecute|PreferNoSchedule)")
 _LABEL: Final = re.compile(r"([^=:,]+)=([^=:,]*)")
 
 _UNLIMITED: Final = {CPU: 10**9, MEMORY: 1 << 50, EPHEMERAL_STORAGE: 1 << 50, PODS: 10**6}
-"""What a pool without a limit can add at once: enough for any pods."""
-_NODES: Final = "nodes"  # the number of nodes, among Karpenter's resources
+"""The capacity that stands in for a missing limit, and is large enough for any set of pods."""
+_NODES: Final = "nodes"
+"""The name under which Karpenter's limits and resources count nodes."""
 
 
 def parse_pool(text: str) -> NodePoolObserved:
-    """The value of ``--pool``: a name, what a new node has free for pods, the most nodes there may
-    be, and the labels and taints of a node, as kubectl writes them.
+    """Parse the value of a `--pool` option.
+
+    The value has the pool's name, the allocatable resources of a new node, the maximum number of
+    nodes, and optionally node labels and taints in kubectl's syntax.
 
     Raises:
-        BadSettings: it is none; the message names the wrong part.
+        BadSettings: The value is invalid. The message names the invalid part.
     """
     name, equals, rest = text.partition("=")
     if not equals or not _NAME.fullmatch(name):
-        raise BadSettings(f"--pool {text!r} does not begin with a pool's name: write {_EXAMPLE}")
+        raise BadSettings(f"--pool {text!r} does not begin with a pool name. Example: {_EXAMPLE}")
     allocatable: Resources = {}
     labels: dict[str, str] = {}
     taints: list[Taint] = []
     limit = 0
     for part in rest.split(","):
-        if found := _MOST.fullmatch(part):
-            limit = int(found[1])
-        elif found := _COUNT.fullmatch(part):
-            allocatable[found[2]] = int(found[1])
-        elif found := _CPU.fullmatch(part):
-            allocatable[CPU] = parse(CPU, found[1])
+        if match := _MAX_NODES.fullmatch(part):
+            limit = int(match[1])
+        elif match := _COUNT.fullmatch(part):
+            allocatable[match[2]] = int(match[1])
+        elif match := _CPU.fullmatch(part):
+            allocatable[CPU] = parse(CPU, match[1])
         elif _MEMORY.fullmatch(part):
             allocatable[MEMORY] = parse(MEMORY, part)
-        elif found := _TAINT.fullmatch(part):
-            taints.append(Taint(key=found[1], value=found[2] or "", effect=found[3]))
-        elif found := _LABEL.fullmatch(part):
-            labels[found[1]] = found[2]
+        elif match := _TAINT.fullmatch(part):
+            taints.append(Taint(key=match[1], value=match[2] or "", effect=match[3]))
+        elif match := _LABEL.fullmatch(part):
+            labels[match[1]] = match[2]
         else:
             raise BadSettings(
-                f"--pool {name}: {part!r} is no amount, label or taint: write {_EXAMPLE}"
+                f"--pool {name}: {part!r} is not an amount, label or taint. Example: {_EXAMPLE}"
             )
     if not allocatable or not limit:
-        lacks = "max=NUMBER, the most nodes it may have" if allocatable else "what a new node has"
-        raise BadSettings(f"--pool {name} lacks {lacks}: write {_EXAMPLE}")
+        missing = "max=NUMBER, its node limit" if allocatable else "the resources of a new node"
+        raise BadSettings(f"--pool {name} lacks {missing}. Example: {_EXAMPLE}")
     return NodePoolObserved(
         name=name,
         nodes=0,
@@ -87,12 +90,14 @@ def parse_pool(text: str) -> NodePoolObserved:
 
 
 def limited_growth(pools: Iterable[NodePoolObserved]) -> Resources:
-    """What node pools may still add. One whose cpu has no limit counts as nothing: no share of it
-    would mean anything.
+    """Return the total capacity that the node pools can still add.
+
+    A pool without a CPU limit counts as zero, because a share of unlimited capacity is meaningless.
     """
     total: Resources = {}
     for pool in pools:
         if pool.allocatable.get(CPU, 0) < _UNLIMITED[CPU]:
+            # A Karpenter pool has no node limit, and reports its remaining capacity as one node.
             count = max(0, pool.limit - pool.nodes) if pool.limit else 1
             total = add(total, {name: count * n for name, n in pool.allocatable.items() if count})
     return bounded(total)
@@ -123,7 +128,7 @@ class _PoolStatus(Camel, frozen=True, kw_only=True):
 
 
 class KarpenterPool(Object, frozen=True, kw_only=True):
-    """Karpenter's NodePool."""
+    """The fields of a Karpenter NodePool that mcs reads."""
 
     spec: _PoolSpec = _PoolSpec()
     status: _PoolStatus = _PoolStatus()
@@ -135,33 +140,34 @@ KARPENTER_POOLS: Final = Kind(
 
 
 def karpenter_pool(pool: KarpenterPool) -> NodePoolObserved | None:
-    """What Karpenter can still add to a pool: its limits, less what it has; None: nothing now.
+    """Return the capacity that Karpenter can still add to a pool, or None if it cannot scale up.
 
-    The sizes of machines are known to the cloud's provider only. GPUs and the like count if the
-    limits name them.
+    The capacity is the pool's limits minus its current resources, because only the cloud provider
+    knows the machine sizes. Extended resources such as GPUs count only if the limits name them.
     """
-    conditions = {each.type: each.status for each in pool.status.conditions or ()}
+    conditions = {item.type: item.status for item in pool.status.conditions or ()}
     if pool.metadata.deletion_timestamp or conditions.get("Ready") == "False":
         return None
     try:
-        limits, used = _amounts(pool.spec.limits), _amounts(pool.status.resources)
+        limits, used = _parse_amounts(pool.spec.limits), _parse_amounts(pool.status.resources)
     except BadQuantity:
         return None
-    left = {name: max(0, amount - used.get(name, 0)) for name, amount in limits.items()}
-    if not left.pop(_NODES, 1):
+    remaining = {name: max(0, amount - used.get(name, 0)) for name, amount in limits.items()}
+    if not remaining.pop(_NODES, 1):
         return None
     template = pool.spec.template
-    single = {
-        each.key: each.values[0]
-        for each in template.spec.requirements
-        if each.operator == "In" and each.values is not None and len(each.values) == 1
+    # A requirement that allows only one value is a label that every new node will have.
+    fixed_labels = {
+        item.key: item.values[0]
+        for item in template.spec.requirements
+        if item.operator == "In" and item.values is not None and len(item.values) == 1
     }
-    labels = {"kubernetes.io/os": "linux"} | single | (template.metadata.labels or {})
+    labels = {"kubernetes.io/os": "linux"} | fixed_labels | (template.metadata.labels or {})
     return NodePoolObserved(
         name=pool.metadata.name,
         nodes=0,
-        allocatable=dict(sorted((_UNLIMITED | left).items())),
-        labels=dict(sorted({**labels, KARPENTER_POOL: pool.metadata.name}.items())),
+        allocatable=dict(sorted((_UNLIMITED | remaining).items())),
+        labels=dict(sorted({**labels, KARPENTER_POOL_LABEL: pool.metadata.name}.items())),
         taints=tuple(
             Taint(key=taint.key, value=taint.value or "", effect=taint.effect)
             for taint in template.spec.taints or ()
@@ -169,5 +175,5 @@ def karpenter_pool(pool: KarpenterPool) -> NodePoolObserved | None:
     )
 
 
-def _amounts(stated: dict[str, Any] | None) -> Resources:
-    return parse_all({name: str(amount) for name, amount in (stated or {}).items()})
+def _parse_amounts(quantities: dict[str, Any] | None) -> Resources:
+    return parse_all({name: str(amount) for name, amount in (quantities or {}).items()})

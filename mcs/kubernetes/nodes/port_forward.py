@@ -1,9 +1,11 @@
-"""Forwards one connection to a port of a pod: the request for it, and its frames of WebSocket.
+"""The WebSocket protocol for forwarding one TCP connection to a port of a pod.
 
-A kubelet sends messages that begin with a byte for their channel, 0 for data and 1 for an error.
-The first on each channel has the port's number. See
+Each message from a kubelet begins with a channel byte, which is 0 for data and 1 for errors. The
+first message on each channel contains the port number. See
 https://github.com/kubernetes/kubernetes/blob/master/staging/src/k8s.io/kubelet/pkg/cri/streaming/portforward/websocket.go
-Of WebSocket (RFC 6455) this knows what kubelets use: they send no pings and split no message.
+
+This module implements only the part of WebSocket (RFC 6455) that kubelets use. They send no pings
+and no fragmented messages.
 """
 
 from __future__ import annotations
@@ -17,27 +19,33 @@ _HEADERS: Final = (
     ("connection", "Upgrade"),
     ("upgrade", "websocket"),
     ("sec-websocket-version", "13"),
-    ("sec-websocket-key", "bWNzIHBvcnQtZm9yd2FyZA=="),  # 16 bytes: it guards browsers only
+    # Any 16 bytes will do, because a random key matters only for browsers.
+    ("sec-websocket-key", "bWNzIHBvcnQtZm9yd2FyZA=="),
     ("sec-websocket-protocol", "v4.channel.k8s.io"),
 )
 _DATA, _ERROR = 0, 1
-_BINARY: Final = 0x82  # a whole message
+_BINARY: Final = 0x82
+"""The first byte of a frame that contains a complete binary message."""
 _CLOSE: Final = 0x88
 _MASKED: Final = 0x80
-_MASK: Final = bytes(4)  # clients must have one; against caches that read along, TLS does more
-_NUMBER: Final = 2  # bytes of the port's number
-_LONGEST: Final = 1024 * 1024  # kubelets send 32 KiB
+_MASK: Final = bytes(4)
+"""An all-zero mask. Clients must mask frames to protect caching proxies, but TLS does that too."""
+_PORT_BYTES: Final = 2
+"""The length of the port number in the first message of a channel."""
+_MAX_FRAME_BYTES: Final = 1024 * 1024
+"""The largest frame that is accepted. Kubelets send at most 32 KiB."""
 
 
 def port_request(namespace: str, pod: str, port: int) -> PodRequest:
-    """The request for a connection to a port of a pod."""
+    """Build the request that opens a connection to a port of a pod."""
     query = (("ports", str(port)),)
     return PodRequest(Subresource.PORT_FORWARD, namespace, pod, "", query, headers=_HEADERS)
 
 
 def framed(data: bytes) -> bytes:
-    """Data for the pod."""
+    """Wrap data for the pod in a WebSocket frame on the data channel."""
     size = len(data) + 1
+    # The length values 126 and 127 announce a 16-bit and a 64-bit length.
     if size < 126:
         length = bytes([_MASKED | size])
     elif size < 1 << 16:
@@ -48,50 +56,54 @@ def framed(data: bytes) -> bytes:
 
 
 class PortFrames:
-    """Follows what a kubelet sends. ``ended``: nothing more comes."""
+    """An incremental decoder for the WebSocket frames that a kubelet sends.
+
+    Attributes:
+        ended: Whether the kubelet has closed the connection.
+    """
 
     def __init__(self) -> None:
         self.ended = False
-        self._rest = b""
-        self._begun = set[int]()
+        self._buffer = b""
+        self._open_channels = set[int]()
 
     def data(self, received: bytes) -> bytes:
-        """The pod's data that is whole with these bytes.
+        """Add received bytes, and return the pod's data from all frames that are now complete.
 
         Raises:
-            Unavailable: the kubelet reports an error, such as a port on which nothing listens.
+            Unavailable: The kubelet reports an error, such as a port on which nothing listens.
         """
-        self._rest += received
-        found = []
-        while not self.ended and (frame := self._next()) is not None:
-            kind, message = frame
-            self.ended = kind == _CLOSE
-            if kind != _BINARY or not message:
+        self._buffer += received
+        chunks = []
+        while not self.ended and (frame := self._pop_frame()) is not None:
+            opcode, message = frame
+            self.ended = opcode == _CLOSE
+            if opcode != _BINARY or not message:
                 continue
             channel = message[0]
-            text = message[1:] if channel in self._begun else message[1 + _NUMBER :]
-            self._begun.add(channel)
-            if channel == _ERROR and text:
-                raise Unavailable(text.decode(errors="replace"))
+            payload = message[1:] if channel in self._open_channels else message[1 + _PORT_BYTES :]
+            self._open_channels.add(channel)
+            if channel == _ERROR and payload:
+                raise Unavailable(payload.decode(errors="replace"))
             if channel == _DATA:
-                found.append(text)
-        return b"".join(found)
+                chunks.append(payload)
+        return b"".join(chunks)
 
-    def _next(self) -> tuple[int, bytes] | None:
-        """The kind and content of the next whole frame."""
-        if len(self._rest) < 2:
+    def _pop_frame(self) -> tuple[int, bytes] | None:
+        """Remove the next complete frame from the buffer, and return its first byte and payload."""
+        if len(self._buffer) < 2:
             return None
-        size, begin = self._rest[1], 2
+        size, begin = self._buffer[1], 2
         if size >= 126:
             begin = 4 if size == 126 else 10
-            if len(self._rest) < begin:
+            if len(self._buffer) < begin:
                 return None
-            size = int.from_bytes(self._rest[2:begin])
-        if size > _LONGEST:
-            raise Unavailable("the kubelet sends no frames of WebSocket")
+            size = int.from_bytes(self._buffer[2:begin])
+        if size > _MAX_FRAME_BYTES:
+            raise Unavailable("the kubelet's response is not a valid WebSocket stream")
         end = begin + size
-        if len(self._rest) < end:
+        if len(self._buffer) < end:
             return None
-        frame = self._rest[0], self._rest[begin:end]
-        self._rest = self._rest[end:]
+        frame = self._buffer[0], self._buffer[begin:end]
+        self._buffer = self._buffer[end:]
         return frame

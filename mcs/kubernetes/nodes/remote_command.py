@@ -1,9 +1,11 @@
-"""The status with which ``kubectl exec`` and ``attach`` end, as it is in their SPDY connections.
+"""The exit status of `kubectl exec` and `kubectl attach` on a SPDY connection.
 
-A container's runtime writes it as JSON to the first stream, on which clients listen for errors, and
-then closes the connection. Clients take a connection that ends without a status for a success
-(client-go, tools/remotecommand/errorstream.go), so whoever passes on one that broke has to add one.
-Of WebSockets, whose clients notice a broken connection, this knows nothing.
+The container runtime writes the status as JSON to the first stream, which is the error stream, and
+then closes the connection. Clients treat a connection that ends without a status as a success
+(client-go, tools/remotecommand/errorstream.go). A relay whose upstream connection breaks must
+therefore send a failure status itself.
+
+This module does not handle WebSockets, whose clients detect a broken connection.
 """
 
 from __future__ import annotations
@@ -14,39 +16,46 @@ import msgspec
 
 from mcs.kubernetes.nodes.kubelet_api import Headers
 
-_PROTOCOL: Final = "v4.channel.k8s.io"  # older ones have no status for a success
-_HEAD: Final = 8  # bytes before those of a frame: kind or stream, flags, and the length
-_ERRORS: Final = (1).to_bytes(4)  # how a frame with data of the first stream begins
-_LAST: Final = b"\x01"  # the flag for a stream's last frame
+_PROTOCOL: Final = "v4.channel.k8s.io"
+"""The stream protocol that always ends with a status. Older versions send none on success."""
+_HEADER_BYTES: Final = 8
+"""The size of a SPDY frame header, which has the frame type or stream ID, flags and a length."""
+_ERROR_STREAM_ID: Final = (1).to_bytes(4)
+"""The first four bytes of a data frame on the error stream."""
+_FIN_FLAG: Final = b"\x01"
+"""The flag that marks the last frame of a stream."""
 
 
 def has_status(headers: Headers) -> bool:
-    """Whether a connection whose response had these headers ends with a status."""
+    """Return whether the response headers select a protocol that ends with an exit status."""
     return ("x-stream-protocol-version", _PROTOCOL) in [(k.lower(), v) for k, v in headers]
 
 
 class CommandStatus:
-    """Follows what a kubelet sends, frame by frame."""
+    """A tracker that reads a kubelet's SPDY frames to detect whether the exit status was sent."""
 
     def __init__(self) -> None:
-        self._rest = b""
-        self._sent = False
+        self._buffer = b""
+        self._status_sent = False
 
     def whole(self, data: bytes) -> bytes:
-        """The frames that are complete with ``data``: another one can follow them."""
-        data, at = self._rest + data, 0
-        while len(data) >= (begin := at + _HEAD):
+        """Add received bytes, and return the frames that are now complete.
+
+        An incomplete frame is held back, so that a failure frame can always follow the output.
+        """
+        data, offset = self._buffer + data, 0
+        while len(data) >= (begin := offset + _HEADER_BYTES):
             end = begin + int.from_bytes(data[begin - 3 : begin])
             if end > len(data):
                 break
-            self._sent |= data.startswith(_ERRORS, at) and end > begin
-            at = end
-        self._rest = data[at:]
-        return data[:at]
+            self._status_sent |= data.startswith(_ERROR_STREAM_ID, offset) and end > begin
+            offset = end
+        self._buffer = data[offset:]
+        return data[:offset]
 
     def failure(self, message: str) -> bytes:
-        """The frame that ends the command with an error; empty if its status was sent."""
-        if self._sent:
+        """Return a frame that fails the command, or no bytes if its status was already sent."""
+        if self._status_sent:
             return b""
         status = {
             "kind": "Status",
@@ -57,4 +66,4 @@ class CommandStatus:
             "message": message,
         }
         text = msgspec.json.encode(status)
-        return _ERRORS + _LAST + len(text).to_bytes(3) + text
+        return _ERROR_STREAM_ID + _FIN_FLAG + len(text).to_bytes(3) + text

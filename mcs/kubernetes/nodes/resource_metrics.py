@@ -1,7 +1,7 @@
-"""What containers use: from the Metrics API of a target to ``/metrics/resource`` of a virtual node,
-which metrics-server reads for ``kubectl top`` and for autoscalers.
+"""Conversion of a target's Metrics API into the `/metrics/resource` page of a virtual node.
 
-The Metrics API gives rates, kubelets give counters. So the rates are added up again.
+metrics-server scrapes that endpoint for `kubectl top` and for autoscalers. The Metrics API reports
+CPU usage as a rate, while kubelets report a counter, so the rates are integrated over time.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from mcs.kubernetes.kinds import Camel, Kind, Object
 from mcs.quantities import CPU, MEMORY, parse
 
 _LINE: Final = '{name}{{container="{container}",namespace="{namespace}",pod="{pod}"}} {value} {at}'
-_PART: Final = re.compile(r"(\d+(?:\.\d+)?)(h|m(?!s)|s|ms)")
+_DURATION_PART: Final = re.compile(r"(\d+(?:\.\d+)?)(h|m(?!s)|s|ms)")
 _SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3}
 
 
 class ContainerMetrics(Camel, frozen=True, kw_only=True):
-    """The usage of one container: cpu in cores, memory in bytes."""
+    """The resource usage of one container in the Metrics API: CPU in cores and memory in bytes."""
 
     name: str
     usage: dict[str, str] = {}
 
 
 class PodMetrics(Object, frozen=True, kw_only=True):
-    """``metrics.k8s.io/v1beta1``: averages over ``window`` before ``timestamp``."""
+    """A pod's usage in `metrics.k8s.io/v1beta1`, averaged over the `window` before `timestamp`."""
 
     timestamp: str = ""
     window: str = ""
@@ -39,7 +39,15 @@ POD_METRICS: Final = Kind(PodMetrics, "PodMetrics", "pods", api="metrics.k8s.io/
 
 
 class Usage(msgspec.Struct, frozen=True, array_like=True):
-    """What a container has used since ``start_s``, at ``at_s`` (Unix): core seconds, and bytes."""
+    """The cumulative CPU time and the current memory use of a container.
+
+    Attributes:
+        container: The name of the container.
+        cpu_s: The core-seconds that the container has used since `start_s`.
+        memory: The memory use in bytes.
+        start_s: The Unix time at which counting began.
+        at_s: The Unix time of the measurement.
+    """
 
     container: str
     cpu_s: float
@@ -49,43 +57,49 @@ class Usage(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Meters:
-    """The counters of containers, by the uid of their pod."""
+    """The cumulative usage counters of containers, by the UID of their pod."""
 
     def __init__(self) -> None:
         self._counters: dict[str, dict[str, Usage]] = {}
 
     def add(self, uid: str, metrics: PodMetrics, at_s: float) -> tuple[Usage, ...]:
-        """Count what a pod used since its last metrics; these are of ``at_s`` (Unix). Raises
-        BadQuantity.
+        """Add a pod's metrics from the Unix time `at_s`, and return its updated counters.
+
+        Raises:
+            BadQuantity: An amount in the metrics is invalid.
         """
         window_s = sum(
-            float(part[1]) * _SECONDS[part[2]] for part in _PART.finditer(metrics.window)
+            float(part[1]) * _SECONDS[part[2]] for part in _DURATION_PART.finditer(metrics.window)
         )
-        known = self._counters.get(uid, {})
+        previous = self._counters.get(uid, {})
         counted = {
-            each.name: _count(each, known.get(each.name), at_s, window_s)
-            for each in metrics.containers
+            container.name: _accumulate(container, previous.get(container.name), at_s, window_s)
+            for container in metrics.containers
         }
         self._counters[uid] = counted
         return tuple(counted.values())
 
     def keep(self, uids: Iterable[str]) -> None:
-        """Forget all other pods."""
+        """Drop the counters of all pods except those with the given UIDs."""
         kept = set(uids)
-        self._counters = {uid: each for uid, each in self._counters.items() if uid in kept}
+        self._counters = {uid: counters for uid, counters in self._counters.items() if uid in kept}
 
 
 def exposition(used: Mapping[tuple[str, str], Iterable[Usage]]) -> str:
-    """Prometheus' text, by namespace and name of the pods. The node's usage is that of its pods."""
+    """Format container usage in the Prometheus text format, as a kubelet does.
+
+    The keys of `used` are the namespace and name of each pod. The usage of the node is the sum over
+    its pods.
+    """
     lines, cpu_s, memory = [], 0.0, 0
     for (namespace, pod), usages in sorted(used.items()):
-        for each in usages:
-            at, labels = round(each.at_s * 1000), (each.container, namespace, pod)
-            cpu_s, memory = cpu_s + each.cpu_s, memory + each.memory
+        for usage in usages:
+            at, labels = round(usage.at_s * 1000), (usage.container, namespace, pod)
+            cpu_s, memory = cpu_s + usage.cpu_s, memory + usage.memory
             lines += [
-                _line("container_cpu_usage_seconds_total", labels, each.cpu_s, at),
-                _line("container_memory_working_set_bytes", labels, each.memory, at),
-                _line("container_start_time_seconds", labels, each.start_s, at),
+                _format_sample("container_cpu_usage_seconds_total", labels, usage.cpu_s, at),
+                _format_sample("container_memory_working_set_bytes", labels, usage.memory, at),
+                _format_sample("container_start_time_seconds", labels, usage.start_s, at),
             ]
     if lines:
         lines += [
@@ -95,17 +109,20 @@ def exposition(used: Mapping[tuple[str, str], Iterable[Usage]]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _line(name: str, labels: tuple[str, str, str], value: float, at: int) -> str:
+def _format_sample(name: str, labels: tuple[str, str, str], value: float, at: int) -> str:
     container, namespace, pod = labels
     return _LINE.format(
         name=name, container=container, namespace=namespace, pod=pod, value=value, at=at
     )
 
 
-def _count(each: ContainerMetrics, known: Usage | None, at_s: float, window_s: float) -> Usage:
-    cores = parse(CPU, each.usage.get(CPU, "0")) / 1000
-    memory = parse(MEMORY, each.usage.get(MEMORY, "0"))
-    if known is None:
-        return Usage(each.name, cores * window_s, memory, at_s - window_s, at_s)
-    cpu_s = known.cpu_s + cores * max(0.0, at_s - known.at_s)
-    return Usage(each.name, cpu_s, memory, known.start_s, max(at_s, known.at_s))
+def _accumulate(
+    metrics: ContainerMetrics, previous: Usage | None, at_s: float, window_s: float
+) -> Usage:
+    """Return a container's counters after adding its current CPU rate for the elapsed time."""
+    cores = parse(CPU, metrics.usage.get(CPU, "0")) / 1000
+    memory = parse(MEMORY, metrics.usage.get(MEMORY, "0"))
+    if previous is None:
+        return Usage(metrics.name, cores * window_s, memory, at_s - window_s, at_s)
+    cpu_s = previous.cpu_s + cores * max(0.0, at_s - previous.at_s)
+    return Usage(metrics.name, cpu_s, memory, previous.start_s, max(at_s, previous.at_s))

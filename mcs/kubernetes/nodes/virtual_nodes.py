@@ -1,9 +1,9 @@
-"""The virtual node: the Node in a source cluster that represents a target cluster, and its Lease.
+"""Manifests and patches for a virtual node, which represents a target cluster, and its Lease.
 
-Every program that lists Nodes finds it, so it must count for nothing (decision 0023): it has no
-capacity and no label by which workloads choose or spread over nodes. The agent compares the node
-with what it should be, so operators may cordon, label and taint it like any node. What controllers
-of clouds do with it is in decision 0041.
+Every program that lists Nodes also finds virtual nodes, so they must have no effect (decision
+0023). They have no capacity, and no label that workloads use to select nodes or to spread over
+them. The agent patches only the fields that it needs, so operators can cordon, label and taint a
+virtual node like any other node. Decision 0041 describes how cloud controllers treat it.
 """
 
 from __future__ import annotations
@@ -20,70 +20,80 @@ from mcs.quantities import PODS
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 LEASE_SECONDS: Final = 40
-TAINT: Final[Json] = {"key": VIRTUAL_NODE_TAINT, "value": PROVIDER, "effect": "NoSchedule"}
+TAINT_MANIFEST: Final[Json] = {"key": VIRTUAL_NODE_TAINT, "value": PROVIDER, "effect": "NoSchedule"}
 OURS: Final = {VIRTUAL_NODE_TAINT: PROVIDER}
-"""The label by which admission policies know virtual nodes, and what belongs to them."""
+"""The label by which admission policies recognize virtual nodes and their related objects."""
 
-READY: Final = "ClusterReady"
-LOST: Final = "ClusterLost"
+CLUSTER_READY_REASON: Final = "ClusterReady"
+CLUSTER_LOST_REASON: Final = "ClusterLost"
 
-_CAPACITY: Final = {PODS: "1"}  # monitoring expects so many pods of nodes that are no machines
-_ALLOCATABLE: Final = {PODS: "0"}  # what schedulers use; if missing, it would default to capacity
-_OBSOLETE: Final = ("failure-domain.beta.kubernetes.io/region", "topology.kubernetes.io/region")
-"""Labels of older versions: cloud controllers copied the first to the second, and workloads of
-others then spread over virtual nodes."""
+# Monitoring rules recognize nodes that are not machines by a capacity of one pod.
+_CAPACITY: Final = {PODS: "1"}
+# Schedulers use this value. If it were missing, it would default to the capacity.
+_ALLOCATABLE: Final = {PODS: "0"}
+_OBSOLETE_LABELS: Final = (
+    "failure-domain.beta.kubernetes.io/region",
+    "topology.kubernetes.io/region",
+)
+"""Labels that older versions left on virtual nodes, and that are removed.
+
+Cloud controllers copied the first label to the second, which made unrelated workloads spread over
+virtual nodes.
+"""
 
 
 def node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}) -> Json:
-    """Build the node as it is created. ``status_patch`` then sets its status.
+    """Build the manifest of a new virtual node. `build_node_status_patch` then sets its status.
 
-    Pass ``cluster_labels`` only if the target is the source cluster itself. The node then records
-    these labels for ``mcs.kubernetes.admission.fallback_policy``.
+    Pass `cluster_labels` only if the target is the source cluster itself. The node then records
+    these labels for `mcs.kubernetes.admission.fallback_policy`.
     """
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": virtual_node(target), **_metadata(target, keys, cluster_labels)},
-        "spec": {"taints": [dict(TAINT)], "providerID": provider_id(target, keys)},
+        "metadata": {"name": virtual_node(target), **_build_metadata(target, keys, cluster_labels)},
+        "spec": {"taints": [dict(TAINT_MANIFEST)], "providerID": make_provider_id(target, keys)},
     }
 
 
-def _metadata(
+def _build_metadata(
     target: str, keys: Keys, cluster_labels: Mapping[str, str]
 ) -> dict[str, dict[str, str]]:
     """Return the labels and annotations that the node must have."""
     if not cluster_labels:
-        return {"labels": node_labels(target, keys)}
+        return {"labels": build_node_labels(target, keys)}
     # As labels of the node, they would attract DaemonSets and affect topology spread constraints.
     recorded = ",".join(f"{key}={value}" for key, value in sorted(cluster_labels.items()))
     return {
-        "labels": {**node_labels(target, keys), keys.local: "true"},
+        "labels": {**build_node_labels(target, keys), keys.local: "true"},
         "annotations": {keys.cluster_labels: recorded},
     }
 
 
-def provider_id(target: str, keys: Keys) -> str:
-    """Says that the node is no machine of the cluster's cloud.
+def make_provider_id(target: str, keys: Keys) -> str:
+    """Return a provider ID that marks the node as not being a machine of the cluster's cloud.
 
-    Without one, cloud controllers look for a machine of the node's name, and delete the node. Three
-    parts, with a dot in the first: else the Cluster Autoscaler stops on GCE and on Alibaba Cloud.
+    Without a provider ID, cloud controllers look for a machine with the node's name and then delete
+    the node. The ID must have three parts, with a dot in the first part, or the Cluster Autoscaler
+    stops working on GCE and on Alibaba Cloud.
     """
     return f"{PROVIDER}://{keys.domain}/targets/{virtual_node(target)}"
 
 
-def node_labels(target: str, keys: Keys) -> dict[str, str]:
-    """The labels of the virtual node: for people, and those that make others leave it alone."""
+def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
+    """Return the labels that describe a virtual node and that make other controllers ignore it."""
     return {
         "kubernetes.io/role": "cluster",
         keys.target: target,
-        # Any value of this key keeps the node out of the hints for traffic within a zone. Selectors
-        # of control planes ask for another value.
+        # Any value of this label excludes the node from topology-aware routing hints. Selectors for
+        # control plane nodes expect a different value.
         "node-role.kubernetes.io/master": "false",
-        # The node lifecycle controller evicts nothing where most nodes are not ready: while the
-        # agent is away, that would be all virtual nodes.
+        # The node lifecycle controller stops evictions if most nodes are not ready. Virtual nodes
+        # must not count there, because all of them are not ready while the agent is unavailable.
         "node.kubernetes.io/exclude-disruption": "true",
         "node.kubernetes.io/exclude-from-external-load-balancers": "true",
-        "type": "virtual-kubelet",  # by convention; add-ons of several clouds avoid it
+        # By convention, the add-ons of several clouds avoid nodes with this label.
+        "type": "virtual-kubelet",
         **OURS,
     }
 
@@ -91,45 +101,50 @@ def node_labels(target: str, keys: Keys) -> dict[str, str]:
 def node_patch(
     node: Node, target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}
 ) -> Json | None:
-    """The merge patch for what is missing, or left from older versions; None: nothing is.
+    """Return a merge patch that repairs a virtual node's metadata and spec, or None if intact.
 
-    With a resourceVersion if it replaces the list of taints, so that concurrent changes are not
-    lost.
+    The patch also removes obsolete labels. If it replaces the list of taints, it has the
+    resourceVersion as a precondition, so that concurrent changes are not lost.
     """
-    have, wanted = node.metadata.labels or {}, _metadata(target, keys, cluster_labels)
-    changes: Json = {k: v for k, v in wanted["labels"].items() if have.get(k) != v}
-    changes |= {key: None for key in _OBSOLETE if have.get(key) == target}
-    spec: Json = {} if node.spec.provider_id else {"providerID": provider_id(target, keys)}
+    current, wanted = node.metadata.labels or {}, _build_metadata(target, keys, cluster_labels)
+    changes: Json = {k: v for k, v in wanted["labels"].items() if current.get(k) != v}
+    changes |= {key: None for key in _OBSOLETE_LABELS if current.get(key) == target}
+    spec: Json = {} if node.spec.provider_id else {"providerID": make_provider_id(target, keys)}
     metadata: Json = {"labels": changes} if changes else {}
     if not wanted.get("annotations", {}).items() <= (node.metadata.annotations or {}).items():
         metadata["annotations"] = wanted["annotations"]
     taints = node.spec.taints or ()
-    if not any((taint.key, taint.value, taint.effect) == tuple(TAINT.values()) for taint in taints):
+    if not any(
+        (taint.key, taint.value, taint.effect) == tuple(TAINT_MANIFEST.values()) for taint in taints
+    ):
         others = [
             cast(Json, msgspec.to_builtins(taint))
             for taint in taints
-            if (taint.key, taint.effect) != (TAINT["key"], TAINT["effect"])
+            if (taint.key, taint.effect) != (TAINT_MANIFEST["key"], TAINT_MANIFEST["effect"])
         ]
-        spec["taints"] = [*others, dict(TAINT)]
+        spec["taints"] = [*others, dict(TAINT_MANIFEST)]
         metadata["resourceVersion"] = node.metadata.resource_version
     patch: Json = {"metadata": metadata, "spec": spec}
     return {key: value for key, value in patch.items() if value} or None
 
 
-KUBELET_PORT: Final = 10250  # of the first virtual node, as of kubelets
-KUBELET_PORTS: Final = 1000  # from there on; each virtual node has one
+KUBELET_PORT: Final = 10250
+"""The port of the first virtual node, which is also the default port of a kubelet."""
+KUBELET_PORTS: Final = 1000
+"""The size of the port range that starts at `KUBELET_PORT`. Each virtual node uses one port."""
 AUTHENTICATION: Final = "extension-apiserver-authentication"
-"""The ConfigMap in kube-system with the authority of clients, which every API server publishes."""
+"""The ConfigMap in kube-system in which every API server publishes its client CA."""
 
 
-FEATURES: Final = ("ExtendWebSocketsToKubelet",)
-"""What API servers from 1.36 on want to know of a kubelet: that they may pass on WebSockets as they
-are. Otherwise they speak SPDY with it, where a broken connection looks like a command's success.
+DECLARED_FEATURES: Final = ("ExtendWebSocketsToKubelet",)
+"""The kubelet features that let API servers from 1.36 on forward WebSockets unchanged.
+
+Otherwise an API server uses SPDY, on which a broken connection looks like a successful command.
 """
 
 
 class Endpoint(NamedTuple):
-    """Where API servers reach a virtual node's kubelet."""
+    """The IP address and port at which API servers reach the kubelet API of a virtual node."""
 
     address: str
     port: int
@@ -144,33 +159,38 @@ def status_patch(
     declare: bool = False,
     at: str,
 ) -> Json | None:
-    """The strategic merge patch for the node's status; None: nothing differs.
+    """Return a strategic merge patch for a virtual node's status, or None if it is up to date.
 
-    ``kubernetes``: the version of this cluster, since an empty one breaks tools, and `kubeadm
-    upgrade` refuses older ones. ``lost``: the target is lost, so the node is not Ready.
-    ``declare``: add its features if they are missing; API servers before 1.35 do not keep them.
-    ``at``: the present time.
+    Args:
+        node: The virtual node.
+        kubernetes: The Kubernetes version of this cluster, to report as the kubelet version. An
+            empty version breaks tools, and `kubeadm upgrade` refuses older versions.
+        lost: Whether the target is lost, which makes the node not ready.
+        endpoint: The address of the node's kubelet API, if the agent serves it.
+        declare: Whether to add missing `DECLARED_FEATURES`. API servers before 1.35 drop them.
+        at: The current time in RFC 3339 format.
     """
     changes: Json = {}
-    for name, have, wanted in (
+    for name, current, wanted in (
         ("capacity", node.status.capacity or {}, _CAPACITY),
         ("allocatable", node.status.allocatable or {}, _ALLOCATABLE),
     ):
-        if have != wanted:
-            changes[name] = dict.fromkeys(sorted(have)) | wanted
+        if current != wanted:
+            # A null value removes a resource that another client has added.
+            changes[name] = dict.fromkeys(sorted(current)) | wanted
     if node.status.node_info.kubelet_version != kubernetes:
         changes["nodeInfo"] = {"kubeletVersion": kubernetes}
     if endpoint is not None:
-        changes |= _endpoint(node, endpoint)
-        if declare and node.status.declared_features != FEATURES:
-            changes["declaredFeatures"] = list(FEATURES)
-    if conditions := _conditions(node, lost=lost, at=at):
+        changes |= _diff_endpoint(node, endpoint)
+        if declare and node.status.declared_features != DECLARED_FEATURES:
+            changes["declaredFeatures"] = list(DECLARED_FEATURES)
+    if conditions := _diff_conditions(node, lost=lost, at=at):
         changes["conditions"] = conditions
     return {"status": changes} if changes else None
 
 
-def _endpoint(node: Node, endpoint: Endpoint) -> Json:
-    """What differs of address and port. The patch replaces the address of the same type."""
+def _diff_endpoint(node: Node, endpoint: Endpoint) -> Json:
+    """Return the changes to the address and port. The patch replaces addresses by their type."""
     changes: Json = {}
     address = {"type": "InternalIP", "address": endpoint.address}
     if NodeAddress(**address) not in (node.status.addresses or ()):
@@ -186,7 +206,7 @@ def binding(
     labels: Mapping[str, str] | None = None,
     annotations: Mapping[str, str] | None = None,
 ) -> Json:
-    """The Binding of a pod to a virtual node; it gives the pod these ``annotations``."""
+    """Build the Binding of a pod to a virtual node. The pod gets the Binding's `annotations`."""
     meta = pod.metadata
     metadata: Json = {"name": meta.name, "namespace": meta.namespace, "uid": meta.uid}
     if annotations:
@@ -200,8 +220,9 @@ def binding(
 
 
 def lease_manifest(node: Node, *, holder: str, at: str) -> Json:
-    """The lease that keeps the node Ready; it is deleted with the node. ``at``: with
-    microseconds.
+    """Build the Lease that keeps a virtual node ready, and that is deleted with the node.
+
+    `at` is the current time in RFC 3339 format with microseconds.
     """
     return {
         "apiVersion": "coordination.k8s.io/v1",
@@ -228,25 +249,27 @@ def lease_manifest(node: Node, *, holder: str, at: str) -> Json:
 
 
 def lease_patch(*, holder: str, at: str) -> Json:
-    """The merge patch that renews the lease."""
+    """Return the merge patch that renews the Lease of a virtual node."""
     return {"spec": {"holderIdentity": holder, "renewTime": at}}
 
 
-def _conditions(node: Node, *, lost: bool, at: str) -> list[Json]:
-    """Ready, and the other conditions of a kubelet in their healthy state. That of the network is
-    the cloud's: its route controller would write it again and again.
+def _diff_conditions(node: Node, *, lost: bool, at: str) -> list[Json]:
+    """Return the node conditions that must change: `Ready` and the three pressure conditions.
+
+    `NetworkUnavailable` is left to the cloud, whose route controller would keep overwriting it.
     """
     if lost:
-        ready = ("Ready", "False", LOST, "no heartbeat of the cluster arrives")
+        ready = ("Ready", "False", CLUSTER_LOST_REASON, "the cluster's agent sends no heartbeats")
     else:
-        ready = ("Ready", "True", READY, "the cluster's agent sends heartbeats")
-    calm = [
-        (type, "False", READY, "") for type in ("MemoryPressure", "DiskPressure", "PIDPressure")
+        ready = ("Ready", "True", CLUSTER_READY_REASON, "the cluster's agent sends heartbeats")
+    no_pressure = [
+        (type, "False", CLUSTER_READY_REASON, "")
+        for type in ("MemoryPressure", "DiskPressure", "PIDPressure")
     ]
-    have = {condition.type: condition for condition in node.status.conditions or ()}
+    current = {condition.type: condition for condition in node.status.conditions or ()}
     changed: list[Json] = []
-    for type, status, reason, message in (ready, *calm):
-        old = have.get(type, Condition())
+    for type, status, reason, message in (ready, *no_pressure):
+        old = current.get(type, Condition())
         if (old.status, old.reason) != (status, reason):
             since = old.last_transition_time if old.status == status else None
             changed.append(

@@ -9,7 +9,7 @@ def node(name, cpu=1000, pods=10, **fields):
     return NodeObserved(name=name, allocatable={"cpu": cpu, "pods": pods}, **fields)
 
 
-def test_totals_count_all_nodes_and_free_only_those_that_take_pods():
+def test_totals_count_all_nodes_but_free_capacity_counts_only_schedulable_nodes():
     nodes = [node("a"), node("b", ready=False), node("c", cordoned=True)]
 
     found = summary(nodes, {"a": {"cpu": 300, "memory": 5}}, {"a": 2, "b": 1})

@@ -8,7 +8,7 @@ CASES = {
     "/containerLogs/ns/web/main?follow=true&tailLines=5&stream=Stdout": (
         "log?container=main&follow=true&tailLines=5&stream=Stdout"
     ),
-    # The default, which API servers send that can split the streams, and others refuse.
+    # API servers with split log streams send this default, and other API servers refuse it.
     "/containerLogs/ns/web/main?tailLines=5&stream=All": "log?container=main&tailLines=5",
     "/exec/ns/web/main?command=sh&command=-c&command=a%20b&input=1&output=1&tty=1&error=0": (
         "exec?container=main&command=sh&command=-c&command=a+b&stdin=true&stdout=true&tty=true"
@@ -22,7 +22,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("target", CASES)
-def test_a_request_means_the_same_for_the_delegate(target):
+def test_a_kubelet_request_is_translated_to_an_api_request_for_the_delegate(target):
     request = parse("GET", target, ())
 
     assert request is not None
@@ -33,11 +33,11 @@ def test_a_request_means_the_same_for_the_delegate(target):
 @pytest.mark.parametrize(
     "target", ["/", "/pods", "/exec", "/exec/ns", "/exec/ns/web", "/portForward/a", "/exec//web/c"]
 )
-def test_other_paths_are_about_no_pod(target):
+def test_paths_that_are_not_pod_subresources_are_not_parsed(target):
     assert parse("GET", target, ()) is None
 
 
-def test_only_the_negotiation_of_an_upgrade_is_passed_on():
+def test_only_upgrade_headers_are_forwarded():
     headers = (
         ("Upgrade", "SPDY/3.1"),
         ("connection", "Upgrade"),
@@ -51,13 +51,13 @@ def test_only_the_negotiation_of_an_upgrade_is_passed_on():
     assert [name for name, _ in passed(headers)] == [name for name, _ in headers[:4]]
 
 
-def test_a_path_in_a_name_reaches_no_other_object():
+def test_path_traversal_in_a_pod_name_cannot_reach_another_object():
     request = parse("GET", "/containerLogs/ns/web%2F..%2F..%2Fsecrets/main", ())
 
     assert request is None or "secrets" not in request.target("ns", "d")
 
 
-def test_rights_are_those_that_kubelets_ask_for():
+def test_paths_require_the_same_node_subresources_as_on_a_kubelet():
     paths = {"/metrics/resource": "metrics", "/stats/summary": "stats", "/logs/a": "log"}
     paths |= {"/exec/a/b/c": "proxy", "/metricsx": "proxy", "/": "proxy"}
 

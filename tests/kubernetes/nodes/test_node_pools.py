@@ -1,4 +1,4 @@
-"""Pools that can grow, as operators state them and as Karpenter describes them."""
+"""Node pools that can scale up, from `--pool` options and from Karpenter NodePools."""
 
 import re
 from pathlib import Path
@@ -23,13 +23,13 @@ from tests.log_builder import World, delegate, node, proxy
 GPU = "nvidia.com/gpu"
 
 
-def test_a_pool_has_amounts_and_a_limit():
+def test_a_pool_option_is_parsed_into_resources_and_a_node_limit():
     assert parse_pool("a100=8xnvidia.com/gpu,96cpu,1Ti,max=8") == NodePoolObserved(
         name="a100", nodes=0, limit=8, allocatable={"cpu": 96_000, "memory": 1 << 40, GPU: 8}
     )
 
 
-def test_a_pool_has_the_labels_and_taints_of_its_nodes():
+def test_a_pool_option_can_have_node_labels_and_taints():
     found = parse_pool(
         "spot=500mcpu,max=1,cloud.google.com/gke-spot=true,gpu=yes:NoSchedule,old:NoExecute"
     )
@@ -42,38 +42,38 @@ def test_a_pool_has_the_labels_and_taints_of_its_nodes():
     )
 
 
-def test_an_amount_is_at_most_what_events_can_hold():
+def test_an_amount_is_capped_at_the_maximum_that_events_can_store():
     assert parse_pool(f"a100={'9' * 30}cpu,max=1").allocatable == {"cpu": MAX_AMOUNT}
 
 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("", "does not begin with a pool's name"),
-        ("a100", "does not begin with a pool's name"),
-        ("=8cpu,max=1", "does not begin with a pool's name"),
-        ("a b=8cpu,max=1", "does not begin with a pool's name"),
-        ("a100=", "'' is no amount"),
-        ("a100=8gpu,max=1", "'8gpu' is no amount"),
-        ("a100=-1cpu,max=1", "'-1cpu' is no amount"),
-        ("a100=8cpu,1Zi,max=1", "'1Zi' is no amount"),
-        ("a100=8cpu,1ki,max=1", "'1ki' is no amount"),
+        ("", "does not begin with a pool name"),
+        ("a100", "does not begin with a pool name"),
+        ("=8cpu,max=1", "does not begin with a pool name"),
+        ("a b=8cpu,max=1", "does not begin with a pool name"),
+        ("a100=", "'' is not an amount"),
+        ("a100=8gpu,max=1", "'8gpu' is not an amount"),
+        ("a100=-1cpu,max=1", "'-1cpu' is not an amount"),
+        ("a100=8cpu,1Zi,max=1", "'1Zi' is not an amount"),
+        ("a100=8cpu,1ki,max=1", "'1ki' is not an amount"),
         ("a100=8cpu", "lacks max=NUMBER"),
-        ("a100=max=3", "lacks what a new node has"),
+        ("a100=max=3", "lacks the resources of a new node"),
         ("a100=8cpu,max=0", "lacks max=NUMBER"),
         ("a100=8cpu,max=many", "lacks max=NUMBER"),
-        ("a100=8cpu,max=1,x:Never", "'x:Never' is no amount, label or taint"),
+        ("a100=8cpu,max=1,x:Never", "'x:Never' is not an amount, label or taint"),
     ],
 )
-def test_what_cannot_be_read_is_refused_with_an_example(text, words):
+def test_an_invalid_pool_option_is_refused_with_an_example(text, words):
     with pytest.raises(BadSettings) as caught:
         parse_pool(text)
 
     assert words in str(caught.value)
-    assert str(caught.value).endswith("write a100=8xnvidia.com/gpu,96cpu,1Ti,max=8")
+    assert str(caught.value).endswith("Example: a100=8xnvidia.com/gpu,96cpu,1Ti,max=8")
 
 
-def test_the_example_of_the_page_waits_for_a_new_node():
+def test_the_documented_pool_example_waits_for_a_new_node():
     page = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
     (text,) = re.findall(r"mcs agent .*--pool (\S+)", page)
     world = World()
@@ -88,7 +88,7 @@ def test_the_example_of_the_page_waits_for_a_new_node():
 
 
 def karpenter(spec=None, status=None, **metadata):
-    """A NodePool as Karpenter 1.14 writes it."""
+    """Return the observation of a NodePool in the form that Karpenter 1.14 writes."""
     template = {
         "metadata": {"labels": {"pool": "burst"}},
         "spec": {
@@ -107,7 +107,7 @@ def karpenter(spec=None, status=None, **metadata):
     return karpenter_pool(msgspec.convert(manifest, KarpenterPool))
 
 
-def test_karpenter_can_add_its_limits_less_what_a_pool_has():
+def test_a_karpenter_pool_can_add_its_limits_minus_its_current_resources():
     found = karpenter(
         {"limits": {"cpu": "16", GPU: 4}}, {"resources": {"cpu": "1500m", GPU: "1", "nodes": "1"}}
     )
@@ -129,7 +129,7 @@ def test_a_pool_that_exceeds_its_limits_has_nothing_to_add():
 
 
 @pytest.mark.parametrize(
-    "told",
+    "fields",
     [
         {"status": {"conditions": [{"type": "Ready", "status": "False"}]}},
         {"deletionTimestamp": "2026-01-01T00:00:00Z"},
@@ -137,11 +137,11 @@ def test_a_pool_that_exceeds_its_limits_has_nothing_to_add():
         {"spec": {"limits": {"cpu": "many"}}},
     ],
 )
-def test_a_pool_that_grows_no_more_is_left_out(told):
-    assert karpenter(**told) is None
+def test_a_karpenter_pool_that_cannot_scale_up_is_not_reported(fields):
+    assert karpenter(**fields) is None
 
 
-def test_only_limited_pools_count_as_growth():
+def test_only_pools_with_a_cpu_limit_count_as_scale_up_capacity():
     def karpenter(**limits):
         stated = {"metadata": {"name": "any"}, "spec": {"limits": limits}}
         return karpenter_pool(msgspec.convert(stated, KarpenterPool))

@@ -10,7 +10,7 @@ PORT = (8888).to_bytes(2, "little")
 
 
 def sent(message, kind=0x82):
-    """A frame as servers send it, without a mask."""
+    """Return an unmasked frame, as a server sends it."""
     size = len(message)
     if size < 126:
         return bytes([kind, size]) + message
@@ -19,7 +19,7 @@ def sent(message, kind=0x82):
     return bytes([kind, 127]) + size.to_bytes(8) + message
 
 
-def test_the_request_asks_for_one_port_and_keeps_its_headers_on_the_way():
+def test_a_port_forward_request_names_one_port_and_its_headers_are_forwarded():
     request = port_request("default", "lab", 8888)
 
     assert request.target("ns", "c1-default-lab") == (
@@ -44,7 +44,7 @@ def test_data_for_the_pod_is_one_masked_message_on_channel_0(size):
 
 
 @pytest.mark.parametrize("step", [1, 3, 7, 1 << 20])
-def test_the_pods_data_arrives_whole_however_it_is_cut(step):
+def test_data_from_the_pod_is_reassembled_from_chunks_of_any_size(step):
     parts = [b"a", b"b" * 125, b"c" * 70_000]
     stream = sent(b"\0" + PORT) + sent(b"\1" + PORT)
     stream += b"".join(sent(b"\0" + part) for part in parts) + sent(b"", 0x88)
@@ -64,6 +64,6 @@ def test_an_error_of_the_kubelet_is_raised_with_its_text():
         frames.data(sent(b"\1error forwarding port 8888: connection refused"))
 
 
-def test_what_is_no_websocket_does_not_fill_the_memory():
+def test_an_oversized_frame_is_refused_instead_of_buffered():
     with pytest.raises(Unavailable):
         PortFrames().data(b"\x82\x7f" + b"\xff" * 8)

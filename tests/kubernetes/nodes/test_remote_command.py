@@ -1,4 +1,4 @@
-"""A command whose connection broke ends with an error, and one that has ended keeps its status."""
+"""A broken exec connection ends with an error, and a finished command keeps its exit status."""
 
 import msgspec
 import pytest
@@ -11,7 +11,7 @@ ENDED = b"\x00\x00\x00\x01\x00\x00\x00\x02{}"
 
 
 def failure(frame):
-    """The message in a frame that ends the stream of errors."""
+    """Return the message in the final frame of the error stream."""
     head, body = frame[:8], frame[8:]
     assert head == b"\x00\x00\x00\x01\x01" + len(body).to_bytes(3)
     status = msgspec.json.decode(body)
@@ -20,7 +20,7 @@ def failure(frame):
 
 
 @pytest.mark.parametrize("size", [1, 3, 7, 8, 9, 100])
-def test_frames_pass_whole(size):
+def test_only_complete_frames_are_forwarded(size):
     status, sent = CommandStatus(), REPLY + OUTPUT * 3 + OUTPUT[:-1]
     parts = [sent[at : at + size] for at in range(0, len(sent), size)]
 
@@ -28,14 +28,14 @@ def test_frames_pass_whole(size):
     assert failure(status.failure("it broke")) == "it broke"
 
 
-def test_a_status_that_was_sent_stays():
+def test_no_failure_frame_is_added_after_the_exit_status_was_sent():
     status = CommandStatus()
 
     assert status.whole(REPLY + OUTPUT + ENDED) == REPLY + OUTPUT + ENDED
     assert status.failure("it broke") == b""
 
 
-def test_only_commands_over_spdy_have_such_a_status():
+def test_only_spdy_commands_end_with_an_exit_status():
     assert has_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
     assert not has_status((("x-stream-protocol-version", "portforward.k8s.io"),))
     assert not has_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))

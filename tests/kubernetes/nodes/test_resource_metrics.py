@@ -1,4 +1,4 @@
-"""Rates of the Metrics API become counters, as metrics-server expects them of kubelets."""
+"""Rates from the Metrics API are converted to the counters that metrics-server expects."""
 
 import pytest
 
@@ -10,7 +10,7 @@ BEGAN_S = 1767225600
 
 
 def metrics(second, cpu, memory="64Mi", window="15.5s"):
-    """The metrics of a moment, and that moment."""
+    """Return a pod's metrics and the Unix time at which they were measured."""
     found = PodMetrics(
         metadata=Metadata(name="d"),
         window=window,
@@ -19,7 +19,7 @@ def metrics(second, cpu, memory="64Mi", window="15.5s"):
     return found, BEGAN_S + second
 
 
-def test_rates_add_up():
+def test_cpu_rates_are_accumulated_into_counters():
     meters = Meters()
     (first,) = meters.add("u", *metrics(10, "500m"))
     (second,) = meters.add("u", *metrics(30, "1500000000n"))
@@ -30,7 +30,7 @@ def test_rates_add_up():
     assert second.start_s == first.start_s
 
 
-def test_a_forgotten_pod_begins_anew():
+def test_the_counters_of_a_dropped_pod_restart_from_zero():
     meters = Meters()
     meters.add("u", *metrics(10, "1"))
     meters.keep([])
@@ -44,7 +44,7 @@ def test_unreadable_metrics_are_refused(bad):
         Meters().add("u", *bad)
 
 
-def test_the_text_is_that_of_a_kubelet():
+def test_the_metrics_text_has_the_format_of_a_kubelet():
     usage = Meters().add("u", *metrics(10, "2", window="1m0s"))
 
     labels = '{container="main",namespace="default",pod="web"}'

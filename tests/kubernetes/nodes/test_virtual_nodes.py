@@ -31,7 +31,7 @@ def made():
 
 
 def settled(document):
-    """The node after the agent's patch of it; a second look finds nothing to do."""
+    """Return the node after the agent's patch, and assert that no second patch is needed."""
     patch = node_patch(as_node(document), "c2", KEYS)
     after = patched(document, patch, Patch.MERGE) if patch else document
     assert node_patch(as_node(after), "c2", KEYS) is None
@@ -71,7 +71,7 @@ def test_a_virtual_node_has_no_label_by_which_workloads_choose_or_spread_over_no
     assert not labels.keys() & {"kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch"}
 
 
-def test_labels_are_restored_and_those_of_others_are_kept():
+def test_labels_are_restored_and_labels_of_other_clients_are_kept():
     document = made()
     document["metadata"]["labels"] |= {"mine": "x", "type": "broken"}
 
@@ -96,7 +96,7 @@ def test_a_region_that_an_operator_gave_a_node_is_kept():
     assert settled(document) == document
 
 
-def test_an_older_node_gets_an_id_and_one_of_its_operators_is_kept():
+def test_a_missing_provider_id_is_added_and_an_existing_one_is_kept():
     document = made()
     del document["spec"]["providerID"]
 
@@ -131,7 +131,7 @@ def test_a_virtual_node_adds_nothing_to_the_clusters_capacity():
     assert status["nodeInfo"] == {"kubeletVersion": VERSION}
 
 
-def test_capacity_that_others_wrote_is_removed():
+def test_capacity_that_another_client_wrote_is_removed():
     document = made()
     document["status"] = shown(document)
     document["status"]["allocatable"] = {"cpu": "4", "pods": "110"}
@@ -139,8 +139,8 @@ def test_capacity_that_others_wrote_is_removed():
     assert shown(document)["allocatable"] == {"pods": "0"}
 
 
-def test_a_node_that_is_served_declares_that_it_speaks_websocket():
-    """Else API servers from 1.36 on take a broken `kubectl exec` for a success."""
+def test_a_node_with_a_kubelet_endpoint_declares_websocket_support():
+    """Otherwise API servers from 1.36 on report a broken `kubectl exec` as a success."""
     served = {"endpoint": Endpoint("10.0.0.1", 10250), "declare": True}
 
     assert shown(made(), **served)["declaredFeatures"] == ["ExtendWebSocketsToKubelet"]
