@@ -1,1 +1,1 @@
-"""Objects that pods refer to or write: ConfigMaps, Secrets, Services, results. PURE."""
+"""Objects that pods refer to or write, such as ConfigMaps, Secrets, Services and devices."""

@@ -1,7 +1,8 @@
-"""Claim templates (``resource.k8s.io``): the devices that a pod asks for by them.
+"""ResourceClaimTemplates (`resource.k8s.io`), through which a pod requests devices.
 
-They are counted as requests for extended resources (see ``devices``), and the template follows the
-pod. One whose claims cannot be counted so stays in its cluster, and so does the pod.
+The requested devices count as extended resources (see `devices`), and the template is copied to the
+pod's target. If the claims of a template cannot be counted that way, the template is not copied,
+and the pod can run only in its source cluster.
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ from mcs.events.constraints import Dependency
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.kinds import Camel, Kind, Object, TolerationSpec
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
-from mcs.kubernetes.objects.devices import CLASS_PREFIX, DEVICE_API
+from mcs.kubernetes.objects.devices import DEVICE_API, DEVICE_CLASS_PREFIX
 from mcs.quantities import Resources, add, bounded
 
-_COUNTED: Final = (None, "", "ExactCount")
+_COUNTABLE_MODES: Final = (None, "", "ExactCount")
 
 
 class _Exactly(Camel, frozen=True, kw_only=True):
@@ -46,7 +47,7 @@ class _Spec(Camel, frozen=True, kw_only=True):
 
 
 class ClaimTemplate(Object, frozen=True, kw_only=True):
-    """Claims that are made for pods."""
+    """A ResourceClaimTemplate, from which Kubernetes creates a ResourceClaim for each pod."""
 
     spec: _Spec = _Spec()
 
@@ -57,45 +58,55 @@ CLAIM_TEMPLATES: Final = Kind(
 
 
 def with_claims(proxy: ProxyObserved, templates: Mapping[str, ClaimTemplate]) -> ProxyObserved:
-    """A proxy that requests what its claim templates ask for. It depends only on those that stay in
-    its cluster.
+    """Return a proxy observation with the devices of its claim templates added to its requests.
+
+    A template remains among the proxy's dependencies only if it is unknown or cannot be copied.
     """
     requests: Resources = proxy.requests
-    stay: list[Dependency] = []
-    for needed in proxy.dependencies:
-        template = templates.get(needed.name) if needed.kind == CLAIM_TEMPLATE else None
+    remaining: list[Dependency] = []
+    for dependency in proxy.dependencies:
+        template = templates.get(dependency.name) if dependency.kind == CLAIM_TEMPLATE else None
         if template is None:
-            stay.append(needed)
-        elif why := _why_it_stays(template):
-            stay.append(msgspec.structs.replace(needed, kind=f"{needed.kind} with {why}"))
+            remaining.append(dependency)
+        elif obstacle := _find_copy_obstacle(template):
+            # No target has an object of this made-up kind, so the pod stays local, and the kind
+            # explains why.
+            remaining.append(
+                msgspec.structs.replace(dependency, kind=f"{dependency.kind} with {obstacle}")
+            )
         else:
-            requests = add(requests, _asked(template))
-    return msgspec.structs.replace(proxy, requests=bounded(requests), dependencies=tuple(stay))
+            requests = add(requests, _count_requested_devices(template))
+    return msgspec.structs.replace(proxy, requests=bounded(requests), dependencies=tuple(remaining))
 
 
-def _asked(template: ClaimTemplate) -> Resources:
-    asked: Resources = {}
-    for each in template.spec.spec.devices.requests or ():
-        if each.exactly is not None:
-            name = CLASS_PREFIX + each.exactly.device_class_name
-            asked = add(asked, {name: each.exactly.count or 1})
-    return asked
+def _count_requested_devices(template: ClaimTemplate) -> Resources:
+    requested: Resources = {}
+    for request in template.spec.spec.devices.requests or ():
+        if request.exactly is not None:
+            name = DEVICE_CLASS_PREFIX + request.exactly.device_class_name
+            requested = add(requested, {name: request.exactly.count or 1})
+    return requested
 
 
-def _why_it_stays(template: ClaimTemplate) -> str:
-    """What mcs cannot count, or another cluster does not have; empty: the template can follow."""
-    if template.metadata.finalizers:  # a driver's controller made it, for something of this cluster
+def _find_copy_obstacle(template: ClaimTemplate) -> str:
+    """Return the feature that keeps a template from being copied, or "" if there is none.
+
+    The text becomes part of a dependency's kind in the log, so it must keep its spelling.
+    """
+    # A finalizer shows that a driver's controller created the template for an object in this
+    # cluster.
+    if template.metadata.finalizers:
         return f"finalizer {template.metadata.finalizers[0]}"
     requests = template.spec.spec.devices.requests
     if not requests:
         return "no requests"
-    for each in requests:
-        if each.exactly is None:
+    for request in requests:
+        if request.exactly is None:
             return "firstAvailable"
-        if each.exactly.allocation_mode not in _COUNTED:
-            return f"allocationMode {each.exactly.allocation_mode}"
-        if each.exactly.admin_access:
+        if request.exactly.allocation_mode not in _COUNTABLE_MODES:
+            return f"allocationMode {request.exactly.allocation_mode}"
+        if request.exactly.admin_access:
             return "adminAccess"
-        if each.exactly.tolerations:
+        if request.exactly.tolerations:
             return "tolerations"
     return ""

@@ -1,7 +1,7 @@
-"""ClusterProfiles: members as other tools look them up (sigs.k8s.io/cluster-inventory-api).
+"""ClusterProfiles, which publish the members of the federation to other multi-cluster tools.
 
-They stand in the agent's namespace, if that has the label ``CLUSTER_SET``: by the API's rules it
-is an inventory then.
+The API is sigs.k8s.io/cluster-inventory-api. The agent writes the profiles to its own namespace if
+that namespace has the label `CLUSTER_SET_LABEL`, which makes it an inventory under the API's rules.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PROFILES: Final = Kind(
 
 
 def profile(name: str) -> Json:
-    """The object for a member, still without its status."""
+    """Build the ClusterProfile of a member cluster, without its status."""
     return {
         "apiVersion": PROFILES.api,
         "kind": PROFILES.name,
@@ -33,19 +33,29 @@ def profile(name: str) -> Json:
 
 
 def profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
-    """Its status: what the nodes have, and have free. ``since``: when it was lost, or was not."""
-    found = {CLUSTER_LABEL: name, "nodes": str(beat.nodes)}
-    for word, amounts in ("allocatable", beat.allocatable), ("free", beat.free):
-        found |= {f"{word}.{each}": render(each, amounts[each]) for each in sorted(amounts)}
+    """Build the status of a ClusterProfile, with the cluster's allocatable and free capacity.
+
+    Args:
+        name: The name of the cluster.
+        beat: The cluster's latest heartbeat.
+        lost: Whether the cluster is lost.
+        since: The time at which `lost` last changed, in RFC 3339 format.
+    """
+    properties = {CLUSTER_LABEL: name, "nodes": str(beat.nodes)}
+    for prefix, amounts in ("allocatable", beat.allocatable), ("free", beat.free):
+        properties |= {
+            f"{prefix}.{resource}": render(resource, amounts[resource])
+            for resource in sorted(amounts)
+        }
     condition = {
         "type": "ControlPlaneHealthy",
         "status": "Unknown" if lost else "True",
         "reason": "AgentSilent" if lost else "AgentReports",
-        "message": "its agent sends no heartbeats" if lost else "",
+        "message": "the cluster's agent sends no heartbeats" if lost else "",
         "lastTransitionTime": since,
     }
     return {
         "conditions": [condition],
         "version": {"kubernetes": beat.kubernetes},
-        "properties": [{"name": key, "value": value} for key, value in found.items()],
+        "properties": [{"name": key, "value": value} for key, value in properties.items()],
     }

@@ -1,8 +1,9 @@
-"""Copies of ConfigMaps, Secrets and claim templates, which a delegate in another cluster uses.
+"""Copies of ConfigMaps, Secrets and claim templates for delegates in another cluster.
 
-A copy has a name of its own, so that it neither replaces nor reads an object of the target, and
-copies of two sources never meet. The name follows from the source, so a delegate's manifest can
-name copies that do not exist yet.
+A copy has a different name than its original. It therefore never replaces an object of the target,
+a delegate never reads such an object by mistake, and copies from two sources never collide. The
+name is derived from the source and the original name, so a delegate's manifest can refer to copies
+that do not exist yet.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from mcs.kubernetes.objects.dependencies import (
     COPIED,
     SECRET,
     dependencies,
-    references,
+    find_references,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
 from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
@@ -37,38 +38,39 @@ KINDS: Final[Mapping[str, Kind[Unread]]] = {
     CLAIM_TEMPLATE: Kind(Unread, CLAIM_TEMPLATE, "resourceclaimtemplates", api=DEVICE_API),
 }
 TOKEN_TYPE: Final = "kubernetes.io/service-account-token"  # noqa: S105 # the type of a Secret
-_CONTENT: Final = ("type", "immutable", "data", "binaryData", "spec")
-_HASH: Final = 16
-_NO_NAME: Final = re.compile(r"[^a-z0-9.-]")
+_CONTENT_FIELDS: Final = ("type", "immutable", "data", "binaryData", "spec")
+_DIGEST_LENGTH: Final = 16
+_INVALID_NAME_CHARACTER: Final = re.compile(r"[^a-z0-9.-]")
 
 
 def with_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
-    """A pod spec that names copies of the objects of ``source``, and these objects."""
-    copied = tuple(dict.fromkeys(each for each in dependencies(spec) if each.kind in COPIED))
+    """Return a pod spec that refers to copies, and the objects in `source` that must be copied."""
+    copied = tuple(dict.fromkeys(item for item in dependencies(spec) if item.kind in COPIED))
     if copied:
         spec = deepcopy(spec)
-        for place, field, named in [*references(spec)]:
-            if named.kind in COPIED:
-                place[field] = copy_name(source, named.name)
+        for parent, field, dependency in [*find_references(spec)]:
+            if dependency.kind in COPIED:
+                parent[field] = copy_name(source, dependency.name)
     return spec, copied
 
 
-@lru_cache(maxsize=4096)  # thousands of pods name the same few objects
+# Thousands of pods refer to the same few objects.
+@lru_cache(maxsize=4096)
 def copy_name(source: str, name: str) -> str:
-    """The name of the copy of an object: ``<source>-<name>-<digest>``, cut to 253 characters."""
-    digest = hashlib.sha256(f"{source}/{name}".encode()).hexdigest()[:_HASH]
-    plain = _NO_NAME.sub("-", f"{source}-{name}")
-    return f"{plain[: MAX_POD_NAME - _HASH - 1].rstrip('-.')}-{digest}"
+    """Return the name of an object's copy: `<source>-<name>-<digest>`, at most 253 characters."""
+    digest = hashlib.sha256(f"{source}/{name}".encode()).hexdigest()[:_DIGEST_LENGTH]
+    plain = _INVALID_NAME_CHARACTER.sub("-", f"{source}-{name}")
+    return f"{plain[: MAX_POD_NAME - _DIGEST_LENGTH - 1].rstrip('-.')}-{digest}"
 
 
-def encoded(copied: tuple[Dependency, ...]) -> str:
-    """The value of a delegate's annotation that lists the objects whose copies it uses."""
+def encode_copies_annotation(copied: tuple[Dependency, ...]) -> str:
+    """Encode the delegate annotation that lists the objects whose copies the delegate uses."""
     return msgspec.json.encode(copied).decode()
 
 
 @lru_cache(maxsize=1024)
 def decoded(annotation: str) -> tuple[Dependency, ...] | None:
-    """The opposite of ``encoded``; nothing for an empty text, None for what cannot be read."""
+    """Decode the list of copied objects in a delegate's annotation, or return None if invalid."""
     if not annotation:
         return ()
     try:
@@ -77,30 +79,35 @@ def decoded(annotation: str) -> tuple[Dependency, ...] | None:
         return None
 
 
-def name_originals(
+def restore_original_names(
     text: str, annotations: Mapping[str, str], labels: Mapping[str, str], keys: Keys
 ) -> str:
-    """JSON text about a delegate, with the names of the objects in the place of their copies'."""
+    """Replace the names of copies with the original names in a JSON text about a delegate.
+
+    `annotations` and `labels` are those of the delegate.
+    """
     source = labels.get(keys.source, "")
     used = decoded(annotations.get(keys.copies, "")) or ()
-    names = {copy_name(source, each.name): each for each in used}
+    names = {copy_name(source, item.name): item for item in used}
 
-    def original(found: re.Match[str]) -> str:
-        named = names.get(found[0])
-        return msgspec.json.encode(named.name).decode()[1:-1] if named else found[0]
+    def restore(match: re.Match[str]) -> str:
+        dependency = names.get(match[0])
+        return msgspec.json.encode(dependency.name).decode()[1:-1] if dependency else match[0]
 
-    return re.sub(rf"{re.escape(source)}-[-a-z0-9.]*[a-z0-9]", original, text)
+    return re.sub(rf"{re.escape(source)}-[-a-z0-9.]*[a-z0-9]", restore, text)
 
 
 def content(object: Json) -> Json:
-    """What a copy has of an object. Labels and annotations stay at home: one of them holds what
-    kubectl last applied.
+    """Return the fields of an object that its copy gets.
+
+    Labels and annotations are not copied, because one annotation contains the manifest that kubectl
+    last applied.
     """
-    return {key: object[key] for key in _CONTENT if object.get(key) is not None}
+    return {key: object[key] for key in _CONTENT_FIELDS if object.get(key) is not None}
 
 
 def copy_manifest(content: Json, keys: Keys, *, source: str, name: str) -> Json:
-    """The copy of object ``name`` of cluster ``source``."""
+    """Build the manifest for the copy of the object `name` from the cluster `source`."""
     metadata = {
         "name": copy_name(source, name),
         "labels": {keys.source: source},
@@ -110,9 +117,9 @@ def copy_manifest(content: Json, keys: Keys, *, source: str, name: str) -> Json:
 
 
 def copy_patch(manifest: Json, present: Metadata) -> Json:
-    """Return a strategic merge patch that gives a copy the content of ``manifest``.
+    """Return a strategic merge patch that gives a copy the content of `manifest`.
 
-    The patch fails with a conflict if the copy has changed since ``present`` was read.
+    The patch fails with a conflict if the copy has changed since `present` was read.
     """
     preconditions = {"uid": present.uid, "resourceVersion": present.resource_version}
     metadata = cast(Json, manifest["metadata"])
@@ -126,7 +133,7 @@ def copy_patch(manifest: Json, present: Metadata) -> Json:
 
 
 def is_copy(metadata: ManagedMetadata, keys: Keys, *, source: str, name: str) -> bool:
-    """Return whether an object is the copy of object ``name`` of cluster ``source``.
+    """Return whether an object is the copy of object `name` of cluster `source`.
 
     A copy belongs to the target once another client has applied a manifest over it or adopted it.
     A plain edit does not count and is reverted: unlike a Service, this copy has a name that the

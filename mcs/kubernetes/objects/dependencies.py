@@ -1,7 +1,7 @@
-"""The objects that a pod spec refers to by name, wherever Kubernetes lets it name one.
+"""Discovery of all objects that a pod spec refers to by name.
 
-Left out is what each cluster has its own of: the ServiceAccount ``default``, and the ConfigMap with
-the API server's CA.
+Two objects are ignored because every cluster has its own: the ServiceAccount `default`, and the
+ConfigMap with the API server's CA.
 """
 
 from __future__ import annotations
@@ -23,34 +23,43 @@ STORAGE_CLASS: Final = "StorageClass"
 CSI_DRIVER: Final = "CSIDriver"
 CLASSES: Final = frozenset({PRIORITY_CLASS, RUNTIME_CLASS, STORAGE_CLASS, CSI_DRIVER})
 COPIED: Final = (CONFIG_MAP, SECRET, CLAIM_TEMPLATE)
-EVERYWHERE: Final = frozenset({(SERVICE_ACCOUNT, "default"), (CONFIG_MAP, "kube-root-ca.crt")})
+PRESENT_IN_EVERY_CLUSTER: Final = frozenset(
+    {(SERVICE_ACCOUNT, "default"), (CONFIG_MAP, "kube-root-ca.crt")}
+)
 
 
-class _Named(NamedTuple):
-    """A field with the name of an object. ``kind`` empty: the field beside it says which."""
+class _NameField(NamedTuple):
+    """A field that contains the name of an object.
+
+    Attributes:
+        kind: The kind of the object. If empty, the sibling field `kind` contains it.
+        optional: Whether the pod can always start without the object.
+    """
 
     kind: str
     optional: bool = False
 
 
-_Places = Mapping[str, "_Places | _Named"]
-_CONFIG_MAP: Final[_Places] = {"name": _Named(CONFIG_MAP)}
-_SECRET: Final[_Places] = {"name": _Named(SECRET)}
-_SECRET_FILES: Final[_Places] = {"secretName": _Named(SECRET)}
-_CONTAINERS: Final[_Places] = {
+_FieldTree = Mapping[str, "_FieldTree | _NameField"]
+_CONFIG_MAP: Final[_FieldTree] = {"name": _NameField(CONFIG_MAP)}
+_SECRET: Final[_FieldTree] = {"name": _NameField(SECRET)}
+_SECRET_FILES: Final[_FieldTree] = {"secretName": _NameField(SECRET)}
+_CONTAINERS: Final[_FieldTree] = {
     "env": {"valueFrom": {"configMapKeyRef": _CONFIG_MAP, "secretKeyRef": _SECRET}},
     "envFrom": {"configMapRef": _CONFIG_MAP, "secretRef": _SECRET},
 }
-_BUNDLE: Final = _Named("ClusterTrustBundle")  # one by name, or all of a signer
-_SOURCE: Final[_Places] = {"name": _Named("")}  # a snapshot, another claim …
-_CLAIM: Final[_Places] = {
-    "storageClassName": _Named(STORAGE_CLASS),
-    "volumeAttributesClassName": _Named("VolumeAttributesClass"),
-    "dataSource": _SOURCE,
-    "dataSourceRef": _SOURCE,
+# A volume selects one bundle by name, or all bundles of a signer.
+_BUNDLE: Final = _NameField("ClusterTrustBundle")
+# A data source can be of any kind, such as a VolumeSnapshot or another claim.
+_DATA_SOURCE: Final[_FieldTree] = {"name": _NameField("")}
+_CLAIM: Final[_FieldTree] = {
+    "storageClassName": _NameField(STORAGE_CLASS),
+    "volumeAttributesClassName": _NameField("VolumeAttributesClass"),
+    "dataSource": _DATA_SOURCE,
+    "dataSourceRef": _DATA_SOURCE,
 }
 _DRIVERS: Final = ("cephfs", "cinder", "flexVolume", "iscsi", "rbd", "scaleIO", "storageos")
-_VOLUMES: Final[_Places] = {
+_VOLUMES: Final[_FieldTree] = {
     "configMap": _CONFIG_MAP,
     "secret": _SECRET_FILES,
     "azureFile": _SECRET_FILES,
@@ -61,68 +70,79 @@ _VOLUMES: Final[_Places] = {
             "clusterTrustBundle": {"name": _BUNDLE, "signerName": _BUNDLE},
         }
     },
-    "persistentVolumeClaim": {"claimName": _Named(CLAIM)},
+    "persistentVolumeClaim": {"claimName": _NameField(CLAIM)},
     "ephemeral": {"volumeClaimTemplate": {"spec": _CLAIM}},
-    "csi": {"driver": _Named(CSI_DRIVER), "nodePublishSecretRef": _SECRET},
+    "csi": {"driver": _NameField(CSI_DRIVER), "nodePublishSecretRef": _SECRET},
     **{driver: {"secretRef": _SECRET} for driver in _DRIVERS},
 }
-_SPEC: Final[_Places] = {
+_SPEC: Final[_FieldTree] = {
     "containers": _CONTAINERS,
     "initContainers": _CONTAINERS,
     "ephemeralContainers": _CONTAINERS,
     "volumes": _VOLUMES,
-    "imagePullSecrets": {"name": _Named(SECRET, optional=True)},  # kubelets try without it
-    "serviceAccountName": _Named(SERVICE_ACCOUNT),
-    "priorityClassName": _Named(PRIORITY_CLASS),
-    "runtimeClassName": _Named(RUNTIME_CLASS),
+    # A kubelet still tries to pull the image if a pull secret is missing.
+    "imagePullSecrets": {"name": _NameField(SECRET, optional=True)},
+    "serviceAccountName": _NameField(SERVICE_ACCOUNT),
+    "priorityClassName": _NameField(PRIORITY_CLASS),
+    "runtimeClassName": _NameField(RUNTIME_CLASS),
     "resourceClaims": {
-        "resourceClaimName": _Named("ResourceClaim"),
-        "resourceClaimTemplateName": _Named(CLAIM_TEMPLATE),
+        "resourceClaimName": _NameField("ResourceClaim"),
+        "resourceClaimTemplateName": _NameField(CLAIM_TEMPLATE),
     },
 }
-"""Where a pod spec names other objects; lists are left out."""
+"""The paths in a pod spec that name other objects. A list does not add a level to a path."""
 
 
-class Reference(NamedTuple):
-    """One place that names an object: ``place[field]``."""
+class NameReference(NamedTuple):
+    """A location in a pod spec that names another object.
 
-    place: Json
+    Attributes:
+        parent: The mapping that contains the name.
+        field: The key of the name in `parent`.
+        dependency: The object that is named.
+    """
+
+    parent: Json
     field: str
-    named: Dependency
+    dependency: Dependency
 
 
-def references(place: Json, below: _Places = _SPEC) -> Iterator[Reference]:
-    """Every place in a pod spec that names another object. What has another shape names none."""
-    for field in [field for field in below if field in place]:  # mostly none
-        inner, found = below[field], place[field]
-        if not isinstance(inner, _Named):
-            for item in found if isinstance(found, list) else (found,):
+def find_references(parent: Json, tree: _FieldTree = _SPEC) -> Iterator[NameReference]:
+    """Yield every reference to another object in a pod spec, and skip malformed fields."""
+    for field in [field for field in tree if field in parent]:
+        inner, value = tree[field], parent[field]
+        if not isinstance(inner, _NameField):
+            for item in value if isinstance(value, list) else (value,):
                 if isinstance(item, dict):
-                    yield from references(item, inner)
-        elif isinstance(found, str) and found:
-            kind = inner.kind or str(place.get("kind"))
-            optional = inner.optional or place.get("optional") is True
-            if (kind, found) not in EVERYWHERE:
-                named = Dependency(kind=kind, name=found, optional=optional)
-                yield Reference(place, field, named)
+                    yield from find_references(item, inner)
+        elif isinstance(value, str) and value:
+            kind = inner.kind or str(parent.get("kind"))
+            optional = inner.optional or parent.get("optional") is True
+            if (kind, value) not in PRESENT_IN_EVERY_CLUSTER:
+                dependency = Dependency(kind=kind, name=value, optional=optional)
+                yield NameReference(parent, field, dependency)
 
 
 def dependencies(spec: Json) -> tuple[Dependency, ...]:
-    """What a pod refers to, each object once, in order of kind and name; it is optional if every
-    reference to it is. Each reference to a claim template counts: it makes a claim.
+    """Return the objects that a pod spec refers to, sorted by kind and name.
+
+    An object is optional only if every reference to it is optional. Each object appears once,
+    except that a claim template appears once per reference, because each reference creates a claim.
     """
-    found: dict[tuple[str, str, int], Dependency] = {}
-    for number, each in enumerate(references(spec)):
-        again = number if each.named.kind == CLAIM_TEMPLATE else 0
-        key = each.named.kind, each.named.name, again
-        if key not in found or not each.named.optional:
-            found[key] = each.named
-    return tuple(found[key] for key in sorted(found))
+    by_key: dict[tuple[str, str, int], Dependency] = {}
+    for number, reference in enumerate(find_references(spec)):
+        occurrence = number if reference.dependency.kind == CLAIM_TEMPLATE else 0
+        key = reference.dependency.kind, reference.dependency.name, occurrence
+        if key not in by_key or not reference.dependency.optional:
+            by_key[key] = reference.dependency
+    return tuple(by_key[key] for key in sorted(by_key))
 
 
-def needs(found: Iterable[Dependency]) -> tuple[Dependency, ...]:
-    """Those that a target must have: ConfigMaps and Secrets are copied there. Of claim templates,
-    agents report only those that are not (see ``claim_templates``).
+def needs(candidates: Iterable[Dependency]) -> tuple[Dependency, ...]:
+    """Return the dependencies that must already exist in a target.
+
+    These exclude optional objects, and ConfigMaps and Secrets, which are copied. Agents report a
+    claim template only if it is not copied (see `claim_templates`).
     """
     copied = (CONFIG_MAP, SECRET)
-    return tuple(item for item in found if item.kind not in copied and not item.optional)
+    return tuple(item for item in candidates if item.kind not in copied and not item.optional)

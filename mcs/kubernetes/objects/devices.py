@@ -1,11 +1,12 @@
-"""Devices of dynamic resource allocation (``resource.k8s.io``), counted as extended resources.
+"""Devices of dynamic resource allocation (`resource.k8s.io`), counted as extended resources.
 
-Kubernetes gives each DeviceClass the name of an extended resource. Under these names, devices count
-among what nodes have, and claims among what pods request, so placement needs no second way.
+Kubernetes gives each DeviceClass an extended resource name. Under that name, devices count as
+capacity of nodes and claims count as requests of pods, so placement needs no separate mechanism for
+devices.
 
-Expressions (CEL) select the devices of a class. Of them only comparisons with a constant are read,
-which is what drivers install; anything else counts as true. So the counts are upper limits, and
-kube-scheduler has the last word.
+CEL expressions select the devices of a class. This module evaluates only comparisons with a
+constant, which is the form that drivers install, and treats anything else as true. The counts are
+therefore upper bounds, and kube-scheduler makes the final decision.
 """
 
 from __future__ import annotations
@@ -21,17 +22,19 @@ import msgspec
 from mcs.kubernetes.kinds import Camel, Kind, Object, TaintSpec
 from mcs.quantities import Resources
 
-CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
-"""``ResourceDeviceClassPrefix`` in k8s.io/api/resource/v1."""
+DEVICE_CLASS_PREFIX: Final = "deviceclass.resource.kubernetes.io/"
+"""The prefix of a DeviceClass's resource name (`ResourceDeviceClassPrefix` in Kubernetes)."""
 
-DEVICE_API: Final = "resource.k8s.io/v1"  # served from Kubernetes 1.34
+DEVICE_API: Final = "resource.k8s.io/v1"
+"""The API version of dynamic resource allocation, which Kubernetes serves from 1.34 on."""
 _STRING: Final = r"""'[^']*'|"[^"]*\""""
-_WORD: Final = re.compile(rf"{_STRING}|&&|.", re.DOTALL)
+_TOKEN: Final = re.compile(rf"{_STRING}|&&|.", re.DOTALL)
 _COMPARISON: Final = re.compile(
     rf"\s*device\.(?:driver|attributes\[(?P<domain>{_STRING})\]\.(?P<name>\w+))\s*==\s*"
     rf"(?P<value>{_STRING}|true|false|-?\d+)\s*"
 )
-_UNREAD: Final = re.compile(r"\\|//|\|\||\?")  # escapes, comments, alternatives
+_UNSUPPORTED_SYNTAX: Final = re.compile(r"\\|//|\|\||\?")
+"""Escapes, comments and alternatives, which make the whole expression count as true."""
 
 
 class _Expression(Camel, frozen=True, kw_only=True):
@@ -48,7 +51,7 @@ class _ClassSpec(Camel, frozen=True, kw_only=True):
 
 
 class DeviceClass(Object, frozen=True, kw_only=True):
-    """Devices that a claim may ask for."""
+    """A DeviceClass, which selects the devices that a claim can request."""
 
     spec: _ClassSpec = _ClassSpec()
 
@@ -73,7 +76,7 @@ class _SliceSpec(Camel, frozen=True, kw_only=True):
 
 
 class ResourceSlice(Object, frozen=True, kw_only=True):
-    """Devices that a driver offers."""
+    """A ResourceSlice, in which a driver publishes devices."""
 
     spec: _SliceSpec = _SliceSpec()
 
@@ -104,7 +107,7 @@ class _ClaimStatus(Camel, frozen=True, kw_only=True):
 
 
 class ResourceClaim(Object, frozen=True, kw_only=True):
-    """Devices that pods have."""
+    """A ResourceClaim, whose status lists the devices that are allocated to pods."""
 
     status: _ClaimStatus = _ClaimStatus()
 
@@ -117,11 +120,11 @@ RESOURCE_SLICES: Final = Kind(
 )
 RESOURCE_CLAIMS: Final = Kind(ResourceClaim, "ResourceClaim", "resourceclaims", api=DEVICE_API)
 DEVICE_KINDS: Final[tuple[Kind[Object], ...]] = (DEVICE_CLASSES, RESOURCE_SLICES, RESOURCE_CLAIMS)
-"""What an agent reads to count devices."""
+"""The kinds that an agent watches to count devices."""
 
 
 class DeviceId(NamedTuple):
-    """What identifies a device in its cluster."""
+    """The driver, pool and name that identify a device in its cluster."""
 
     driver: str
     pool: str
@@ -129,156 +132,194 @@ class DeviceId(NamedTuple):
 
 
 class Device(NamedTuple):
-    """A device that pods may get. ``node``: the only one that has it; empty: several reach it."""
+    """A device that can be allocated to pods.
+
+    Attributes:
+        id: The identity of the device.
+        node: The node that has the device, or an empty string if several nodes can reach it.
+        attributes: The attributes by qualified name, and the driver under the empty key.
+    """
 
     id: DeviceId
     node: str
     attributes: Mapping[str, object]
 
 
-class Devices(NamedTuple):
-    """Those of one slice, which counts while no other of its pool has a higher ``generation``."""
+class SliceDevices(NamedTuple):
+    """The devices of one ResourceSlice.
 
-    pool: tuple[str, str]  # with its driver
+    Attributes:
+        pool: The driver and the name of the slice's pool.
+        generation: The pool generation. Only the slices with a pool's highest generation count.
+        devices: The devices that are not tainted.
+    """
+
+    pool: tuple[str, str]
     generation: int
-    found: tuple[Device, ...]
+    devices: tuple[Device, ...]
 
 
-class Selection(NamedTuple):
-    """The names under which the devices of a class count, and what each of its devices has."""
+class DeviceSelector(NamedTuple):
+    """The parsed form of a DeviceClass.
+
+    Attributes:
+        names: The resource names under which the devices of the class count.
+        required: The attribute values that a device must have. The empty key stands for the driver.
+    """
 
     names: tuple[str, ...]
-    wanted: tuple[tuple[str, object], ...]
+    required: tuple[tuple[str, object], ...]
 
 
 class Offer(NamedTuple):
-    """Where a device is, and the names under which it counts there."""
+    """The node of a device, and the resource names of all classes that select the device."""
 
     node: str
     names: frozenset[str]
 
 
-class Use(NamedTuple):
-    """Devices that are allocated to a pod, by its uid."""
+class DeviceAllocation(NamedTuple):
+    """The devices that are allocated to the pod with the UID `pod`."""
 
     pod: str
     devices: tuple[DeviceId, ...]
 
 
-def selection(item: DeviceClass) -> Selection:
-    """What is known of a class."""
-    names = [CLASS_PREFIX + item.metadata.name]
+def selection(item: DeviceClass) -> DeviceSelector:
+    """Return the resource names and the required device attributes of a DeviceClass."""
+    names = [DEVICE_CLASS_PREFIX + item.metadata.name]
     if item.spec.extended_resource_name:
         names.append(item.spec.extended_resource_name)
-    wanted = [
-        each for selector in item.spec.selectors or () for each in _wanted(selector.cel.expression)
+    required = [
+        comparison
+        for selector in item.spec.selectors or ()
+        for comparison in _parse_comparisons(selector.cel.expression)
     ]
-    return Selection(tuple(names), tuple(wanted))
+    return DeviceSelector(tuple(names), tuple(required))
 
 
-def devices(item: ResourceSlice) -> Devices:
-    """The devices of a slice, but for those that a taint keeps from pods."""
+def devices(item: ResourceSlice) -> SliceDevices:
+    """Return the devices of a ResourceSlice, except those that a taint makes unavailable."""
     driver, pool = sys.intern(item.spec.driver), sys.intern(item.spec.pool.name)
-    found = tuple(
+    usable = tuple(
         Device(
-            DeviceId(driver, pool, sys.intern(each.name)),
-            sys.intern(item.spec.node_name or each.node_name or ""),
-            dict(_attributes(driver, each)),
+            DeviceId(driver, pool, sys.intern(device.name)),
+            sys.intern(item.spec.node_name or device.node_name or ""),
+            dict(_list_attributes(driver, device)),
         )
-        for each in item.spec.devices or ()
-        if all(taint.effect == "None" for taint in each.taints or ())
+        for device in item.spec.devices or ()
+        if all(taint.effect == "None" for taint in device.taints or ())
     )
-    return Devices((driver, pool), item.spec.pool.generation, found)
+    return SliceDevices((driver, pool), item.spec.pool.generation, usable)
 
 
-def current(slices: Iterable[Devices]) -> Iterator[Device]:
-    """The devices of each pool's highest generation: drivers renew their slices one by one."""
-    each, highest = list(slices), dict[tuple[str, str], int]()
-    for one in each:
-        highest[one.pool] = max(one.generation, highest.get(one.pool, 0))
-    return (device for one in each if one.generation == highest[one.pool] for device in one.found)
+def current(slices: Iterable[SliceDevices]) -> Iterator[Device]:
+    """Return the devices in the highest generation of each pool.
+
+    Drivers update their slices one at a time, so older generations can still exist.
+    """
+    all_slices, highest = list(slices), dict[tuple[str, str], int]()
+    for item in all_slices:
+        highest[item.pool] = max(item.generation, highest.get(item.pool, 0))
+    return (
+        device
+        for item in all_slices
+        if item.generation == highest[item.pool]
+        for device in item.devices
+    )
 
 
-def use(item: ResourceClaim) -> Use | None:
-    """The devices of a claim; None: it has none. If pods share it, they count for the first one.
-    Devices that are shared by claims, or looked after by an administrator, stay free.
+def use(item: ResourceClaim) -> DeviceAllocation | None:
+    """Return the devices that a claim has taken, or None if it has taken none.
+
+    If several pods share the claim, the devices count for the first pod. Devices that several
+    claims share, or that are claimed for admin access, stay free.
     """
     allocation, pods = item.status.allocation, item.status.reserved_for
     if allocation is None or not pods:
         return None
     taken = tuple(
-        DeviceId(each.driver, each.pool, each.device)
-        for each in allocation.devices.results or ()
-        if not (each.admin_access or each.share_id)
+        DeviceId(result.driver, result.pool, result.device)
+        for result in allocation.devices.results or ()
+        if not (result.admin_access or result.share_id)
     )
-    return Use(pods[0].uid, taken) if taken else None
+    return DeviceAllocation(pods[0].uid, taken) if taken else None
 
 
-def offers(found: Iterable[Device], classes: Sequence[Selection]) -> dict[DeviceId, Offer]:
-    """Every device. While one moves to another slice, both may have it."""
+def offers(published: Iterable[Device], classes: Sequence[DeviceSelector]) -> dict[DeviceId, Offer]:
+    """Return the node and the resource names of each device.
+
+    A device that is moving to another slice can be in both slices, but is returned only once.
+    """
     return {
         device.id: Offer(
             device.node,
             frozenset(
                 name
-                for each in classes
-                if all(device.attributes.get(key) == value for key, value in each.wanted)
-                for name in each.names
+                for selector in classes
+                if all(device.attributes.get(key) == value for key, value in selector.required)
+                for name in selector.names
             ),
         )
-        for device in found
+        for device in published
     }
 
 
 def of_nodes(offered: Mapping[DeviceId, Offer]) -> dict[str, Resources]:
-    """How many devices each node has; under an empty name, those that several reach."""
-    return _counted((offer.node, offer) for offer in offered.values())
+    """Return the device counts of each node. The empty key has devices that nodes share."""
+    return _count_by_holder((offer.node, offer) for offer in offered.values())
 
 
-def of_pods(offered: Mapping[DeviceId, Offer], used: Iterable[Use]) -> dict[str, Resources]:
-    """How many devices each pod has."""
-    return _counted(
-        (each.pod, offered[device]) for each in used for device in each.devices if device in offered
+def of_pods(
+    offered: Mapping[DeviceId, Offer], used: Iterable[DeviceAllocation]
+) -> dict[str, Resources]:
+    """Return the counts of allocated devices for each pod UID."""
+    return _count_by_holder(
+        (allocation.pod, offered[device])
+        for allocation in used
+        for device in allocation.devices
+        if device in offered
     )
 
 
 def device_requests(requests: Resources) -> Resources:
-    """The part of a pod's requests that asks for devices of a class."""
-    return {name: count for name, count in requests.items() if name.startswith(CLASS_PREFIX)}
+    """Return the part of a pod's requests that is for devices of a DeviceClass."""
+    return {name: count for name, count in requests.items() if name.startswith(DEVICE_CLASS_PREFIX)}
 
 
-def _counted(found: Iterable[tuple[str, Offer]]) -> dict[str, Resources]:
+def _count_by_holder(pairs: Iterable[tuple[str, Offer]]) -> dict[str, Resources]:
     counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for holder, offer in found:
+    for holder, offer in pairs:
         counts[holder].update(offer.names)
     return {holder: dict(sorted(count.items())) for holder, count in counts.items() if count}
 
 
-def _wanted(expression: str) -> Iterator[tuple[str, object]]:
-    """The comparisons that must all hold for an expression to be true."""
-    if _UNREAD.search(expression):
+def _parse_comparisons(expression: str) -> Iterator[tuple[str, object]]:
+    """Yield the attribute and value of each comparison that a CEL expression requires."""
+    if _UNSUPPORTED_SYNTAX.search(expression):
         return
+    # Split the expression at each `&&` that is outside of brackets and strings.
     parts, depth = [""], 0
-    for word in _WORD.findall(expression):
-        if word == "&&" and not depth:
+    for lexeme in _TOKEN.findall(expression):
+        if lexeme == "&&" and not depth:
             parts.append("")
             continue
-        depth += (word in "([{") - (word in ")]}")
-        parts[-1] += word
+        depth += (lexeme in "([{") - (lexeme in ")]}")
+        parts[-1] += lexeme
     for part in parts:
-        if found := _COMPARISON.fullmatch(part):
-            domain, name, value = found.group("domain", "name", "value")
-            yield f"{domain[1:-1]}/{name}" if domain else "", _constant(value)
+        if match := _COMPARISON.fullmatch(part):
+            domain, name, value = match.group("domain", "name", "value")
+            yield f"{domain[1:-1]}/{name}" if domain else "", _parse_constant(value)
 
 
-def _constant(text: str) -> object:
+def _parse_constant(text: str) -> object:
     if text in {"true", "false"}:
         return text == "true"
     return text[1:-1] if text[0] in "'\"" else int(text)
 
 
-def _attributes(driver: str, device: _Device) -> Iterator[tuple[str, object]]:
-    """A device's driver and attributes, named as in ``Selection.wanted``."""
+def _list_attributes(driver: str, device: _Device) -> Iterator[tuple[str, object]]:
+    """Yield the driver and attributes of a device, with the keys of `DeviceSelector.required`."""
     yield "", driver
     for name, typed in (device.attributes or {}).items():
         for value in typed.values():

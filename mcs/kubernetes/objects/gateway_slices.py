@@ -1,10 +1,11 @@
-"""The EndpointSlice by which a Service sends connections to the gateway.
+"""The EndpointSlice that routes the connections of a Service to the gateway.
 
-There is one for each Service, with a port of the gateway for each of the Service's own: older
-versions of Cilium lose one of two slices with the same address
+Each Service gets a single slice, with one gateway port for each Service port. Several slices would
+not work, because older versions of Cilium lose one of two slices that have the same address
 (https://github.com/cilium/cilium/issues/22446).
-Kubernetes' own controller keeps the others. It leaves out pods without an address, which are those
-that run elsewhere.
+
+The EndpointSlice controller of Kubernetes maintains the Service's other slices. It omits remote
+pods, because their proxies have no IP address.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ SERVICE: Final = "kubernetes.io/service-name"
 
 
 class EndpointPort(Camel, frozen=True, kw_only=True):
-    """A port of all endpoints; ``name`` is that of the Service's port."""
+    """A port of an EndpointSlice. Its `name` must match the name of the Service port."""
 
     name: str | None = None
     protocol: str | None = None
@@ -33,24 +34,24 @@ class EndpointPort(Camel, frozen=True, kw_only=True):
     app_protocol: str | None = None
 
 
-class Conditions(Camel, frozen=True, kw_only=True):
-    """What an endpoint can do."""
+class EndpointConditions(Camel, frozen=True, kw_only=True):
+    """The conditions of an endpoint in an EndpointSlice."""
 
     ready: bool | None = None
 
 
-class Endpoint(Camel, frozen=True, kw_only=True):
-    """The gateway."""
+class SliceEndpoint(Camel, frozen=True, kw_only=True):
+    """An endpoint in an EndpointSlice, which for mcs is always the gateway."""
 
     addresses: tuple[str, ...] = ()
-    conditions: Conditions = Conditions()
+    conditions: EndpointConditions = EndpointConditions()
 
 
 class EndpointSlice(Object, frozen=True, kw_only=True):
-    """``discovery.k8s.io/v1``, as far as the gateway writes it."""
+    """The fields of an EndpointSlice (`discovery.k8s.io/v1`) that the gateway writes."""
 
     address_type: str = ""
-    endpoints: tuple[Endpoint, ...] | None = None
+    endpoints: tuple[SliceEndpoint, ...] | None = None
     ports: tuple[EndpointPort, ...] | None = None
 
 
@@ -75,46 +76,53 @@ _specs: Final = msgspec.json.Decoder(_Spec | None)
 
 
 def slice_name(service: str) -> str:
-    """The name of a Service's slice."""
+    """Return the name of the gateway's EndpointSlice for a Service."""
     return f"{service}-{GATEWAY}"
 
 
 def forwarded(spec: ServiceSpec) -> tuple[ServicePort, ...]:
-    """The ports of a Service that the gateway can serve: by TCP, unless each pod needs an address
-    of its own.
+    """Return the ports of a Service that the gateway can serve, which are its TCP ports.
+
+    A headless Service has no such ports, because each of its pods needs its own address.
     """
     ports = () if spec.cluster_ip == HEADLESS else spec.ports or ()
-    return tuple(each for each in ports if each.protocol in (None, "TCP"))
+    return tuple(port for port in ports if port.protocol in (None, "TCP"))
 
 
 def named_ports(pod: Pod) -> dict[str, int]:
-    """The ports that a proxy's containers name."""
+    """Return the port numbers of a proxy's named container ports, by name."""
     spec = _specs.decode(pod.origin.spec) if pod.origin else None
     containers = (*(spec.init_containers or ()), *spec.containers) if spec else ()
     return {
         port.name: port.container_port
-        for each in containers
-        for port in each.ports or ()
+        for container in containers
+        for port in container.ports or ()
         if port.name
     }
 
 
 def slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
-    """The slice for a gateway at ``address``; ``ports``: its own for each of the Service's."""
+    """Build the content of the EndpointSlice for a gateway at `address`.
+
+    `ports` maps each Service port to the gateway port that serves it.
+    """
     return EndpointSlice(
         address_type=f"IPv{ipaddress.ip_address(address).version}",
-        endpoints=(Endpoint(addresses=(address,), conditions=Conditions(ready=True)),),
+        endpoints=(SliceEndpoint(addresses=(address,), conditions=EndpointConditions(ready=True)),),
         ports=tuple(
             EndpointPort(
-                name=each.name or "", protocol="TCP", port=port, app_protocol=each.app_protocol
+                name=service_port.name or "",
+                protocol="TCP",
+                port=port,
+                app_protocol=service_port.app_protocol,
             )
-            for each, port in ports.items()
+            for service_port, port in ports.items()
         ),
     )
 
 
 def slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
-    """The slice of a Service with this uid, with which it goes."""
+    """Build the manifest of an EndpointSlice, owned by the Service with this name and UID."""
     owner = {"apiVersion": "v1", "kind": "Service", "name": service, "uid": uid}
     labels = {MANAGED_BY: GATEWAY, SERVICE: service}
     metadata = {"name": slice_name(service), "labels": labels, "ownerReferences": [owner]}

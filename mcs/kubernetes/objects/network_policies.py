@@ -1,6 +1,7 @@
-"""Whom NetworkPolicies let connect to a pod, as their documentation defines it.
+"""Evaluation of the ingress rules of NetworkPolicies, as the Kubernetes API defines them.
 
-The gateway asks this for pods that run elsewhere: their own network does not see who connects.
+The gateway enforces these rules for remote pods, because the target's network cannot see the
+original client. See
 https://kubernetes.io/docs/reference/kubernetes-api/policy-resources/network-policy-v1/
 """
 
@@ -16,11 +17,19 @@ from mcs.events.constraints import Requirement
 
 Labels = Mapping[str, str]
 Spec = Mapping[str, Any]
-"""``spec`` of a NetworkPolicy."""
+"""The `spec` of a NetworkPolicy, or a part of it."""
 
 
 class Client(NamedTuple):
-    """Who connects. ``namespace`` is empty if it is no pod, or one in the network of its node."""
+    """The client of a connection, as NetworkPolicies see it.
+
+    Attributes:
+        address: The IP address of the client.
+        namespace: The namespace of the client pod. It is empty if the client is not a pod or uses
+            the host network.
+        namespace_labels: The labels of that namespace.
+        labels: The labels of the client pod.
+    """
 
     address: str
     namespace: str = ""
@@ -29,40 +38,47 @@ class Client(NamedTuple):
 
 
 def isolating(policies: Iterable[Spec], labels: Labels) -> list[Spec]:
-    """Those policies of a namespace that limit who connects to a pod with these labels."""
+    """Return the policies of a namespace that restrict ingress to a pod with these labels."""
     return [
-        each
-        for each in policies
-        if "Ingress" in (each.get("policyTypes") or ["Ingress"])
-        and matches(each.get("podSelector") or {}, labels)
+        policy
+        for policy in policies
+        if "Ingress" in (policy.get("policyTypes") or ["Ingress"])
+        and matches_selector(policy.get("podSelector") or {}, labels)
     ]
 
 
 def admits(
     policies: Sequence[Spec], namespace: str, client: Client, port: int, names: Iterable[str] = ()
 ) -> bool:
-    """Whether a client may connect by TCP to a pod in ``namespace`` that ``policies`` isolate.
-    ``names``: those of the pod's port.
+    """Return whether a client may open a TCP connection to a port of a pod.
+
+    Args:
+        policies: The policies that isolate the pod.
+        namespace: The namespace of the pod.
+        client: The client that connects.
+        port: The port number on the pod.
+        names: The names that the pod gives to that port.
     """
     return not policies or any(
-        _opens(rule.get("ports"), port, names) and _names(rule.get("from"), namespace, client)
-        for each in policies
-        for rule in each.get("ingress") or ()
+        _covers_port(rule.get("ports"), port, names)
+        and _covers_client(rule.get("from"), namespace, client)
+        for policy in policies
+        for rule in policy.get("ingress") or ()
     )
 
 
-def matches(selector: Spec, labels: Labels) -> bool:
-    """Whether a label selector matches; an empty one matches everything."""
+def matches_selector(selector: Spec, labels: Labels) -> bool:
+    """Return whether labels match a label selector. An empty selector matches everything."""
     return (selector.get("matchLabels") or {}).items() <= labels.items() and all(
-        msgspec.convert(each, Requirement).holds(labels)
-        for each in selector.get("matchExpressions") or ()
+        msgspec.convert(expression, Requirement).holds(labels)
+        for expression in selector.get("matchExpressions") or ()
     )
 
 
-def _opens(ports: Sequence[Spec] | None, port: int, names: Iterable[str]) -> bool:
-    """Whether a rule is about this port; one without ports is about all."""
+def _covers_port(ports: Sequence[Spec] | None, port: int, names: Iterable[str]) -> bool:
+    """Return whether a rule's ports include this port. A rule without ports covers all ports."""
     return not ports or any(
-        each.get("protocol", "TCP") == "TCP" and _is_port(each, port, names) for each in ports
+        entry.get("protocol", "TCP") == "TCP" and _is_port(entry, port, names) for entry in ports
     )
 
 
@@ -75,24 +91,24 @@ def _is_port(rule: Spec, port: int, names: Iterable[str]) -> bool:
     return bool(first <= port <= rule.get("endPort", first))
 
 
-def _names(peers: Sequence[Spec] | None, namespace: str, client: Client) -> bool:
-    """Whether a rule is about this client; one without peers is about all."""
-    return not peers or any(_is_peer(each, namespace, client) for each in peers)
+def _covers_client(peers: Sequence[Spec] | None, namespace: str, client: Client) -> bool:
+    """Return whether a rule's peers include this client. A rule without peers covers everyone."""
+    return not peers or any(_is_peer(peer, namespace, client) for peer in peers)
 
 
 def _is_peer(peer: Spec, namespace: str, client: Client) -> bool:
     if block := peer.get("ipBlock"):
-        inside = [_within(client.address, each) for each in block.get("except") or ()]
-        return _within(client.address, block["cidr"]) and not any(inside)
+        excluded = [_is_in_cidr(client.address, cidr) for cidr in block.get("except") or ()]
+        return _is_in_cidr(client.address, block["cidr"]) and not any(excluded)
     if not client.namespace:
         return False
-    if (of := peer.get("namespaceSelector")) is not None:
-        if not matches(of, client.namespace_labels):
+    if (selector := peer.get("namespaceSelector")) is not None:
+        if not matches_selector(selector, client.namespace_labels):
             return False
     elif client.namespace != namespace:
         return False
-    return matches(peer.get("podSelector") or {}, client.labels)
+    return matches_selector(peer.get("podSelector") or {}, client.labels)
 
 
-def _within(address: str, cidr: str) -> bool:
+def _is_in_cidr(address: str, cidr: str) -> bool:
     return ipaddress.ip_address(address) in ipaddress.ip_network(cidr, strict=False)

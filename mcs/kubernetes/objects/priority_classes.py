@@ -1,14 +1,14 @@
 """The PriorityClasses of a target: how they are reported, and which sources may use them.
 
 A system class is closed to other clusters by default, and any other class is open. The label
-``from.multicluster-scheduler/ALL`` overrides that default, and the label for one source overrides
-both. The value ``enabled`` opens the class, and any other value closes it.
+`from.multicluster-scheduler/ALL` overrides that default, and the label for one source overrides
+both. The value `enabled` opens the class, and any other value closes it.
 
 The reported value is the priority, followed by these optional parts:
 
-- ``;Never``: pods of the class do not preempt other pods.
-- ``;default``: pods without a class get this class.
-- ``;only=c1,c3`` or ``;except=c1,c3``: the sources that may, or may not, use the class.
+- `;Never`: pods of the class do not preempt other pods.
+- `;default`: pods without a class get this class.
+- `;only=c1,c3` or `;except=c1,c3`: the sources that may, or may not, use the class.
 """
 
 from __future__ import annotations
@@ -21,15 +21,16 @@ from mcs.kubernetes.kinds import PriorityClass
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, SOURCE_LABELS
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000
-"""Kubernetes reserves higher values for its system classes (``HighestUserDefinablePriority``)."""
+"""Kubernetes reserves higher values for its system classes (`HighestUserDefinablePriority`)."""
 
 MAX_SOURCES: Final = 64
-"""The most sources that are reported for one object, so that its labels cannot fill the log."""
+"""The maximum number of sources reported for one object, so its labels cannot fill the log."""
 
 REPORTED_VALUE: Final = re.compile(
     r"(?P<priority>-?\d{1,10})(?P<never>;Never)?(?P<default>;default)?"
     r"(?:;(?P<rule>only|except)=(?P<sources>[^;]*))?\Z"
 )
+"""The pattern of the value with which a PriorityClass is reported in the log."""
 
 
 def format_priority_class(item: PriorityClass) -> str:
@@ -55,7 +56,7 @@ def _format_sources(item: PriorityClass) -> str:
 
 
 def is_class_open_to(source: str, value: str) -> bool:
-    """Return whether pods of ``source`` may use a class that was reported with ``value``."""
+    """Return whether pods of `source` may use a class that was reported with `value`."""
     parsed = REPORTED_VALUE.match(value)
     if parsed is None or not parsed["rule"]:
         return True

@@ -1,8 +1,8 @@
-"""Quotas of Kueue's ClusterQueues that follow what the federation has.
+"""Quotas of Kueue ClusterQueues that track the capacity of the federation.
 
-The annotation ``quota`` on a ClusterQueue is its share, such as ``50%``, of all nodes that take
-this cluster's pods. It is for queues with one flavor: how much of a cluster belongs to which of
-several is not known outside of it.
+The `quota` annotation on a ClusterQueue sets its share, such as `50%`, of all nodes that accept
+this cluster's pods. Only resource groups with a single flavor are updated, because mcs does not
+know how another cluster's capacity divides among flavors.
 """
 
 from __future__ import annotations
@@ -13,37 +13,37 @@ from collections.abc import Mapping
 from typing import Final, cast
 
 from mcs.errors import BadSettings
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import Kind, Unread
 from mcs.names import Keys
 from mcs.quantities import parse, render
 
-KUEUE: Final = "kueue.x-k8s.io"
+KUEUE_GROUP: Final = "kueue.x-k8s.io"
 CLUSTER_QUEUES: Final = Kind(
-    Unread, "ClusterQueue", "clusterqueues", api=f"{KUEUE}/v1beta2", namespaced=False
+    Unread, "ClusterQueue", "clusterqueues", api=f"{KUEUE_GROUP}/v1beta2", namespaced=False
 )
 _SHARE: Final = re.compile(r"(100|[1-9]?[0-9])%\Z")
 
 
 def quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> Json | None:
-    """What to apply to a ClusterQueue so that it has its share of ``capacity``; None: it has it.
+    """Return the object to apply to give a ClusterQueue its share of `capacity`.
+
+    Return None if the quotas are up to date.
 
     Raises:
-        BadSettings: the annotation is no share; the message says what to write.
+        BadSettings: The `quota` annotation is not a percentage from 0% to 100%.
     """
-    metadata = child(queue, "metadata")
-    stated = str(child(metadata, "annotations").get(keys.quota, ""))
-    if not _SHARE.match(stated):
-        raise BadSettings(
-            f"annotation {keys.quota} is {stated!r}: state a share of all clusters from 0% to 100%"
-        )
-    groups = copy.deepcopy(items(child(queue, "spec"), "resourceGroups"))
+    metadata = get_dict(queue, "metadata")
+    share = str(get_dict(metadata, "annotations").get(keys.quota, ""))
+    if not _SHARE.match(share):
+        raise BadSettings(f"annotation {keys.quota} is {share!r}: use a percentage from 0% to 100%")
+    groups = copy.deepcopy(items(get_dict(queue, "spec"), "resourceGroups"))
     changed = False
     for group in groups:
         flavors = items(group, "flavors")
         for quota in items(flavors[0], "resources") if len(flavors) == 1 else ():
             name = cast(str, quota["name"])
-            amount = capacity.get(name, 0) * int(stated[:-1]) // 100
+            amount = capacity.get(name, 0) * int(share[:-1]) // 100
             if parse(name, str(quota["nominalQuota"])) != amount:
                 quota["nominalQuota"], changed = render(name, amount), True
     if not changed:

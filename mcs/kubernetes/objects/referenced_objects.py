@@ -1,9 +1,14 @@
-"""The objects of a target that it reports: those that delegates may refer to by name, and those
-that limit what a namespace accepts, since a change may let in what was rejected before.
+"""The objects that a target reports because they determine which delegates it accepts.
 
-``ObjectObserved.value`` is, of a Namespace, a ServiceAccount or a PersistentVolumeClaim, the source
-clusters whose pods may use it; of a Namespace, then ``;`` and its Pod Security level; of a quota or
-limit range, a digest of its specification; of a PriorityClass, see ``priority_classes``.
+These are the objects that a delegate can refer to by name, and the objects that limit a namespace.
+A change to a limit may admit a pod that was rejected before.
+
+The content of `ObjectObserved.value` depends on the kind:
+
+- ServiceAccount or PersistentVolumeClaim: the source clusters whose pods may use it
+- Namespace: the same list, followed by `;` and its Pod Security level if it has one
+- ResourceQuota or LimitRange: a digest of its spec
+- PriorityClass: see `priority_classes`
 """
 
 from __future__ import annotations
@@ -29,7 +34,7 @@ from mcs.kubernetes.kinds import (
     Object,
     PriorityClass,
 )
-from mcs.kubernetes.objects.dependencies import EVERYWHERE
+from mcs.kubernetes.objects.dependencies import PRESENT_IN_EVERY_CLUSTER
 from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, format_priority_class
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
@@ -45,25 +50,32 @@ REPORTED: Final[tuple[Kind[Any], ...]] = (
     CSI_DRIVERS,
     ROLES,
 )
-"""Of Roles only ``RESULTS_ROLE``."""
+"""The kinds that a target reports. The only Role that it reports is `RESULTS_ROLE`."""
 
-POD_SECURITY: Final = "pod-security.kubernetes.io/enforce"
-_OPENED: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)  # to clusters that their labels name
+POD_SECURITY_LABEL: Final = "pod-security.kubernetes.io/enforce"
+_KINDS_WITH_SOURCE_LABELS: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)
+"""The kinds whose labels name the source clusters that may use them."""
 
 
 def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
-    """What is reported of an object; None: new delegates cannot refer to it."""
+    """Return the observation of an object, or None if the scheduler need not know about it.
+
+    That applies to objects that new delegates cannot use, and to objects that every cluster has.
+    """
     metadata, value = item.metadata, ""
-    if metadata.deletion_timestamp is not None or (kind.name, metadata.name) in EVERYWHERE:
+    if (
+        metadata.deletion_timestamp is not None
+        or (kind.name, metadata.name) in PRESENT_IN_EVERY_CLUSTER
+    ):
         return None
     namespace, labels = metadata.namespace, metadata.labels or {}
-    if kind in _OPENED:
+    if kind in _KINDS_WITH_SOURCE_LABELS:
         value = ",".join(sources(labels))
     if kind is NAMESPACES:
         if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
             return None
         namespace = metadata.name
-        if level := labels.get(POD_SECURITY):
+        if level := labels.get(POD_SECURITY_LABEL):
             value = f"{value};{level}"
     if kind is CLAIMS and not value:
         return None
@@ -75,25 +87,25 @@ def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
 
 
 def sources(labels: Mapping[str, str]) -> list[str]:
-    """The source clusters that an object's labels name, sorted; ``ALL`` stands for every one."""
-    named = sorted(
+    """Return the sorted source clusters that an object's labels allow, or `ALL` for all of them."""
+    allowed = sorted(
         key.removeprefix(SOURCE_LABELS)
         for key in labels
         if key.startswith(SOURCE_LABELS) and labels[key] == NAMESPACE_ENABLED
     )
-    return [ALL_SOURCES] if ALL_SOURCES in named else named[:MAX_SOURCES]
+    return [ALL_SOURCES] if ALL_SOURCES in allowed else allowed[:MAX_SOURCES]
 
 
 def is_open_to(source: str, value: str) -> bool:
-    """Whether pods of ``source`` may use an object that was reported with ``value``."""
+    """Return whether pods of `source` may use an object that was reported with `value`."""
     return not {source, ALL_SOURCES}.isdisjoint(value.partition(";")[0].split(","))
 
 
 def opening(kind: str, name: str, namespace: str, source: str) -> str:
-    """The command that opens an object to the pods of ``source``."""
+    """Return the kubectl command that lets the pods of `source` use an object."""
     label = f"{SOURCE_LABELS}{source}={NAMESPACE_ENABLED}"
     if kind == PRIORITY_CLASSES.name:
         # The class may be closed by another value of the same label.
         return f"kubectl label priorityclass {name} {label} --overwrite"
-    where = "" if kind == NAMESPACES.name else f"--namespace {namespace} "
-    return f"kubectl {where}label {kind.lower()} {name} {label}"
+    namespace_option = "" if kind == NAMESPACES.name else f"--namespace {namespace} "
+    return f"kubectl {namespace_option}label {kind.lower()} {name} {label}"

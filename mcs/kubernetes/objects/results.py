@@ -1,12 +1,13 @@
-"""Results: what a step of an Argo workflow reports about itself, and what belongs beside its proxy.
+"""Argo Workflows task results, which are copied from a delegate's cluster to its source.
 
-Argo's executor reports the outputs of a step in a ``WorkflowTaskResult``, in the cluster where it
-runs; the workflow's controller waits for it where the pod was created. So it is copied from the
-target to the source before the proxy ends.
+Argo's executor reports the outputs of a step in a WorkflowTaskResult, in the cluster where the step
+runs. The workflow controller waits for that object in the source. mcs therefore copies it from the
+target to the source before the proxy finishes.
 
-In a foreign cluster the pod writes the object under its own name: two sources, and the target
-itself, may run the same workflow at the same time. ``INSTANCE`` keeps that cluster's controllers
-from taking pod and object for theirs, and marks the object for the webhook (``result_review``).
+In a target, the delegate writes the result under its own name, because two sources and the target
+itself may run the same workflow at the same time. The instance ID `MCS_INSTANCE_ID` keeps the
+target's Argo controllers from handling the pod and its result. It also marks the result for the
+webhook in `result_review`.
 """
 
 from __future__ import annotations
@@ -23,71 +24,87 @@ TASK_RESULTS: Final = Kind(
     Unread, "WorkflowTaskResult", "workflowtaskresults", api="argoproj.io/v1alpha1"
 )
 NAMED_BY: Final = "workflows.argoproj.io/node-id"
-"""A pod's annotation with the object's name."""
+"""The pod annotation that contains the name of the pod's task result."""
 INSTANCE_LABEL: Final = "workflows.argoproj.io/controller-instanceid"
-"""Controllers ignore objects and pods in which it names another instance."""
-INSTANCE: Final = "mcs"
+"""The label that assigns a pod or result to one Argo controller. Other controllers ignore it."""
+MCS_INSTANCE_ID: Final = "mcs"
 RESULTS_ROLE: Final = "mcs-results"
-"""The Role with which pods of a namespace may write results: without it, a target takes none."""
+"""The Role that lets a namespace's pods write results. A target without it gets no Argo steps."""
 
-_WRITER: Final = "ARGO_WORKFLOW_NAME"  # a variable of Argo's own containers only, since 3.4
-_RETRIED: Final = "TRANSIENT_ERROR_PATTERN"  # of errors after which they write it again
-_NO_WEBHOOK: Final = "failed calling webhook"
-"""What an API server says while no agent answers."""
+_EXECUTOR_VARIABLE: Final = "ARGO_WORKFLOW_NAME"
+"""An environment variable that only Argo's own containers have, since Argo 3.4."""
+_RETRY_PATTERN_VARIABLE: Final = "TRANSIENT_ERROR_PATTERN"
+"""The environment variable with a pattern for errors after which the executor retries a write."""
+_WEBHOOK_ERROR: Final = "failed calling webhook"
+"""The error that an API server returns while the agent is unavailable."""
 _CONTAINERS: Final = ("containers", "initContainers")
-_OWN: Final = ("apiVersion", "kind", "metadata", "status")  # fields that the source sets
+_UNCOPIED_FIELDS: Final = ("apiVersion", "kind", "metadata", "status")
+"""The top-level fields of a result that are not copied, because the source sets them."""
 
 
 class Result(msgspec.Struct, frozen=True, array_like=True):
-    """What a pod wrote: the object's labels, and its fields other than metadata."""
+    """The part of a WorkflowTaskResult that a target sends to the source.
+
+    Attributes:
+        labels: The labels of the object.
+        fields: The top-level fields of the object, except its type, metadata and status.
+    """
 
     labels: dict[str, str]
     fields: dict[str, object]
 
 
-def results_needs(pod: Pod) -> tuple[Dependency, ...]:
-    """What a target must have so that the pod can write its result."""
+def list_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
+    """Return the objects that a target must have so that the pod can write its task result."""
     return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if name_at_home(pod) else ()
 
 
-def in_foreign_cluster(delegate: Json) -> Json:
-    """The delegate's manifest, changed so that its result has its own name and instance."""
+def isolate_task_result(delegate: Json) -> Json:
+    """Return the delegate, changed to write its result under its own name and instance ID."""
     metadata, spec = cast(Json, delegate["metadata"]), cast(Json, delegate["spec"])
     if NAMED_BY not in cast(Json, metadata["annotations"]):
         return delegate
-    labels = {**cast(Json, metadata["labels"]), INSTANCE_LABEL: INSTANCE}
+    labels = {**cast(Json, metadata["labels"]), INSTANCE_LABEL: MCS_INSTANCE_ID}
     writers: Json = {
-        group: [_writer(each, str(metadata["name"])) for each in items(spec, group)]
+        group: [
+            _configure_executor(container, str(metadata["name"]))
+            for container in items(spec, group)
+        ]
         for group in _CONTAINERS
         if group in spec
     }
     return {**delegate, "metadata": {**metadata, "labels": labels}, "spec": {**spec, **writers}}
 
 
-def result(found: Json) -> Result:
-    """What is copied of an object."""
-    labels = cast(Json, found["metadata"]).get("labels") or {}
-    fields = {key: value for key, value in found.items() if key not in _OWN}
+def result(manifest: Json) -> Result:
+    """Return the part of a WorkflowTaskResult object that is copied to the source."""
+    labels = cast(Json, manifest["metadata"]).get("labels") or {}
+    fields = {key: value for key, value in manifest.items() if key not in _UNCOPIED_FIELDS}
     return Result(labels=cast(dict[str, str], labels), fields=fields)
 
 
-def at_home(found: Result, proxy: Pod) -> Json:
-    """The object to be written beside the proxy.
+def at_home(task_result: Result, proxy: Pod) -> Json:
+    """Build the WorkflowTaskResult to write in the source cluster.
 
-    Its name, owner and the labels that the proxy has, too, are the proxy's, so another cluster's
-    answer cannot concern another pod. Without an owner, the proxy is that.
+    The name, the owners and any labels that the proxy also has are taken from the proxy, so a
+    response from another cluster cannot affect a different pod. If the proxy has no owner, the
+    proxy itself owns the result.
     """
-    meta, own = proxy.metadata, proxy.metadata.labels or {}
+    meta, proxy_labels = proxy.metadata, proxy.metadata.labels or {}
     itself = OwnerReference(api_version="v1", kind="Pod", name=meta.name, uid=meta.uid)
-    labels = {key: own.get(key, found.labels[key]) for key in found.labels if key != INSTANCE_LABEL}
-    if INSTANCE_LABEL in own:
-        labels[INSTANCE_LABEL] = own[INSTANCE_LABEL]
+    labels = {
+        key: proxy_labels.get(key, task_result.labels[key])
+        for key in task_result.labels
+        if key != INSTANCE_LABEL
+    }
+    if INSTANCE_LABEL in proxy_labels:
+        labels[INSTANCE_LABEL] = proxy_labels[INSTANCE_LABEL]
     owners = [
-        {"apiVersion": each.api_version, "kind": each.kind, "name": each.name, "uid": each.uid}
-        for each in meta.owner_references or (itself,)
+        {"apiVersion": owner.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid}
+        for owner in meta.owner_references or (itself,)
     ]
     return {
-        **{key: value for key, value in found.fields.items() if key not in _OWN},
+        **{key: value for key, value in task_result.fields.items() if key not in _UNCOPIED_FIELDS},
         "apiVersion": TASK_RESULTS.api,
         "kind": TASK_RESULTS.name,
         "metadata": {
@@ -100,31 +117,38 @@ def at_home(found: Result, proxy: Pod) -> Json:
 
 
 def is_same(present: Metadata, wanted: Json) -> bool:
-    """Whether the object of that name is the one ``wanted``: users choose the annotation with the
-    name, and owners tell it from the result of somebody else's pod.
+    """Return whether an existing task result shares an owner with the manifest `wanted`.
+
+    Users control the annotation with the result's name, so an object with that name may belong to
+    another user's pod.
     """
     owners = cast(list[Json], cast(Json, wanted["metadata"])["ownerReferences"])
-    uids = {each["uid"] for each in owners}
-    return any(each.uid in uids for each in present.owner_references or ())
+    uids = {owner["uid"] for owner in owners}
+    return any(owner.uid in uids for owner in present.owner_references or ())
 
 
 def name_at_home(pod: Pod) -> str:
-    """The name under which controllers look for the object; empty if the pod writes none."""
+    """Return the name of a pod's task result in its source, or "" if the pod writes none."""
     return (pod.metadata.annotations or {}).get(NAMED_BY, "")
 
 
-def _writer(container: Json, name: str) -> Json:
-    """The container, if it writes results, with what makes it write one called ``name``."""
+def _configure_executor(container: Json, name: str) -> Json:
+    """Configure an Argo executor container to write the result `name`. Leave others unchanged."""
     env = container.get("env")
-    stated = cast(list[object], env) if isinstance(env, list) else []
-    variables = {str(each.get("name")): each for each in stated if isinstance(each, dict)}
-    if _WRITER not in variables:
+    declared = cast(list[object], env) if isinstance(env, list) else []
+    variables = {
+        str(variable.get("name")): variable for variable in declared if isinstance(variable, dict)
+    }
+    if _EXECUTOR_VARIABLE not in variables:
         return container
-    retried = [str(variables.get(_RETRIED, {}).get("value") or ""), _NO_WEBHOOK]
+    retry_patterns = [
+        str(variables.get(_RETRY_PATTERN_VARIABLE, {}).get("value") or ""),
+        _WEBHOOK_ERROR,
+    ]
     values = {
         "ARGO_NODE_ID": name,
-        "ARGO_INSTANCE_ID": INSTANCE,
-        _RETRIED: "|".join(filter(None, retried)),
+        "ARGO_INSTANCE_ID": MCS_INSTANCE_ID,
+        _RETRY_PATTERN_VARIABLE: "|".join(filter(None, retry_patterns)),
     }
     variables |= {name: {"name": name, "value": value} for name, value in values.items()}
     return {**container, "env": list(variables.values())}

@@ -1,52 +1,65 @@
-"""Where a Service can be reached from outside of its cluster."""
+"""The address at which clients outside a cluster can reach a Service."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from typing import Final, NamedTuple, cast
 
-from mcs.kubernetes.json_data import Json, child, items
+from mcs.kubernetes.json_data import Json, get_dict, items
 from mcs.kubernetes.kinds import Node
 from mcs.kubernetes.pods.ownership import is_virtual
 
-_TYPES: Final = ("ExternalIP", "InternalIP")  # of a node's addresses, the best one first
+_ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP")
+"""The usable types of node addresses, in order of preference."""
 
 
 class Address(NamedTuple):
-    """A host name or IP address, and a port."""
+    """The host name or IP address, and the port, at which a Service is reachable."""
 
     host: str
     port: int
 
 
 def load_balancer(service: Json) -> Address | None:
-    """The load balancer's address, if the Service has one yet."""
-    for ingress in items(child(child(service, "status"), "loadBalancer"), "ingress"):
-        return Address(str(ingress.get("ip") or ingress["hostname"]), _port(service, "port"))
+    """Return the address of a Service's load balancer, or None if it has none yet."""
+    for ingress in items(get_dict(get_dict(service, "status"), "loadBalancer"), "ingress"):
+        return Address(
+            str(ingress.get("ip") or ingress["hostname"]), _get_first_port(service, "port")
+        )
     return None
 
 
 def awaits_load_balancer(service: Json) -> bool:
-    """Whether a controller creates a load balancer: cloud providers first add a finalizer, so that
-    they can delete it again. Without such a controller, a Service waits without end.
+    """Return whether a controller is creating a load balancer for a Service.
+
+    Cloud providers first add a finalizer, so that they can delete the load balancer later. Without
+    such a controller, the Service stays pending forever.
     """
-    return bool(child(service, "metadata").get("finalizers"))
+    return bool(get_dict(service, "metadata").get("finalizers"))
 
 
 def node_port(service: Json, nodes: Iterable[Node], current: str = "") -> Address | None:
-    """The Service's port at a node: at the ``current`` host if a node still has that address."""
-    found = [
-        (address.address != current, _TYPES.index(address.type), node.metadata.name, address)
+    """Return the address of a Service's node port on a real node, or None if there is none.
+
+    The `current` host is kept as long as a node still has that address.
+    """
+    candidates = [
+        (
+            address.address != current,
+            _ADDRESS_TYPES.index(address.type),
+            node.metadata.name,
+            address,
+        )
         for node in nodes
         if not is_virtual(node)
         for address in node.status.addresses or ()
-        if address.type in _TYPES
+        if address.type in _ADDRESS_TYPES
     ]
-    port = _port(service, "nodePort")
-    if not found or not port:
+    port = _get_first_port(service, "nodePort")
+    if not candidates or not port:
         return None
-    return Address(min(found, key=lambda each: each[:3])[3].address, port)
+    return Address(min(candidates, key=lambda candidate: candidate[:3])[3].address, port)
 
 
-def _port(service: Json, field: str) -> int:
-    return cast(int, items(child(service, "spec"), "ports")[0].get(field, 0))
+def _get_first_port(service: Json, field: str) -> int:
+    return cast(int, items(get_dict(service, "spec"), "ports")[0].get(field, 0))

@@ -1,12 +1,13 @@
-"""Services of a source in the targets where pods run that they select.
+"""Copies of a source's Services in the targets that run the pods that they select.
 
-There these pods find each other by the Service's name, as at home: workers their head, and members
-of a Job or StatefulSet each other. So the copy has the original's own name. It selects only pods of
-its source, since others may run the same workload.
+With a copy, the delegates in a target find each other by the Service's name, as they would in the
+source. For example, workers find their head, and the members of a Job or StatefulSet find each
+other. A copy therefore has the same name as its original. It selects only the delegates of its
+source, because other sources may run the same workload.
 
 The owner of the target may need that name later. A copy therefore has its own manifest in kubectl's
-last-applied annotation. ``kubectl apply`` then replaces the selector, ports and marks of the copy
-instead of merging them with the owner's.
+last-applied annotation. `kubectl apply` then replaces the selector, ports, label and annotations of
+the copy instead of merging them with the owner's.
 """
 
 from __future__ import annotations
@@ -16,12 +17,13 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, child
+from mcs.kubernetes.json_data import Json, get_dict
 from mcs.kubernetes.kinds import LAST_APPLIED, Service, ServiceSpec
 from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
 from mcs.names import Keys
 
-HEADLESS: Final = "None"  # in ``spec.clusterIP``
+HEADLESS: Final = "None"
+"""The value of `spec.clusterIP` for a headless Service."""
 
 # The kubelet derives variables such as NAME_PORT and NAME_SERVICE_PORT from each Service, so a
 # Service "kubernetes-service" also sets KUBERNETES_SERVICE_PORT. A Service "default" can answer for
@@ -37,9 +39,7 @@ def is_reserved_name(name: str) -> bool:
 
 
 def portable(spec: ServiceSpec) -> ServiceSpec | None:
-    """What a Service is in any cluster, without its address and load balancer; None: it selects no
-    pods.
-    """
+    """Return a Service spec without its cluster IP and type, or None if it selects no pods."""
     if spec.type == "ExternalName" or not spec.selector:
         return None
     return msgspec.structs.replace(
@@ -51,12 +51,12 @@ def portable(spec: ServiceSpec) -> ServiceSpec | None:
 
 
 def narrowed(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
-    """The same Service for delegates of one source."""
+    """Return the Service spec with a selector that matches only the delegates of one source."""
     return msgspec.structs.replace(spec, selector={**(spec.selector or {}), keys.source: source})
 
 
 def copy_manifest(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
-    """Return the manifest of the copy of a Service, for a ``spec`` that is ``narrowed``."""
+    """Build the manifest for the copy of a Service, with a `spec` from `restrict_to_source`."""
     annotations = {keys.copy_of: name}
     metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
     manifest: Json = {"metadata": metadata, "spec": msgspec.to_builtins(spec)}
@@ -66,16 +66,16 @@ def copy_manifest(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json
 
 
 def copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str) -> Json:
-    """Return a merge patch that makes a copy equal to ``manifest``.
+    """Return a merge patch that makes a copy equal to `manifest`.
 
-    The patch fails with a conflict if the copy has changed since ``resource_version``.
+    The patch fails with a conflict if the copy has changed since `resource_version`.
     """
-    spec = child(manifest, "spec")
+    spec = get_dict(manifest, "spec")
     absent = {"publishNotReadyAddresses": None, "ports": None}
-    selector = {**dict.fromkeys(present.selector or {}), **child(spec, "selector")}
+    selector = {**dict.fromkeys(present.selector or {}), **get_dict(spec, "selector")}
     return {
         "metadata": {
-            **child(manifest, "metadata"),
+            **get_dict(manifest, "metadata"),
             "uid": uid,
             "resourceVersion": resource_version,
         },
@@ -106,9 +106,9 @@ def copied_from(service: Service, keys: Keys) -> str:
 
 
 def _is_intact(service: Service, last_applied: str, keys: Keys) -> bool:
-    """Return whether mcs wrote ``last_applied``, and nothing in it was removed from the Service.
+    """Return whether mcs wrote `last_applied`, and nothing in it was removed from the Service.
 
-    ``managedFields`` does not record which client removed a field.
+    `managedFields` does not record which client removed a field.
     """
     try:
         written = msgspec.json.decode(last_applied, type=Service)

@@ -1,7 +1,7 @@
-"""Detects that a user or tool of the target has taken over an object that mcs created as a copy.
+"""Detection of copies that a user or tool in the target has taken over from mcs.
 
-The label and annotation of mcs cannot show this, because most tools keep metadata that they did
-not write.
+The label and annotation of mcs cannot show this, because most tools keep metadata that they did not
+write.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a pod asks for by claim templates, and which of these can follow it."""
+"""The devices that a pod requests through claim templates, and which templates can be copied."""
 
 import msgspec
 import pytest
@@ -65,7 +65,7 @@ def test_each_reference_to_a_template_makes_a_claim():
         (template(), "no requests"),
     ],
 )
-def test_a_template_that_cannot_be_counted_stays_and_says_why(found, why):
+def test_a_template_that_cannot_be_counted_remains_a_dependency_with_the_reason(found, why):
     proxy = seen(found, TEMPLATE)
 
     assert proxy.requests == {"cpu": 100}

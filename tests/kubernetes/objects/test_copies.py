@@ -1,4 +1,4 @@
-"""Where a pod names ConfigMaps and Secrets, and what is left of it in another cluster."""
+"""References to ConfigMaps and Secrets are redirected to their copies in a target."""
 
 import json
 
@@ -7,7 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.events.constraints import Dependency
-from mcs.kubernetes.objects.copies import copy_name, decoded, encoded, name_originals, with_copies
+from mcs.kubernetes.objects.copies import (
+    copy_name,
+    decoded,
+    encode_copies_annotation,
+    restore_original_names,
+    with_copies,
+)
 from mcs.kubernetes.objects.dependencies import dependencies
 from mcs.names import Keys
 
@@ -48,7 +54,7 @@ REFERENCES = {
 
 
 @pytest.mark.parametrize("reference", REFERENCES.values(), ids=REFERENCES)
-def test_every_reference_names_a_copy(reference):
+def test_every_kind_of_reference_is_redirected_to_a_copy(reference):
     spec = reference("app")
     before = json.dumps(spec)
 
@@ -81,7 +87,7 @@ def test_an_object_is_optional_if_every_reference_is(spec, optional):
     assert named.optional is optional
 
 
-def test_the_certificate_authority_of_the_target_stays():
+def test_the_root_ca_config_map_is_not_copied():
     sources = [
         {"configMap": {"name": "kube-root-ca.crt"}},
         {"secret": {"name": "kube-root-ca.crt"}},
@@ -120,7 +126,7 @@ def test_the_certificate_authority_of_the_target_stays():
         max_leaves=20,
     )
 )
-def test_no_shape_of_a_spec_is_an_error(value):
+def test_a_malformed_spec_never_raises_an_error(value):
     with_copies({"containers": value, "volumes": value, "imagePullSecrets": value}, "c1")
 
 
@@ -141,23 +147,23 @@ def test_copies_of_different_objects_and_sources_have_different_names():
 
 
 @pytest.mark.parametrize("text", ["", "{", "[1]", '[{"kind": "Secret"}]', "[" * 10_000, "\ud800"])
-def test_a_forged_annotation_names_nothing(text):
+def test_an_invalid_copies_annotation_lists_no_objects(text):
     assert not decoded(text)
     assert (decoded(text) is None) is bool(text)
 
 
-def test_an_annotation_names_what_was_copied():
+def test_the_copies_annotation_survives_encoding_and_decoding():
     named = (Dependency(kind="Secret", name='a b"', optional=True),)
 
-    assert decoded(encoded(named)) == named
+    assert decoded(encode_copies_annotation(named)) == named
 
 
 def test_messages_about_a_delegate_name_the_original():
-    named = encoded(
+    named = encode_copies_annotation(
         (Dependency(kind="Secret", name="login"), Dependency(kind="Secret", name='a"b'))
     )
     text = json.dumps([f"no key x in Secret {copy_name('c1', name)}" for name in ("login", 'a"b')])
 
-    shown = name_originals(text, {KEYS.copies: named}, {KEYS.source: "c1"}, KEYS)
+    shown = restore_original_names(text, {KEYS.copies: named}, {KEYS.source: "c1"}, KEYS)
 
     assert json.loads(shown) == ["no key x in Secret login", 'no key x in Secret a"b']

@@ -77,7 +77,7 @@ def test_accounts_claims_classes_and_drivers_are_dependencies(spec, expected):
     assert found(**spec) == expected
 
 
-def test_what_a_generic_ephemeral_volume_names_is_a_dependency():
+def test_the_class_and_data_source_of_an_ephemeral_volume_are_dependencies():
     source = {"kind": "VolumeSnapshot", "name": "monday"}
     claim = {"storageClassName": "fast", "dataSource": source, "dataSourceRef": source}
     volume = {"name": "v", "ephemeral": {"volumeClaimTemplate": {"spec": claim}}}
@@ -99,7 +99,7 @@ def test_a_dependency_is_optional_only_if_every_reference_to_it_is():
     assert seen == {"s": False, "m": True}
 
 
-def test_a_target_must_have_what_is_neither_copied_nor_optional():
+def test_a_target_must_have_the_dependencies_that_are_neither_copied_nor_optional():
     each = [Dependency(kind=kind, name="x") for kind in ("ConfigMap", "Secret", "ServiceAccount")]
     spare = Dependency(kind="ClusterTrustBundle", name="x", optional=True)
 
@@ -131,7 +131,7 @@ def test_each_reference_to_a_claim_template_is_a_dependency_as_it_makes_a_claim(
     assert found(resourceClaims=claims) == 2 * [("ResourceClaimTemplate", "gpu")]
 
 
-def test_token_and_api_projections_are_no_dependencies():
+def test_token_and_downward_api_projections_are_not_dependencies():
     sources = [{"serviceAccountToken": {"path": "token"}}, {"downwardAPI": {"items": []}}]
 
     assert found(volumes=[{"name": "v", "projected": {"sources": sources}}]) == []

@@ -53,7 +53,7 @@ def claim(*found, pods=("p1",), driver="gpu.nvidia.com", pool="n1", **result):
 
 
 def counted(found, *classes):
-    """What nodes have, under the names of the classes."""
+    """Return the device counts of each node, by class name."""
     return {
         node: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
         for node, amounts in of_nodes(offers(found, classes)).items()
@@ -86,7 +86,7 @@ def test_each_class_of_a_driver_counts_its_own_devices():
         ('"a && b" != device.driver', 3),
     ],
 )
-def test_what_cannot_be_read_of_an_expression_counts_as_true(expression, count):
+def test_unsupported_parts_of_a_cel_expression_count_as_true(expression, count):
     assert counted(GPUS, device_class("c", expression)) == ({"n1": {"c": count}} if count else {})
 
 
@@ -94,17 +94,17 @@ def test_a_class_without_selectors_has_every_device():
     assert counted(GPUS, device_class("all")) == {"n1": {"all": 3}}
 
 
-def test_a_class_counts_under_its_extended_resource_as_well():
+def test_a_class_also_counts_under_its_extended_resource_name():
     gpus = device_class("gpu", NVIDIA.format("gpu"), extendedResourceName="nvidia.com/gpu")
 
     assert counted(GPUS, gpus) == {"n1": {"gpu": 2, "nvidia.com/gpu": 2}}
 
 
-def test_a_device_that_a_driver_publishes_anew_counts_once():
+def test_a_device_that_is_published_twice_counts_once():
     assert counted([*GPUS, *GPUS], device_class("all")) == {"n1": {"all": 3}}
 
 
-def test_of_each_pool_only_the_last_generation_counts():
+def test_only_the_latest_generation_of_each_pool_counts():
     broken = {"name": "gpu-2", "taints": [{"key": "unhealthy", "effect": "NoSchedule"}]}
     slices = [
         published(device("gpu-0"), device("gpu-1"), generation=2),
@@ -116,7 +116,7 @@ def test_of_each_pool_only_the_last_generation_counts():
     assert counted(current(slices), device_class("all")) == {"n2": {"all": 2}}
 
 
-def test_a_device_that_several_nodes_reach_belongs_to_none():
+def test_a_device_that_several_nodes_share_is_not_counted_for_any_one_node():
     found = resource_slice(device("camera"), node="", allNodes=True)
 
     assert counted(found, device_class("all")) == {"": {"all": 1}}
@@ -129,7 +129,7 @@ def test_devices_of_one_slice_may_have_nodes_of_their_own():
     assert counted(found, device_class("all")) == {"a": {"all": 1}, "b": {"all": 1}}
 
 
-def test_a_tainted_device_is_not_there():
+def test_a_tainted_device_is_not_counted():
     broken = {"name": "gpu-0", "taints": [{"key": "unhealthy", "effect": "NoSchedule"}]}
     noted = {"name": "gpu-1", "taints": [{"key": "old", "effect": "None"}]}
 
@@ -145,7 +145,7 @@ def used(*claims):
     }
 
 
-def test_a_pod_uses_its_devices_of_every_class_that_has_them():
+def test_an_allocated_device_counts_for_every_class_that_selects_it():
     assert used(claim("gpu-0"), claim("gpu-1", "mig-0")) == {"p1": {"all": 3, "gpu": 2}}
 
 
@@ -153,7 +153,7 @@ def test_a_claim_that_pods_share_is_used_once():
     assert used(claim("mig-0", pods=("p2", "p1"))) == {"p2": {"all": 1}}
 
 
-def test_what_others_may_have_as_well_is_not_used():
+def test_shared_and_admin_access_devices_do_not_count_as_used():
     assert used(claim("gpu-0", adminAccess=True), claim("gpu-0", shareID="a")) == {}
 
 

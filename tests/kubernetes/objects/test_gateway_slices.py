@@ -1,4 +1,4 @@
-"""The EndpointSlice by which a Service sends connections to the gateway."""
+"""The EndpointSlice that routes the connections of a Service to the gateway."""
 
 import msgspec
 import pytest
@@ -16,7 +16,7 @@ HTTP = ServicePort(name="http", port=80, target_port="web", protocol="TCP")
 DNS = ServicePort(name="dns", port=53, protocol="UDP")
 
 
-def test_one_slice_has_all_ports_and_goes_with_its_service():
+def test_one_slice_has_all_ports_and_is_owned_by_its_service():
     plain = ServicePort(port=8888, app_protocol="kubernetes.io/ws")
 
     manifest = slice_manifest("lab", "u1", slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248}))
@@ -51,11 +51,11 @@ def test_one_slice_has_all_ports_and_goes_with_its_service():
         (ServiceSpec(), ()),
     ],
 )
-def test_the_gateway_serves_tcp_at_one_address(spec, ports):
+def test_the_gateway_serves_only_tcp_ports_of_services_that_are_not_headless(spec, ports):
     assert forwarded(spec) == ports
 
 
-def test_a_pod_names_its_ports():
+def test_named_ports_are_read_from_all_containers_of_a_proxy():
     pod = b"""{"metadata": {"name": "a"}, "spec": {
         "schedulingGates": [{"name": "multicluster-scheduler/placement"}],
         "initContainers": [{"ports": [{"name": "proxy", "containerPort": 15001}]}],

@@ -1,4 +1,4 @@
-"""Whom NetworkPolicies let connect to a pod. The cases are those of their documentation."""
+"""Evaluation of NetworkPolicy ingress rules, with the cases from the Kubernetes documentation."""
 
 import pytest
 
@@ -19,7 +19,7 @@ def policy(*rules, **spec):
 
 
 def allowed(*policies, port=8888, names=()):
-    """Which of the clients may connect to the lab."""
+    """Return the names of the clients that may connect to the pod with the labels `LAB`."""
     limits = isolating(policies, LAB)
     clients = {"hub": HUB, "foreign": FOREIGN, "outside": OUTSIDE}
     return {name for name, each in clients.items() if admits(limits, "default", each, port, names)}
@@ -34,7 +34,8 @@ ALL = {"hub", "foreign", "outside"}
         ([], ALL),
         ([policy()], set()),
         ([policy({})], ALL),
-        ([policy(), policy({})], ALL),  # they add up
+        # Policies are additive.
+        ([policy(), policy({})], ALL),
         ([policy({"from": [HUBS]})], {"hub"}),
         ([policy({"from": [TEAM_B]})], {"foreign"}),
         ([policy({"from": [HUBS | TEAM_B]})], {"foreign"}),
@@ -45,10 +46,11 @@ ALL = {"hub", "foreign", "outside"}
         ([policy(podSelector={"matchLabels": {"app": "other"}})], ALL),
         ([policy(podSelector={"matchLabels": LAB})], set()),
         ([policy(policyTypes=["Egress"])], ALL),
-        ([{"podSelector": {}}], set()),  # as the API server completes it
+        # The API server defaults `policyTypes` to Ingress.
+        ([{"podSelector": {}}], set()),
     ],
 )
-def test_policies_say_who_connects(policies, who):
+def test_ingress_rules_determine_which_clients_may_connect(policies, who):
     assert allowed(*policies) == who
 
 
@@ -65,7 +67,7 @@ def test_policies_say_who_connects(policies, who):
         ([{"protocol": "TCP"}], True),
     ],
 )
-def test_a_rule_may_be_about_some_ports(ports, opened):
+def test_an_ingress_rule_can_be_limited_to_some_ports(ports, opened):
     found = allowed(policy({"ports": ports}), names=["notebook"])
     assert found == (ALL if opened else set())
 

@@ -9,7 +9,7 @@ CAPACITY = {"cpu": 10_500, "memory": 4 << 30, "nvidia.com/gpu": 8}
 
 
 def queue(share, *flavors):
-    """A queue whose flavors have these quotas; the first one lends nothing."""
+    """Build a ClusterQueue with one flavor for each mapping of quotas, and no lending."""
     made = [
         {
             "name": f"f{number}",
@@ -48,16 +48,16 @@ def test_a_queue_gets_its_share_of_each_resource(share, expected):
     patch = quota_patch(had, CAPACITY, KEYS)
 
     assert quotas(patch) == expected
-    assert set(patch["spec"]) == {"resourceGroups"}, "other fields stay their user's"
+    assert set(patch["spec"]) == {"resourceGroups"}, "the patch must not take over other fields"
     assert patch["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["lendingLimit"] == "0"
     assert quota_patch({**had, "spec": patch["spec"]}, CAPACITY, KEYS) is None
 
 
-def test_an_equal_quota_may_be_written_in_another_way():
+def test_an_equal_quota_in_another_notation_needs_no_patch():
     assert quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
 
 
-def test_a_resource_that_no_cluster_has_any_more_has_no_quota():
+def test_a_resource_that_no_cluster_has_gets_a_quota_of_zero():
     assert quotas(quota_patch(queue("100%", {"amd.com/gpu": "4"}), CAPACITY, KEYS)) == {
         "amd.com/gpu": "0"
     }
@@ -68,6 +68,6 @@ def test_quotas_of_several_flavors_stay_as_they_are():
 
 
 @pytest.mark.parametrize("share", ["", "half", "101%", "-1%", "50"])
-def test_another_annotation_is_refused_with_what_to_write(share):
+def test_an_invalid_quota_annotation_is_refused_with_the_valid_range(share):
     with pytest.raises(BadSettings, match=rf"^annotation {KEYS.quota} is .* from 0% to 100%"):
         quota_patch(queue(share, {"cpu": "1"}), CAPACITY, KEYS)

@@ -1,4 +1,4 @@
-"""Which objects a target reports, and what of them."""
+"""The objects that a target reports, and the value that it reports for each."""
 
 import msgspec
 import pytest
@@ -26,7 +26,7 @@ def opened(*clusters, value="enabled"):
     return {f"from.multicluster-scheduler/{name}": value for name in clusters}
 
 
-def test_a_namespace_is_reported_if_it_takes_delegates():
+def test_a_namespace_is_reported_only_if_it_accepts_delegates():
     levels = ENABLED | {"pod-security.kubernetes.io/enforce": "baseline"}
 
     assert reported(NAMESPACES, "ci", labels=levels) == ObjectObserved(
@@ -36,7 +36,7 @@ def test_a_namespace_is_reported_if_it_takes_delegates():
     assert reported(NAMESPACES, "ci", labels=ENABLED, deletion_timestamp="2026") is None
 
 
-def test_accounts_and_classes_are_reported_but_the_default_account():
+def test_service_accounts_and_classes_are_reported_except_the_default_account():
     assert reported(SERVICE_ACCOUNTS, "build", namespace="ci").namespace == "ci"
     assert reported(SERVICE_ACCOUNTS, "default", namespace="ci") is None
     assert reported(STORAGE_CLASSES, "fast").namespace == ""
@@ -81,7 +81,7 @@ def test_an_object_is_open_to_the_clusters_that_are_reported(value, source, expe
     assert is_open_to(source, value) is expected
 
 
-def test_a_command_opens_an_object():
+def test_the_suggested_command_labels_an_object_for_a_source():
     assert opening("Namespace", "ci", "ci", "c1") == (
         "kubectl label namespace ci from.multicluster-scheduler/c1=enabled"
     )

@@ -1,4 +1,4 @@
-"""Objects that pods write about themselves: named apart in foreign clusters, restored at home."""
+"""Argo task results get a unique name in the target, and their original name in the source."""
 
 import json
 
@@ -9,9 +9,9 @@ from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.results import (
     Result,
     at_home,
+    list_result_dependencies,
     name_at_home,
     result,
-    results_needs,
 )
 from mcs.kubernetes.pods.delegate import delegate_manifest
 from mcs.names import Keys, PodKey
@@ -35,7 +35,7 @@ MAIN = [{"name": "ARGO_NODE_ID", "value": "w-1"}]
 
 
 def step(labels=None, annotations=None):
-    """A pod as Argo's controller creates it."""
+    """Build a pod as Argo's controller creates it."""
     return {
         "metadata": {
             "name": "w-step-1",
@@ -64,7 +64,7 @@ def delegate(pod):
     )
 
 
-def test_in_a_foreign_cluster_the_result_has_the_delegates_name_and_no_controller_takes_it():
+def test_in_a_target_the_result_has_the_delegate_name_and_the_mcs_instance_id():
     made = delegate(step())
 
     assert made["metadata"]["labels"][INSTANCE] == "mcs"
@@ -78,7 +78,7 @@ def test_in_a_foreign_cluster_the_result_has_the_delegates_name_and_no_controlle
         ]
 
 
-def test_the_errors_after_which_the_executor_tries_again_are_kept():
+def test_existing_retry_patterns_of_the_argo_executor_are_kept():
     pod = step()
     pod["spec"]["containers"][0]["env"] = [
         *WRITER,
@@ -107,7 +107,7 @@ def test_a_malformed_environment_stays_as_it_is_i8(env):
 
 
 @pytest.mark.parametrize("instance", [{}, {INSTANCE: "blue"}])
-def test_at_home_the_result_has_the_name_owner_and_instance_that_its_controller_expects(instance):
+def test_in_the_source_the_result_has_the_name_owner_and_instance_of_the_proxy(instance):
     proxy = msgspec.convert(step(instance), Pod)
     written = {
         "apiVersion": "argoproj.io/v1alpha1",
@@ -134,7 +134,7 @@ def test_at_home_the_result_has_the_name_owner_and_instance_that_its_controller_
     }
 
 
-def test_another_clusters_answer_cannot_concern_another_workflow():
+def test_a_result_from_a_target_cannot_affect_another_workflow():
     proxy = msgspec.convert(step(), Pod)
     forged = Result(
         labels={WORKFLOW: "other"}, fields={"kind": "Secret", "metadata": {"name": "x"}}
@@ -146,8 +146,8 @@ def test_another_clusters_answer_cannot_concern_another_workflow():
     assert made["metadata"]["labels"] == {WORKFLOW: "w"}
 
 
-def test_a_target_must_let_a_step_write_its_results():
-    (needed,) = results_needs(msgspec.convert(step(), Pod))
+def test_an_argo_step_depends_on_the_results_role_in_its_target():
+    (needed,) = list_result_dependencies(msgspec.convert(step(), Pod))
 
     assert (needed.kind, needed.name) == ("Role", "mcs-results")
-    assert results_needs(msgspec.convert(step(annotations={}), Pod)) == ()
+    assert list_result_dependencies(msgspec.convert(step(annotations={}), Pod)) == ()

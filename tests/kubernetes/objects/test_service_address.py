@@ -1,4 +1,4 @@
-"""The address of a Service for other clusters: a load balancer's, else a node's."""
+"""Other clusters reach a Service through its load balancer, or else through a node port."""
 
 import pytest
 
@@ -45,14 +45,14 @@ def test_a_node_is_reached_at_its_external_address_if_it_has_one():
     assert node_port(service(), [inside, outside]) == Address("5.6.7.8", 30222)
 
 
-def test_the_address_stays_while_a_node_has_it():
+def test_the_current_node_address_is_kept_while_a_node_has_it():
     nodes = [node("a", InternalIP="10.0.0.1"), node("b", InternalIP="10.0.0.2")]
 
     assert node_port(service(), nodes, "10.0.0.2") == Address("10.0.0.2", 30222)
     assert node_port(service(), nodes, "10.0.0.9") == Address("10.0.0.1", 30222)
 
 
-def test_virtual_nodes_and_host_names_lead_nowhere():
+def test_virtual_nodes_and_host_name_addresses_are_not_used_for_node_ports():
     virtual = node("mcs-c2", {VIRTUAL_NODE_TAINT: PROVIDER}, InternalIP="10.0.0.3")
 
     assert node_port(service(), [virtual, node("a", Hostname="a")]) is None
