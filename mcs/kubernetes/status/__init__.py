@@ -1,1 +1,1 @@
-"""What a proxy shows of its delegate: status, conditions, Events. PURE."""
+"""The status, conditions and Events that a proxy mirrors from its delegate."""

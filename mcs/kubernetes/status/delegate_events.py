@@ -1,6 +1,7 @@
-"""Kubernetes Events about delegates, as an agent reports them to their source.
+"""Kubernetes Events about delegates, in the form in which a target reports them to the source.
 
-Their messages may quote names, but no contents: what a probe or a hook printed is cut off.
+A reported message may contain names, but no container output. The output of probes and lifecycle
+hooks is removed.
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ from typing import Final
 from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.kinds import CoreEvent
 
-MAX_MESSAGE: Final = 300
-_MAX_WORD: Final = 64
+MAX_MESSAGE_LENGTH: Final = 300
+_MAX_NAME_LENGTH: Final = 64
 _MAX_COUNT: Final = 1 << 31
 
-_CANNOT_START: Final = frozenset(
+_START_FAILURE_REASONS: Final = frozenset(
     {
         "FailedAttachVolume",
         "FailedCreatePodContainer",
@@ -26,58 +27,68 @@ _CANNOT_START: Final = frozenset(
         "NetworkNotReady",
     }
 )
-"""Reasons of warnings about what container statuses do not show: there, the pod is only
-``ContainerCreating`` (``pkg/kubelet/events/event.go``).
+"""Reasons of warnings about start failures for which the status shows only `ContainerCreating`.
+
+See `pkg/kubelet/events/event.go`.
 """
 
-_REFUSED: Final = frozenset({"FailedScaleUp", "NotTriggerScaleUp"})
-"""Reasons by which Cluster Autoscaler says that it adds no node for a pod."""
-_GROWS: Final = frozenset({"Nominated", "TriggeredScaleUp"})
-"""Reasons by which Karpenter and Cluster Autoscaler say that they do."""
-KARPENTER: Final = "karpenter"
+_SCALE_UP_REFUSED_REASONS: Final = frozenset({"FailedScaleUp", "NotTriggerScaleUp"})
+"""The reasons with which the Cluster Autoscaler reports that it will not add a node for a pod."""
+_SCALE_UP_STARTED_REASONS: Final = frozenset({"Nominated", "TriggeredScaleUp"})
+"""The reasons with which Karpenter and the Cluster Autoscaler report that they add a node."""
+KARPENTER_COMPONENT: Final = "karpenter"
 
 _OUTPUT: Final = re.compile(r"(\w+ probe \w+)\b(.*)|(.*?), message: .*", re.DOTALL)
-_HARMLESS: Final = re.compile(
+_KUBELET_PROBE_ERROR: Final = re.compile(
     r"(HTTP probe failed with statuscode: \d{3}|connection refused|i/o timeout"
     r"|context deadline exceeded)[^:]{0,60}\Z"
 )
-"""Ends of a probe's message that the kubelet wrote, not the probe."""
+"""Endings of a probe failure message that come from the kubelet, and so are safe to report."""
 
 
 def reported(event: CoreEvent) -> KubernetesEvent:
-    """What the source gets to see of an Event."""
+    """Convert an Event to its reported form, with limited size and without container output."""
     source = event.source.component if event.source else ""
     series = event.series.count if event.series else 0
     return KubernetesEvent(
-        reason=(event.reason or "")[:_MAX_WORD],
-        message=_without_output(event.message or "")[:MAX_MESSAGE],
+        reason=(event.reason or "")[:_MAX_NAME_LENGTH],
+        message=_remove_container_output(event.message or "")[:MAX_MESSAGE_LENGTH],
         warning=event.type == "Warning",
         count=min(max(event.count or 0, series, 1), _MAX_COUNT),
-        component=(source or event.reporting_component or "")[:_MAX_WORD],
+        component=(source or event.reporting_component or "")[:_MAX_NAME_LENGTH],
     )
 
 
 def start_problem(event: KubernetesEvent) -> str:
-    """Why the delegate cannot start, if the Event says so."""
-    if not event.warning or event.reason not in _CANNOT_START:
+    """Return why the delegate cannot start according to an Event, or else an empty string."""
+    if not event.warning or event.reason not in _START_FAILURE_REASONS:
         return ""
     return f"{event.reason}: {event.message}"
 
 
 def is_refusal(event: KubernetesEvent) -> bool | None:
-    """Whether an autoscaler says that it adds no node for the pod; None: the Event says nothing
-    about it. kube-scheduler and Karpenter have the same reason for different things.
+    """Return whether an Event reports that an autoscaler will not add a node for the pod.
+
+    Returns:
+        True if the autoscaler refuses, False if it is adding a node, and None if the Event is not
+        about autoscaling.
     """
-    if event.component == KARPENTER and event.reason == "FailedScheduling":
+    # kube-scheduler uses the same reason, but only Karpenter means that no node will be added.
+    if event.component == KARPENTER_COMPONENT and event.reason == "FailedScheduling":
         return True
-    return event.reason in _REFUSED if event.reason in _REFUSED | _GROWS else None
+    return (
+        event.reason in _SCALE_UP_REFUSED_REASONS
+        if event.reason in _SCALE_UP_REFUSED_REASONS | _SCALE_UP_STARTED_REASONS
+        else None
+    )
 
 
-def _without_output(message: str) -> str:
-    found = _OUTPUT.match(message)
-    if found is None:
+def _remove_container_output(message: str) -> str:
+    """Remove the output of a probe or lifecycle hook from an Event message."""
+    match = _OUTPUT.match(message)
+    if match is None:
         return message
-    if found[3] is not None:
-        return found[3]
-    harmless = _HARMLESS.search(found[2])
-    return f"{found[1]}: {harmless[1]}" if harmless else found[1]
+    if match[3] is not None:
+        return match[3]
+    harmless = _KUBELET_PROBE_ERROR.search(match[2])
+    return f"{match[1]}: {harmless[1]}" if harmless else match[1]

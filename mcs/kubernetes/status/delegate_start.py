@@ -1,8 +1,8 @@
-"""Whether a delegate has started, and if not, why it cannot.
+"""Detection of whether a delegate has started, and of the reason why it cannot start.
 
-After ``pkg/kubelet/kubelet_pods.go`` and ``pkg/kubelet/status`` of Kubernetes. A container that
-never ran can still be shown as terminated: a pod that is deleted while it waits ends as Failed,
-with ``ContainerStatusUnknown`` and no ``startedAt``.
+The rules follow `pkg/kubelet/kubelet_pods.go` and `pkg/kubelet/status` in Kubernetes. A container
+that never ran can still appear as terminated. For example, a pod that is deleted while it waits
+ends as Failed, with the reason `ContainerStatusUnknown` and no `startedAt`.
 """
 
 from __future__ import annotations
@@ -11,62 +11,67 @@ from typing import Final
 
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition
-from mcs.kubernetes.status.delegate_status import ContainerStatus, DelegateStatus, State
+from mcs.kubernetes.status.delegate_status import ContainerState, ContainerStatus, DelegateStatus
 
-MAX_PROBLEM: Final = 300  # characters; it may stand in the log several times
+MAX_PROBLEM_LENGTH: Final = 300
+"""The maximum length of a problem text, which the log may repeat several times."""
 POD_SCHEDULED: Final = "PodScheduled"
 _UNSCHEDULABLE: Final = "Unschedulable"
-_ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-_DEADLINE: Final = "DeadlineExceeded"  # the pod's own; other reasons are a kubelet's
+_STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
+"""The only failure reason that the pod itself causes. Other reasons are kubelet rejections."""
 
 
 def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
-    """Whether a container of the pod ran, or the pod ended without one for a reason of its own.
+    """Return whether a container of the pod has run, or the pod failed for a reason of its own.
 
-    A kubelet that refuses a pod (``OutOfcpu``, ``NodeAffinity``, ``Evicted``) ends it as Failed
-    before any container ran: such a pod has not started.
+    A kubelet that rejects a pod (`OutOfcpu`, `NodeAffinity`, `Evicted`) marks it as Failed before
+    any container runs. Such a pod has not started.
     """
-    containers = _containers(status)
-    if status.phase in {Phase.RUNNING, Phase.SUCCEEDED} or any(map(_ran, containers)):
+    containers = _list_container_statuses(status)
+    if status.phase in {Phase.RUNNING, Phase.SUCCEEDED} or any(map(_has_run, containers)):
         return True
     if status.phase != Phase.FAILED or status.reason:
-        return status.reason == _DEADLINE
+        return status.reason == _DEADLINE_EXCEEDED
+    # The pod failed without a reason. It has not started if a deletion stopped its waiting
+    # containers.
     return not deleting or not containers
 
 
 def start_problem(status: DelegateStatus) -> str:
-    """Why a pod that has not started cannot start; empty: it is on its way, as far as its status
-    shows. An image that is being pulled is no problem.
+    """Return why a pod cannot start, or an empty string if its status shows no problem.
+
+    An image that is still being pulled is not a problem.
     """
     if status.phase == Phase.FAILED:
-        return _text(status.reason, status.message)
-    if refusal := unschedulable(status.conditions):
-        return refusal[:MAX_PROBLEM]
-    for item in _containers(status):
+        return _format_problem(status.reason, status.message)
+    if refusal := find_unschedulable_message(status.conditions):
+        return refusal[:MAX_PROBLEM_LENGTH]
+    for item in _list_container_statuses(status):
         waiting = item.state.waiting or {}
         reason = str(waiting.get("reason") or "")
-        if reason not in _ON_ITS_WAY:
-            return _text(reason, str(waiting.get("message") or ""))
+        if reason not in _STARTING_REASONS:
+            return _format_problem(reason, str(waiting.get("message") or ""))
     return ""
 
 
-def unschedulable(conditions: tuple[Condition, ...]) -> str:
-    """The message of kube-scheduler while it finds no node for a pod."""
+def find_unschedulable_message(conditions: tuple[Condition, ...]) -> str:
+    """Return kube-scheduler's message if it finds no node for a pod, or else an empty string."""
     for condition in conditions:
         if condition.type == POD_SCHEDULED and condition.reason == _UNSCHEDULABLE:
             return condition.message or _UNSCHEDULABLE
     return ""
 
 
-def _text(reason: str, message: str) -> str:
-    return (f"{reason}: {message}" if message else reason)[:MAX_PROBLEM]
+def _format_problem(reason: str, message: str) -> str:
+    return (f"{reason}: {message}" if message else reason)[:MAX_PROBLEM_LENGTH]
 
 
-def _containers(status: DelegateStatus) -> tuple[ContainerStatus, ...]:
+def _list_container_statuses(status: DelegateStatus) -> tuple[ContainerStatus, ...]:
     return status.init_container_statuses + status.container_statuses
 
 
-def _ran(item: ContainerStatus) -> bool:
-    if item.state.running is not None or item.last_state != State():
+def _has_run(item: ContainerStatus) -> bool:
+    if item.state.running is not None or item.last_state != ContainerState():
         return True
     return bool(item.state.terminated and item.state.terminated.get("startedAt"))

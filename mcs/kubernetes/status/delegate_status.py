@@ -1,7 +1,7 @@
-"""The fields of ``pod.status`` that a proxy copies from its delegate.
+"""The fields of `pod.status` that a proxy copies from its delegate.
 
-Fields that are true in one cluster only are left out: qosClass, observedGeneration, resize,
-nominatedNodeName and resource allocations.
+Fields that are valid in only one cluster are omitted: `qosClass`, `observedGeneration`, `resize`,
+`nominatedNodeName` and resource allocations.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import msgspec
 from mcs.kubernetes.kinds import Camel, Condition, Pod, Raw
 
 
-class State(Camel, frozen=True, kw_only=True):
-    """``containerStatuses[].state``: at most one of the three is set."""
+class ContainerState(Camel, frozen=True, kw_only=True):
+    """The state of a container. At most one of the three fields is set."""
 
     waiting: dict[str, object] | None = None
     running: dict[str, object] | None = None
@@ -20,11 +20,11 @@ class State(Camel, frozen=True, kw_only=True):
 
 
 class ContainerStatus(Camel, frozen=True, kw_only=True):
-    """The copied fields of one container's status."""
+    """The fields of a container's status that a proxy copies."""
 
     name: str = ""
-    state: State = State()
-    last_state: State = State()
+    state: ContainerState = ContainerState()
+    last_state: ContainerState = ContainerState()
     ready: bool = False
     restart_count: int = 0
     image: str = ""
@@ -33,14 +33,14 @@ class ContainerStatus(Camel, frozen=True, kw_only=True):
     started: bool | None = None
 
 
-class Address(Camel, frozen=True, kw_only=True):
-    """``podIPs[]``."""
+class PodIP(Camel, frozen=True, kw_only=True):
+    """An entry of a pod's `status.podIPs`."""
 
     ip: str = ""
 
 
 class DelegateStatus(Camel, frozen=True, kw_only=True):
-    """What ``DelegateObserved.status`` holds."""
+    """The part of a delegate's status that is stored in `DelegateObserved.status`."""
 
     phase: str = ""
     reason: str = ""
@@ -50,25 +50,25 @@ class DelegateStatus(Camel, frozen=True, kw_only=True):
     container_statuses: tuple[ContainerStatus, ...] = ()
     init_container_statuses: tuple[ContainerStatus, ...] = ()
     ephemeral_container_statuses: tuple[ContainerStatus, ...] = ()
-    pod_ips: tuple[Address, ...] = msgspec.field(name="podIPs", default=())
+    pod_ips: tuple[PodIP, ...] = msgspec.field(name="podIPs", default=())
 
 
 _containers = msgspec.json.Decoder(tuple[ContainerStatus, ...] | None)
-_addresses = msgspec.json.Decoder(tuple[Address, ...] | None)
+_addresses = msgspec.json.Decoder(tuple[PodIP, ...] | None)
 _statuses = msgspec.json.Decoder(DelegateStatus)
 
 
-def carried(status: DelegateStatus) -> Raw:
-    """A delegate's status, as ``DelegateObserved`` contains it (JSON)."""
+def encode_status(status: DelegateStatus) -> Raw:
+    """Encode a delegate's status as the JSON for `DelegateObserved.status`."""
     return Raw(msgspec.json.encode(status))
 
 
 def shown(pod: Pod) -> DelegateStatus:
-    """The copied fields of a pod's status."""
+    """Return the fields of a pod's status that a proxy copies from its delegate."""
     status = pod.status
     addresses = _addresses.decode(status.pod_ips) or ()
     if not addresses and status.pod_ip:
-        addresses = (Address(ip=status.pod_ip),)
+        addresses = (PodIP(ip=status.pod_ip),)
     return DelegateStatus(
         phase=status.phase or "",
         reason=status.reason or "",
@@ -83,9 +83,9 @@ def shown(pod: Pod) -> DelegateStatus:
 
 
 def read(raw: Raw) -> DelegateStatus:
-    """Decode the status in a ``DelegateObserved``.
+    """Decode the JSON in `DelegateObserved.status`.
 
     Raises:
-        msgspec.DecodeError: it is no such status.
+        msgspec.DecodeError: The JSON is not a valid status.
     """
     return _statuses.decode(raw)

@@ -1,4 +1,4 @@
-"""What a proxy copies of its delegate's metadata and conditions, each value once."""
+"""The annotations and conditions that a proxy copies from its delegate, once for each value."""
 
 from __future__ import annotations
 
@@ -6,72 +6,87 @@ from typing import Final
 
 from mcs.events.observations import DelegateObserved
 from mcs.kubernetes.kinds import LAST_APPLIED, Condition, Pod
-from mcs.kubernetes.pods.home_keys import stays_home
+from mcs.kubernetes.pods.home_keys import is_source_only_key
 from mcs.kubernetes.pods.mirror_record import (
-    RECORD_BYTES,
+    RECORD_ENTRY_BYTES,
     MirrorRecord,
-    condition_key,
-    condition_value,
+    make_condition_key,
+    make_condition_value,
 )
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.names import Keys
 
-MAX_ANNOTATIONS: Final = 262_144  # bytes of all keys and values; the API server's limit
+MAX_ANNOTATION_BYTES: Final = 262_144
+"""The API server's limit for the total size of an object's annotation keys and values."""
 
 
-def mirrored_conditions(
-    proxy: Pod, seen: DelegateStatus, record: MirrorRecord
+def select_mirrored_conditions(
+    proxy: Pod, observed: DelegateStatus, record: MirrorRecord
 ) -> tuple[Condition, ...]:
-    """The delegate's conditions to show. Those of readiness gates are recorded in ``record``, and
-    shown once, as a controller in the proxy's cluster may set them, too.
+    """Return the delegate's conditions that the proxy should show, and update `record`.
+
+    Each value of a readiness gate condition is returned only once, because a controller in the
+    source may also set that condition.
     """
     gates = {gate.condition_type for gate in proxy.spec.readiness_gates or ()}
-    shown = []
-    for item in seen.conditions:
+    selected = []
+    for item in observed.conditions:
         if item.type in gates:
-            key, value = condition_key(item.type), condition_value(item)
-            if record.holds(key, value):
+            key, value = make_condition_key(item.type), make_condition_value(item)
+            if record.was_copied(key, value):
                 continue
             record.set(key, value)
-        shown.append(item)
-    return tuple(shown)
+        selected.append(item)
+    return tuple(selected)
 
 
-def mirrored_annotations(
-    proxy: Pod, delegate: DelegateObserved, seen: DelegateStatus, record: MirrorRecord, keys: Keys
+def build_annotations_patch(
+    proxy: Pod,
+    delegate: DelegateObserved,
+    observed: DelegateStatus,
+    record: MirrorRecord,
+    keys: Keys,
 ) -> dict[str, str | None]:
-    """The annotations to set on the proxy: those that others put on the delegate, each value once,
-    so that later changes on the proxy stay; the delegate's addresses; and the ``record``.
+    """Return the annotation changes for a proxy, with None for a removal, and update `record`.
 
-    Those that the delegate lost are removed. Those beyond the API server's size limit are left out.
+    The proxy gets the annotations that other clients set on the delegate, the delegate's IP
+    addresses and the updated record. Each value is copied only once, so later changes on the proxy
+    are preserved. A copied annotation that the delegate has lost is removed. Annotations that would
+    exceed the API server's size limit are omitted.
     """
-    have = proxy.metadata.annotations or {}
+    current = proxy.metadata.annotations or {}
     patch: dict[str, str | None] = {}
-    for key, value in have.items():
-        if key not in delegate.annotations and record.holds(key, value):
+    for key, value in current.items():
+        if key not in delegate.annotations and record.was_copied(key, value):
             record.set(key, None)
             patch[key] = None
-    news = {
+    updates = {
         key: value
         for key, value in sorted(delegate.annotations.items())
-        if not (keys.ours(key) or key == LAST_APPLIED or stays_home(key))
-        and not record.holds(key, value)
+        if not (keys.ours(key) or key == LAST_APPLIED or is_source_only_key(key))
+        and not record.was_copied(key, value)
     }
-    room = MAX_ANNOTATIONS - sum(_size(key, value) for key, value in have.items())
-    if seen.pod_ips:
-        news = {keys.delegate_ips: ",".join(item.ip for item in seen.pod_ips), **news}
-    for key, value in news.items():
-        more = _size(key, value) - (_size(key, have[key]) if key in have else 0)
-        if have.get(key) != value and more + RECORD_BYTES <= room:
-            room -= more + RECORD_BYTES
+    free_bytes = MAX_ANNOTATION_BYTES - sum(
+        _measure_bytes(key, value) for key, value in current.items()
+    )
+    if observed.pod_ips:
+        updates = {keys.delegate_ips: ",".join(item.ip for item in observed.pod_ips), **updates}
+    for key, value in updates.items():
+        added = _measure_bytes(key, value) - (
+            _measure_bytes(key, current[key]) if key in current else 0
+        )
+        if current.get(key) != value and added + RECORD_ENTRY_BYTES <= free_bytes:
+            free_bytes -= added + RECORD_ENTRY_BYTES
             patch[key] = value
             if not keys.ours(key):
                 record.set(key, value)
-    record.keep([*delegate.annotations, *(condition_key(item.type) for item in seen.conditions)])
-    if record.text != have.get(keys.mirrored, ""):
+    record.retain(
+        [*delegate.annotations, *(make_condition_key(item.type) for item in observed.conditions)]
+    )
+    if record.text != current.get(keys.mirrored, ""):
         patch[keys.mirrored] = record.text or None
     return patch
 
 
-def _size(key: str, value: str) -> int:
+def _measure_bytes(key: str, value: str) -> int:
     return len(key.encode()) + len(value.encode())

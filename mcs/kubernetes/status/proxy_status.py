@@ -1,12 +1,15 @@
-"""Patches for ``pods/status`` that make a proxy show the state of its delegate.
+"""Patches for `pods/status` that make a proxy show the state of its delegate.
 
-Each function compares with the proxy as it is, and returns None if nothing differs. So feedback can
-call them at any time, changes by others are repaired (Kubernetes marks pods of a silent node not
-Ready), and no echo loops arise. Patches are strategic merges: conditions merge by type and
-finalizers are removed by name, so concurrent writes of others stay. Each has the proxy's uid as a
-precondition. ``at``: the present time (RFC 3339), for conditions that change.
+Each function compares the desired state with the current proxy, and returns None if nothing
+differs. The feedback controller can therefore call them at any time without causing an update loop.
+The patches also repair changes by other clients. For example, Kubernetes marks the pods of an
+unresponsive node as not ready.
 
-The caller passes only observations of the latest placement.
+The patches are strategic merge patches with the proxy's UID as a precondition. Conditions merge by
+type and finalizers are removed by name, so concurrent writes by other clients are preserved.
+
+In all functions, `at` is the current time in RFC 3339 format, which is used for conditions that
+change. The caller must pass only observations of the proxy's latest placement.
 """
 
 from __future__ import annotations
@@ -21,17 +24,20 @@ from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.observations import phase_of
 from mcs.kubernetes.pods.mirror_record import MirrorRecord
 from mcs.kubernetes.status import delegate_status, scheduled_condition
-from mcs.kubernetes.status.container_statuses import container_changes
+from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
-from mcs.kubernetes.status.mirrored_values import mirrored_annotations, mirrored_conditions
+from mcs.kubernetes.status.mirrored_values import (
+    build_annotations_patch,
+    select_mirrored_conditions,
+)
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import condition_changes, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
 from mcs.names import Keys
 
 DELEGATE_LOST: Final = "DelegateLost"
-_RANK: Final = {Phase.PENDING: 0, Phase.UNKNOWN: 0, Phase.RUNNING: 1}
-_ENDED: Final = 2
+_PHASE_RANK: Final = {Phase.PENDING: 0, Phase.UNKNOWN: 0, Phase.RUNNING: 1}
+_TERMINAL_RANK: Final = 2
 
 
 def shown(
@@ -44,31 +50,43 @@ def shown(
     unready: Condition | None = None,
     waits: str = "",
 ) -> Json | None:
-    """The proxy with its delegate's status, addresses, and the annotations that others set on it.
+    """Return the patch that copies a delegate's status, addresses and annotations to its proxy.
 
-    A proxy without a node shows a delegate that is Pending, and ``waits``: why it is not bound. One
-    that runs is shown after the proxy was bound.
-    ``reachable``: the delegate's addresses are valid in this cluster, so they may go into the
-    status, where Services find them. ``unready``: shown instead of the condition that it is ready.
+    An unbound proxy shows the status of a Pending or finished delegate. It shows a running delegate
+    only after the proxy is bound.
+
+    Args:
+        proxy: The proxy.
+        delegate: The latest observation of the delegate.
+        keys: The annotation and label keys of mcs.
+        at: The current time.
+        reachable: Whether the delegate's IP addresses are valid in this cluster. If so, they are
+            copied into the status, where Services find them.
+        unready: A condition to show in place of `Ready=True`.
+        waits: The reason why the proxy is still waiting, if it is.
 
     Raises:
-        msgspec.DecodeError: the event's status is invalid.
+        msgspec.DecodeError: The status in the observation is invalid.
     """
-    seen = delegate_status.read(delegate.status)
+    observed = delegate_status.read(delegate.status)
     record = MirrorRecord(proxy.metadata.annotations, keys)
     changes: Json = {}
-    if _may_show(proxy, delegate.phase):
-        conditions = mirrored_conditions(proxy, seen, record)
+    if _may_take_phase(proxy, delegate.phase):
+        conditions = select_mirrored_conditions(proxy, observed, record)
         if unready is not None:
             conditions = tuple(
                 unready if (item.type, item.status) == (READY, "True") else item
                 for item in conditions
             )
-        news = msgspec.structs.replace(seen, conditions=conditions)
-        changes = _status(proxy, news, delegate.phase, at=at, reachable=reachable, waits=waits)
+        desired = msgspec.structs.replace(observed, conditions=conditions)
+        changes = _diff_status(
+            proxy, desired, delegate.phase, at=at, reachable=reachable, waits=waits
+        )
     annotations: dict[str, str | None] = {}
-    if proxy.spec.node_name or delegate.phase.ended:  # before, it may still leave the cluster
-        annotations = mirrored_annotations(proxy, delegate, seen, record, keys)
+    # Until the proxy is bound, the pod may still move to another cluster, so the annotations of
+    # this delegate are not final.
+    if proxy.spec.node_name or delegate.phase.ended:
+        annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
     return patch_of(proxy, annotations=annotations, changes=changes)
 
 
@@ -82,101 +100,119 @@ def released(
     reason: str = "",
     message: str = "",
 ) -> Json | None:
-    """The proxy with a terminal phase and without the finalizer, in one patch.
+    """Return one patch that gives a proxy a terminal phase and removes its finalizer.
 
-    The phase is the delegate's if that ended, else that of ``end``, else Failed with ``reason``
-    (``DelegateLost``): a Job would wait forever for a pod without a terminal phase.
+    A Job would wait forever for a pod without a terminal phase. If the delegate has finished, the
+    proxy gets its status. Otherwise the proxy succeeds if `end` says so, and else fails with
+    `reason`, which defaults to `DelegateLost`.
     """
     annotations: dict[str, str | None] = {}
     changes: Json = {}
     if delegate is not None and delegate.phase.ended:
-        seen = delegate_status.read(delegate.status)
+        observed = delegate_status.read(delegate.status)
         record = MirrorRecord(proxy.metadata.annotations, keys)
-        annotations = mirrored_annotations(proxy, delegate, seen, record, keys)
-        if _may_show(proxy, delegate.phase):
-            changes = _status(proxy, seen, delegate.phase, at=at)
+        annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
+        if _may_take_phase(proxy, delegate.phase):
+            changes = _diff_status(proxy, observed, delegate.phase, at=at)
     elif not phase_of(proxy).ended:
         succeeded = end is End.SUCCEEDED
-        changes = _ended(
+        changes = _build_terminal_status(
             proxy,
             Phase.SUCCEEDED if succeeded else Phase.FAILED,
             reason="" if succeeded else reason or DELEGATE_LOST,
             message="" if succeeded else message,
             at=at,
         )
-    held = keys.finalizer in (proxy.metadata.finalizers or ())
+    has_finalizer = keys.finalizer in (proxy.metadata.finalizers or ())
     return patch_of(
         proxy,
         annotations=annotations,
         changes=changes,
-        let_go=keys.finalizer if held else "",
+        let_go=keys.finalizer if has_finalizer else "",
     )
 
 
 def finished(
     proxy: Pod, phase: Phase, *, reason: str = "", message: str = "", at: str
 ) -> Json | None:
-    """The proxy with a terminal phase; its finalizer stays. None if it ended before."""
+    """Return the patch that gives a proxy a terminal phase but keeps its finalizer.
+
+    Return None if the proxy has already finished.
+    """
     if phase_of(proxy).ended:
         return None
-    return patch_of(proxy, changes=_ended(proxy, phase, reason=reason, message=message, at=at))
+    return patch_of(
+        proxy, changes=_build_terminal_status(proxy, phase, reason=reason, message=message, at=at)
+    )
 
 
-def _may_show(proxy: Pod, phase: Phase) -> bool:
-    """Whether the proxy may take this phase: phases only advance, and a pod without a node is not
-    Running.
+def _may_take_phase(proxy: Pod, phase: Phase) -> bool:
+    """Return whether a proxy may take a phase.
+
+    Phases only advance, and an unbound pod cannot be Running.
     """
     before = phase_of(proxy)
     if before.ended:
         return phase is before
-    may = bool(proxy.spec.node_name) or phase is Phase.PENDING
-    return phase.ended or (may and _RANK.get(phase, _ENDED) >= _RANK.get(before, _ENDED))
+    is_allowed = bool(proxy.spec.node_name) or phase is Phase.PENDING
+    return phase.ended or (
+        is_allowed
+        and _PHASE_RANK.get(phase, _TERMINAL_RANK) >= _PHASE_RANK.get(before, _TERMINAL_RANK)
+    )
 
 
-def _status(
+def _diff_status(
     proxy: Pod,
-    seen: DelegateStatus,
+    observed: DelegateStatus,
     phase: Phase,
     *,
     at: str,
     reachable: bool = False,
     waits: str = "",
 ) -> Json:
-    now = delegate_status.shown(proxy)
+    """Return the status fields of a proxy that must change to match the delegate's status."""
+    current = delegate_status.shown(proxy)
     changes: Json = {}
-    if phase is not Phase.UNKNOWN and now.phase != phase:
+    if phase is not Phase.UNKNOWN and current.phase != phase:
         changes["phase"] = phase.value
     for name, old, new in (
-        ("reason", now.reason, seen.reason),
-        ("message", now.message, seen.message),
-        ("startTime", now.start_time, seen.start_time),
+        ("reason", current.reason, observed.reason),
+        ("message", current.message, observed.message),
+        ("startTime", current.start_time, observed.start_time),
     ):
         if old != new:
             changes[name] = new or None
-    wanted = [item for item in seen.conditions if item.type != POD_SCHEDULED]
+    # `PodScheduled` describes the proxy's own binding, so the delegate's condition is not copied.
+    wanted = [item for item in observed.conditions if item.type != POD_SCHEDULED]
     if proxy.spec.node_name:
         wanted.append(Condition(type=POD_SCHEDULED, status="True"))
     if waits:
-        why = scheduled_condition.waiting(proxy, scheduled_condition.TRYING, waits)
-        wanted = [*(item for item in wanted if item.type != why.type), why]
-    if conditions := condition_changes(proxy, wanted, at=at):
+        waiting_condition = scheduled_condition.build_waiting_condition(
+            proxy, scheduled_condition.TRYING, waits
+        )
+        wanted = [
+            *(item for item in wanted if item.type != waiting_condition.type),
+            waiting_condition,
+        ]
+    if conditions := diff_conditions(proxy, wanted, at=at):
         changes["conditions"] = conditions
-    changes |= container_changes(proxy, now, seen)
-    if reachable and now.pod_ips != seen.pod_ips:
-        addresses = [item.ip for item in seen.pod_ips]
+    changes |= diff_container_statuses(proxy, current, observed)
+    if reachable and current.pod_ips != observed.pod_ips:
+        addresses = [item.ip for item in observed.pod_ips]
         changes["podIP"] = addresses[0] if addresses else None
         changes["podIPs"] = [{"$patch": "replace"}, *({"ip": address} for address in addresses)]
     return changes
 
 
-def _ended(proxy: Pod, phase: Phase, *, reason: str, message: str, at: str) -> Json:
-    why = "PodCompleted" if phase is Phase.SUCCEEDED else "PodFailed"
-    ready = [
-        Condition(type=item.type, status="False", reason=why)
+def _build_terminal_status(proxy: Pod, phase: Phase, *, reason: str, message: str, at: str) -> Json:
+    """Return the status changes that set a terminal phase and mark the proxy as not ready."""
+    condition_reason = "PodCompleted" if phase is Phase.SUCCEEDED else "PodFailed"
+    not_ready = [
+        Condition(type=item.type, status="False", reason=condition_reason)
         for item in proxy.status.conditions or ()
         if item.type in {READY, "ContainersReady"} and item.status != "False"
     ]
     changes: Json = {"phase": phase.value, "reason": reason or None, "message": message or None}
-    if ready:
-        changes["conditions"] = condition_changes(proxy, ready, at=at)
+    if not_ready:
+        changes["conditions"] = diff_conditions(proxy, not_ready, at=at)
     return changes

@@ -1,9 +1,12 @@
-"""Ready means reachable: a pod is not ready while its cluster is lost, nor behind a Service while
-nothing here can reach it.
+"""Readiness of proxies, which must be false whenever the source cannot reach the delegate.
 
-A Service sends traffic to the addresses of ready pods. The address of a pod in another cluster
-means nothing here, or another pod, unless the pod networks of both are joined. Without an address
-such a pod gets no traffic; shown as ready, it would let a rolling update replace all that serve.
+A proxy is not ready while its target is lost, or while a Service selects it and the source cannot
+reach its delegate.
+
+A Service sends traffic to the IP addresses of ready pods. Unless the pod networks are joined, the
+address of a remote pod is meaningless in the source, or belongs to a different pod. A proxy without
+an address gets no traffic. If it were reported as ready, a rolling update would replace all pods
+that do serve traffic.
 """
 
 from __future__ import annotations
@@ -13,28 +16,33 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from mcs.kubernetes.kinds import Condition, Pod, ServiceSpec
-from mcs.kubernetes.nodes.virtual_nodes import LOST
+from mcs.kubernetes.nodes.virtual_nodes import CLUSTER_LOST_REASON
 from mcs.kubernetes.objects.shared_services import HEADLESS
 
-UNREACHABLE: Final = "NotReachable"
+NOT_REACHABLE_REASON: Final = "NotReachable"
 CONNECTING: Final = "Connecting"
 READY: Final = "Ready"
 
 
 def joined(target: str, patterns: Sequence[str]) -> bool:
-    """Whether the pod network of a target is joined with this cluster's: one of the patterns (with
-    ``*``) matches its name.
+    """Return whether a target's pod network is joined with the pod network of this cluster.
+
+    `patterns` are the names of the joined targets, and may contain `*` wildcards.
     """
     return any(fnmatchcase(target, pattern) for pattern in patterns)
 
 
 def serves(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> bool:
-    """Whether a pod with these labels gets a Service's traffic once it is ready, also from others
-    than its peers.
+    """Return whether a Service routes client traffic to a pod based on the pod's readiness.
 
-    ``peers``: the pod has its DNS name by this Service (``spec.subdomain``). If that is headless,
-    members of one computation or StatefulSet find each other by it, in the cluster where they run.
-    A Service that publishes addresses of pods that are not ready does not wait for them.
+    That is not the case if the Service also publishes pods that are not ready. It is also not the
+    case for a headless Service that gives the pod its DNS name. Members of a computation or
+    StatefulSet use such a Service to find each other in the cluster where they run.
+
+    Args:
+        service: The spec of the Service.
+        labels: The labels of the pod.
+        peers: Whether the Service is the pod's `spec.subdomain`.
     """
     if service.type == "ExternalName" or service.publish_not_ready_addresses:
         return False
@@ -44,83 +52,88 @@ def serves(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> b
 
 
 def is_replaced(pod: Pod) -> bool:
-    """Whether a rolling update may replace others once this pod is ready. Pods without a controller
-    and those that run to their end have none; they are ready as usual, since operators wait for
-    that, and queue managers end Jobs whose pods are not.
+    """Return whether a rolling update may replace other pods once this pod is ready.
+
+    Bare pods and pods that run to completion have no rolling updates. They are reported as ready
+    even if unreachable, because Kubernetes operators wait for readiness, and queue managers stop
+    Jobs whose pods are not ready.
     """
-    controlled = any(each.controller for each in pod.metadata.owner_references or ())
+    controlled = any(owner.controller for owner in pod.metadata.owner_references or ())
     return controlled and pod.spec.restart_policy in {None, "Always"}
 
 
 def selects(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
-    """Whether a Service with this selector selects a pod with these labels."""
+    """Return whether a Service selector matches a pod with these labels."""
     return selector.items() <= labels.items()
 
 
 def join_networks(target: str) -> str:
-    """The remedy where only an address helps."""
+    """Return the advice for a pod that clients can reach only by its own IP address."""
     return (
-        f"if the pod networks of both are joined, start this cluster's agent with "
-        f"--joined-network {target}; otherwise run it here"
+        f"if the pod networks of both clusters are joined, start this cluster's agent with "
+        f"--joined-network {target}. Otherwise, run the pod in this cluster"
     )
 
 
 def unreachable(service: str, target: str, why: str) -> Condition:
-    """The condition ``Ready`` of a pod that a Service selects and nothing here can reach; ``why``
-    ends with the remedy.
+    """Build the `Ready=False` condition for an unreachable pod that a Service selects.
+
+    `why` is the explanation for the user, and should end with a remedy.
     """
     return Condition(
         type=READY,
         status="False",
-        reason=UNREACHABLE,
+        reason=NOT_REACHABLE_REASON,
         message=(
-            f"Service {service} selects this pod, which runs in cluster {target}, where this "
-            f"cluster cannot reach it: {why}"
+            f"Service {service} selects this pod, which runs in cluster {target} and is not "
+            f"reachable from this cluster: {why}"
         ),
     )
 
 
 def connecting(service: str, target: str) -> Condition:
-    """The same, while it is not known yet whether the gateway reaches the pod."""
+    """Build the `Ready=False` condition for a pod that the gateway has not yet connected to."""
     return Condition(
         type=READY,
         status="False",
         reason=CONNECTING,
         message=(
-            f"Service {service} selects this pod, and is being connected to cluster {target}. If "
-            f"this lasts, the agent is newer than its manifests: apply `mcs manifests agent` again"
+            f"Service {service} selects this pod, and the gateway is connecting to cluster "
+            f"{target}. If this persists, the agent is newer than its manifests: apply "
+            f"`mcs manifests agent` again"
         ),
     )
 
 
 def is_ready(pod: Pod) -> bool:
-    """Whether a pod is shown as ready."""
+    """Return whether a pod has the condition `Ready=True`."""
     return any(item.type == READY and item.status == "True" for item in pod.status.conditions or ())
 
 
 def is_ready_elsewhere(proxy: Pod) -> bool:
-    """Whether the delegate of a proxy is ready, reachable or not."""
-    hidden = {UNREACHABLE, CONNECTING}
+    """Return whether a proxy's delegate is ready, even if the source cannot reach it."""
+    masking_reasons = {NOT_REACHABLE_REASON, CONNECTING}
     conditions = proxy.status.conditions or ()
     return is_ready(proxy) or any(
-        item.type == READY and item.reason in hidden for item in conditions
+        item.type == READY and item.reason in masking_reasons for item in conditions
     )
 
 
 def lost(target: str) -> Condition:
-    """The condition ``Ready`` of a pod in a lost cluster: on a silent node it would not be ready
-    either.
+    """Build the `Ready=False` condition for a pod whose target is lost.
+
+    A pod on an unresponsive node would not be ready either.
     """
     return Condition(
         type=READY,
         status="False",
-        reason=LOST,
+        reason=CLUSTER_LOST_REASON,
         message=f"cluster {target}, where the pod runs, does not answer",
     )
 
 
 def shows(pod: Pod, condition: Condition) -> bool:
-    """Whether the pod has a condition of this type with the same reason and message."""
+    """Return whether a pod has a condition with the same type, reason and message."""
     return any(
         (item.type, item.reason, item.message)
         == (condition.type, condition.reason, condition.message)

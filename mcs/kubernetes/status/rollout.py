@@ -1,4 +1,4 @@
-"""Whether the pods of a Deployment or StatefulSet run, and why one does not."""
+"""The rollout status of a Deployment or StatefulSet, and the reason why a pod is not running."""
 
 from __future__ import annotations
 
@@ -9,33 +9,33 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Camel, Condition, Kind, Metadata, Object, Pod
 from mcs.kubernetes.status.delegate_status import shown
 
-_NO_IMAGE: Final = frozenset({"ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"})
-_CRASHES: Final = "CrashLoopBackOff"
-_VERSIONS: Final = ("pod-template-hash", "controller-revision-hash")
+_IMAGE_ERRORS: Final = frozenset({"ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"})
+_CRASH_LOOP: Final = "CrashLoopBackOff"
+_REVISION_LABELS: Final = ("pod-template-hash", "controller-revision-hash")
 _STARTING: Final = frozenset({"ContainerCreating", "PodInitializing"})
 
 
-class Generated(Metadata, frozen=True, kw_only=True):
-    """Metadata with the number of the last change of ``spec``."""
+class GenerationMetadata(Metadata, frozen=True, kw_only=True):
+    """Object metadata including `generation`, which counts the changes to the spec."""
 
     generation: int = 0
 
 
-class Template(Object, frozen=True, kw_only=True):
-    """What its pods are like."""
+class WorkloadTemplate(Object, frozen=True, kw_only=True):
+    """The pod template of a Deployment or StatefulSet."""
 
     spec: Json = {}
 
 
 class WorkloadSpec(Camel, frozen=True, kw_only=True):
-    """How many pods there should be."""
+    """The desired replica count and the pod template of a Deployment or StatefulSet."""
 
     replicas: int = 1
-    template: Template = Template()
+    template: WorkloadTemplate = WorkloadTemplate()
 
 
 class WorkloadStatus(Camel, frozen=True, kw_only=True):
-    """How many pods there are."""
+    """The replica counts and conditions that the controller of a workload reports."""
 
     observed_generation: int = 0
     replicas: int = 0
@@ -44,21 +44,27 @@ class WorkloadStatus(Camel, frozen=True, kw_only=True):
     conditions: tuple[Condition, ...] | None = None
 
 
-class Workload(Object, frozen=True, kw_only=True):
-    """A Deployment or StatefulSet."""
+class ReplicatedWorkload(Object, frozen=True, kw_only=True):
+    """A Deployment or a StatefulSet."""
 
-    metadata: Generated = Generated()
+    metadata: GenerationMetadata = GenerationMetadata()
     spec: WorkloadSpec = WorkloadSpec()
     status: WorkloadStatus = WorkloadStatus()
 
 
-DEPLOYMENTS: Final = Kind(Workload, "Deployment", "deployments", api="apps/v1")
-STATEFUL_SETS: Final = Kind(Workload, "StatefulSet", "statefulsets", api="apps/v1")
+DEPLOYMENTS: Final = Kind(ReplicatedWorkload, "Deployment", "deployments", api="apps/v1")
+STATEFUL_SETS: Final = Kind(ReplicatedWorkload, "StatefulSet", "statefulsets", api="apps/v1")
 
 
-class Trouble(NamedTuple):
-    """Why a pod does not run. ``image``: its image cannot be had. ``crashes``: its container ends
-    again and again. Both last, other reasons may pass.
+class PodProblem(NamedTuple):
+    """The reason why a pod is not running.
+
+    Image errors and crash loops are permanent, while other problems may resolve themselves.
+
+    Attributes:
+        text: The message of the kubelet or of kube-scheduler.
+        is_image_error: Whether the image cannot be pulled.
+        is_crash_loop: Whether a container is in a crash loop.
     """
 
     text: str
@@ -66,50 +72,55 @@ class Trouble(NamedTuple):
     crashes: bool = False
 
 
-def environment(workload: Workload) -> dict[str, str]:
-    """The variables that the containers of a workload's pods have, by name."""
+def environment(workload: ReplicatedWorkload) -> dict[str, str]:
+    """Return the environment variables of all containers in a workload's template, by name."""
     containers = cast(list[Json], workload.spec.template.spec.get("containers") or [])
-    variables = [each for item in containers for each in cast(list[Json], item.get("env") or [])]
-    return {str(each["name"]): str(each.get("value", "")) for each in variables}
+    variables = [
+        variable for item in containers for variable in cast(list[Json], item.get("env") or [])
+    ]
+    return {str(variable["name"]): str(variable.get("value", "")) for variable in variables}
 
 
-def missing(workload: Workload) -> str:
-    """What is missing until all pods are of the newest version and ready; empty: nothing."""
+def missing(workload: ReplicatedWorkload) -> str:
+    """Return why a rollout is incomplete, or "" if all pods are up to date and ready."""
     wanted, status = workload.spec.replicas, workload.status
     for condition in status.conditions or ():
         if (condition.type, condition.status) == ("ReplicaFailure", "True"):
             return condition.message or "pods cannot be created"
-    current = status.observed_generation >= workload.metadata.generation
-    if current and status.replicas == status.updated_replicas == status.ready_replicas == wanted:
+    is_observed = status.observed_generation >= workload.metadata.generation
+    if (
+        is_observed
+        and status.replicas == status.updated_replicas == status.ready_replicas == wanted
+    ):
         return ""
-    ready = min(status.ready_replicas, status.updated_replicas) if current else 0
+    ready = min(status.ready_replicas, status.updated_replicas) if is_observed else 0
     return f"{ready} of {wanted} pods are ready"
 
 
-def current_pods(workload: Workload, pods: Sequence[Pod]) -> list[Pod]:
-    """Those of its ``pods`` that are of the newest version; none until there are any."""
+def current_pods(workload: ReplicatedWorkload, pods: Sequence[Pod]) -> list[Pod]:
+    """Return the pods of a workload's newest revision, or none if that revision has no pods yet."""
     status = workload.status
     if status.observed_generation < workload.metadata.generation or not status.updated_replicas:
         return []
     newest = max(pods, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
-    return [pod for pod in pods if newest and _version(pod) == _version(newest)]
+    return [pod for pod in pods if newest and _get_revision(pod) == _get_revision(newest)]
 
 
-def _version(pod: Pod) -> list[str | None]:
+def _get_revision(pod: Pod) -> list[str | None]:
     labels = pod.metadata.labels or {}
-    return [labels.get(key) for key in _VERSIONS]
+    return [labels.get(key) for key in _REVISION_LABELS]
 
 
-def trouble(pod: Pod) -> Trouble | None:
-    """Why a pod does not run; None: it does, or is starting."""
+def trouble(pod: Pod) -> PodProblem | None:
+    """Return why a pod is not running, or None if it is running or starting."""
     for condition in pod.status.conditions or ():
         if (condition.type, condition.status) == ("PodScheduled", "False"):
-            return Trouble(condition.message or "no node takes it")
+            return PodProblem(condition.message or "the pod fits on no node")
     status = shown(pod)
     for container in (*status.init_container_statuses, *status.container_statuses):
         waiting = container.state.waiting
         if waiting and waiting.get("reason") not in _STARTING:
             reason = str(waiting.get("reason", ""))
             text = cast(str, waiting.get("message") or reason)
-            return Trouble(text, image=reason in _NO_IMAGE, crashes=reason == _CRASHES)
+            return PodProblem(text, image=reason in _IMAGE_ERRORS, crashes=reason == _CRASH_LOOP)
     return None

@@ -1,8 +1,9 @@
-"""A proxy's ``PodScheduled`` condition while it waits for a node.
+"""The condition that shows why a proxy is waiting, which is normally `PodScheduled`.
 
-Its reasons are mcs's own, never ``Unschedulable``: cluster autoscalers add nodes for that. A pod
-that left its own cluster has its virtual node before a delegate, so its ``Ready`` condition says
-why it waits.
+The condition has reasons that are specific to mcs. It never has the reason `Unschedulable`, because
+that would make cluster autoscalers add nodes in the source. A local pod that moves to another
+cluster is bound to its virtual node before it has a delegate, so it uses the `Ready` condition
+instead.
 """
 
 from __future__ import annotations
@@ -14,11 +15,11 @@ from mcs.kubernetes.kinds import Condition, Pod
 from mcs.kubernetes.observations import phase_of
 from mcs.kubernetes.pods.constraints import gates
 from mcs.kubernetes.status import delegate_status
-from mcs.kubernetes.status.container_statuses import container_changes
+from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import condition_changes, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
 
 WAITING: Final = "WaitingForCluster"
 TRYING: Final = "WaitingForDelegate"
@@ -26,21 +27,21 @@ REJECTED: Final = "DelegateRejected"
 _MAX_MESSAGE: Final = 1000
 
 
-def waiting(proxy: Pod, reason: str, message: str) -> Condition:
-    """The condition of a proxy that waits."""
+def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
+    """Build the condition of a waiting proxy: `Ready` if it is bound, or else `PodScheduled`."""
     type = READY if proxy.spec.node_name else POD_SCHEDULED
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 
 
 def condition(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
-    """The patch that sets the condition, and removes the container statuses of an earlier attempt.
+    """Return the patch that shows why a proxy waits, and clears an earlier attempt's containers.
 
-    None if the proxy shows it already, or ended, or if others gate it (which Kubernetes shows
-    itself).
+    Return None if the proxy is up to date or has finished. Also return None if another controller
+    gates the proxy, because Kubernetes reports that itself.
     """
     if gates(proxy.spec) or phase_of(proxy).ended:
         return None
-    changes = container_changes(proxy, delegate_status.shown(proxy), DelegateStatus())
-    if changed := condition_changes(proxy, [waiting(proxy, reason, message)], at=at):
+    changes = diff_container_statuses(proxy, delegate_status.shown(proxy), DelegateStatus())
+    if changed := diff_conditions(proxy, [build_waiting_condition(proxy, reason, message)], at=at):
         changes["conditions"] = changed
     return patch_of(proxy, changes=changes)

@@ -1,7 +1,7 @@
-"""Builds patches for ``pods/status`` from the conditions that differ.
+"""Building blocks for `pods/status` patches that contain only the changed conditions.
 
-Patches are strategic merges: conditions merge by type and finalizers are removed by name, so
-concurrent writes of others stay. Each has the pod's uid as a precondition.
+The patches are strategic merge patches with the pod's UID as a precondition. Conditions merge by
+type and finalizers are removed by name, so concurrent writes by other clients are preserved.
 """
 
 from __future__ import annotations
@@ -12,16 +12,20 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
 
 
-def condition_changes(proxy: Pod, wanted: Sequence[Condition], *, at: str) -> list[Json]:
-    """The ``wanted`` conditions that the proxy does not show, each with a transition time."""
-    have = {item.type: item for item in proxy.status.conditions or ()}
+def diff_conditions(proxy: Pod, wanted: Sequence[Condition], *, at: str) -> list[Json]:
+    """Return the conditions in `wanted` that the pod does not have yet, as JSON for a patch.
+
+    A condition keeps its transition time if its status is unchanged. Otherwise it gets the
+    transition time from `wanted`, or else the current time `at`.
+    """
+    current = {item.type: item for item in proxy.status.conditions or ()}
     changed: list[Json] = []
     for item in wanted:
-        old = have.get(item.type)
-        if old is not None and _said(old) == _said(item):
+        old = current.get(item.type)
+        if old is not None and _get_compared_fields(old) == _get_compared_fields(item):
             continue
-        same = old is not None and old.status == item.status
-        time = old.last_transition_time if same and old else item.last_transition_time
+        same_status = old is not None and old.status == item.status
+        time = old.last_transition_time if same_status and old else item.last_transition_time
         changed.append(
             {
                 "type": item.type,
@@ -34,7 +38,7 @@ def condition_changes(proxy: Pod, wanted: Sequence[Condition], *, at: str) -> li
     return changed
 
 
-def _said(item: Condition) -> tuple[str, str, str]:
+def _get_compared_fields(item: Condition) -> tuple[str, str, str]:
     return item.status, item.reason or "", item.message or ""
 
 
@@ -45,7 +49,14 @@ def patch_of(
     changes: Json | None = None,
     let_go: str = "",
 ) -> Json | None:
-    """The patch; None if it would change nothing."""
+    """Build a `pods/status` patch, or return None if it would change nothing.
+
+    Args:
+        proxy: The pod to patch.
+        annotations: The annotations to set. A value of None removes the annotation.
+        changes: The fields of the status to change.
+        let_go: The finalizer to remove, if any.
+    """
     if not annotations and not changes and not let_go:
         return None
     metadata: Json = {"uid": proxy.metadata.uid}

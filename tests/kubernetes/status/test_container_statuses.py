@@ -1,8 +1,8 @@
 import msgspec
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.container_statuses import container_changes
-from mcs.kubernetes.status.delegate_status import ContainerStatus, DelegateStatus, State
+from mcs.kubernetes.status.container_statuses import diff_container_statuses
+from mcs.kubernetes.status.delegate_status import ContainerState, ContainerStatus, DelegateStatus
 
 POD = msgspec.convert(
     {"spec": {"containers": [{"name": "a"}, {"name": "b"}], "restartPolicy": "Never"}}, Pod
@@ -10,24 +10,26 @@ POD = msgspec.convert(
 
 
 def seen(*names, **state):
-    statuses = tuple(ContainerStatus(name=name, state=State(**state)) for name in names)
+    statuses = tuple(ContainerStatus(name=name, state=ContainerState(**state)) for name in names)
     return DelegateStatus(container_statuses=statuses)
 
 
-def test_equal_statuses_are_no_change():
-    assert container_changes(POD, seen("a", running={}), seen("a", running={})) == {}
+def test_equal_container_statuses_need_no_patch():
+    assert diff_container_statuses(POD, seen("a", running={}), seen("a", running={})) == {}
 
 
-def test_a_delegate_without_statuses_removes_those_of_an_earlier_one_only():
+def test_container_statuses_are_cleared_only_on_an_unbound_proxy():
     waiting = seen("a", waiting={"reason": "ErrImagePull"})
     bound = msgspec.structs.replace(POD, spec=msgspec.structs.replace(POD.spec, node_name="n"))
 
-    assert container_changes(bound, seen("a", running={}), DelegateStatus()) == {}
-    assert container_changes(POD, waiting, DelegateStatus()) == {"containerStatuses": None}
+    assert diff_container_statuses(bound, seen("a", running={}), DelegateStatus()) == {}
+    assert diff_container_statuses(POD, waiting, DelegateStatus()) == {"containerStatuses": None}
 
 
 def test_a_changed_list_is_patched_completely_with_all_required_fields():
-    changes = container_changes(POD, seen("a", running={}), seen("a", "b", "istio", running={}))
+    changes = diff_container_statuses(
+        POD, seen("a", running={}), seen("a", "b", "istio", running={})
+    )
 
     assert [item["name"] for item in changes["containerStatuses"]] == ["a", "b"]
     assert changes["containerStatuses"][0] == {
@@ -44,7 +46,7 @@ def test_a_changed_list_is_patched_completely_with_all_required_fields():
 def test_a_finished_container_does_not_block_the_status_of_another():
     now = seen("a", terminated={"exitCode": 0})
 
-    changes = container_changes(POD, now, seen("a", "b", waiting={}))
+    changes = diff_container_statuses(POD, now, seen("a", "b", waiting={}))
 
     states = {item["name"]: item["state"] for item in changes["containerStatuses"]}
     assert states == {"a": {"terminated": {"exitCode": 0}}, "b": {"waiting": {}}}

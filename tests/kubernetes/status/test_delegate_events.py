@@ -3,7 +3,7 @@ import pytest
 
 from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.kinds import CoreEvent
-from mcs.kubernetes.status.delegate_events import MAX_MESSAGE, reported, start_problem
+from mcs.kubernetes.status.delegate_events import MAX_MESSAGE_LENGTH, reported, start_problem
 
 
 def event(message="m", **fields):
@@ -43,14 +43,14 @@ def test_an_event_keeps_its_reason_message_count_and_component():
         ('secret "x" not found', 'secret "x" not found'),
     ],
 )
-def test_what_probes_and_hooks_printed_is_not_reported(message, shown):
+def test_the_output_of_probes_and_hooks_is_not_reported(message, shown):
     assert reported(event(message)).message == shown
 
 
-def test_strange_events_are_cut_to_size():
+def test_oversized_and_invalid_event_fields_are_limited():
     strange = reported(event("x" * 5000, reason="R" * 500, count=-5))
 
-    assert (len(strange.message), len(strange.reason), strange.count) == (MAX_MESSAGE, 64, 1)
+    assert (len(strange.message), len(strange.reason), strange.count) == (MAX_MESSAGE_LENGTH, 64, 1)
     assert reported(CoreEvent()) == KubernetesEvent(reason="", component="")
 
 

@@ -1,9 +1,9 @@
-"""Statuses as kubelets of Kubernetes 1.36 report them."""
+"""Start detection, with pod statuses as the kubelets of Kubernetes 1.36 report them."""
 
 import msgspec
 import pytest
 
-from mcs.kubernetes.status.delegate_start import MAX_PROBLEM, has_started, start_problem
+from mcs.kubernetes.status.delegate_start import MAX_PROBLEM_LENGTH, has_started, start_problem
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 
 AT = "2026-01-01T00:00:00Z"
@@ -37,11 +37,13 @@ def config_error(message="x"):
         (status(phase="Running"), False, True),
         (status(phase="Succeeded"), False, True),
         (status(EXITED, phase="Failed"), True, True),
-        (status(phase="Failed"), False, True),  # not by a kubelet
+        # A failure without a reason is not a rejection by a kubelet.
+        (status(phase="Failed"), False, True),
         (status(phase="Failed", reason="DeadlineExceeded"), False, True),
         (status(phase="Failed", reason="OutOfcpu"), False, False),
         (status(UNKNOWN, phase="Failed", reason="Evicted"), False, False),
-        (status(UNKNOWN, phase="Failed"), True, False),  # deleted before it started
+        # This pod was deleted before it started.
+        (status(UNKNOWN, phase="Failed"), True, False),
     ],
 )
 def test_a_pod_has_started_once_a_container_of_it_ran(seen, deleting, started):
@@ -65,7 +67,7 @@ def test_a_container_that_crashed_has_started():
         (status(phase="Failed", reason="OutOfcpu", message="no cpu"), "OutOfcpu: no cpu"),
     ],
 )
-def test_a_problem_is_whatever_a_container_waits_for_but_its_creation(seen, problem):
+def test_any_waiting_reason_except_container_creation_is_a_start_problem(seen, problem):
     assert start_problem(seen) == problem
 
 
@@ -78,4 +80,4 @@ def test_a_pod_without_a_node_has_the_message_of_the_scheduler():
 
 
 def test_a_long_problem_is_shortened():
-    assert len(start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM
+    assert len(start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.delegate_status import carried, read, shown
+from mcs.kubernetes.status.delegate_status import encode_status, read, shown
 
 STATUS = {
     "phase": "Running",
@@ -45,8 +45,8 @@ def as_read(status):
     return msgspec.json.decode(msgspec.json.encode({"status": status}), type=Pod)
 
 
-def test_the_fields_that_feedback_shows_are_in_the_event():
-    found = json.loads(bytes(carried(shown(as_read(STATUS)))))
+def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
+    found = json.loads(bytes(encode_status(shown(as_read(STATUS)))))
 
     assert found == {
         **STATUS,
@@ -55,14 +55,14 @@ def test_the_fields_that_feedback_shows_are_in_the_event():
 
 
 def test_fields_valid_in_one_cluster_only_are_not_in_the_event():
-    assert carried(shown(as_read(STATUS | FOREIGN))) == carried(shown(as_read(STATUS)))
+    assert encode_status(shown(as_read(STATUS | FOREIGN))) == encode_status(shown(as_read(STATUS)))
 
 
 def test_resource_allocations_of_containers_are_not_in_the_event():
     extra = {"allocatedResources": {"cpu": "1"}, "resources": {}, "volumeMounts": []}
     status = {"containerStatuses": [{"name": "c", **extra}]}
 
-    assert json.loads(bytes(carried(shown(as_read(status))))) == {
+    assert json.loads(bytes(encode_status(shown(as_read(status))))) == {
         "containerStatuses": [{"name": "c"}]
     }
 
@@ -70,7 +70,7 @@ def test_resource_allocations_of_containers_are_not_in_the_event():
 def test_a_status_is_decoded():
     pod = as_read(STATUS)
 
-    assert read(carried(shown(pod))) == shown(pod)
+    assert read(encode_status(shown(pod))) == shown(pod)
     assert read(msgspec.Raw(b"{}")) == shown(Pod())
 
 
@@ -79,5 +79,5 @@ def test_an_invalid_status_raises():
         read(msgspec.Raw(b'{"phase": 1}'))
 
 
-def test_a_single_address_is_included():
+def test_pod_ip_is_used_if_pod_ips_is_missing():
     assert [item.ip for item in shown(as_read({"podIP": "10.0.0.9"})).pod_ips] == ["10.0.0.9"]

@@ -57,7 +57,7 @@ def condition(type, status, *, reason=None, time=EARLIER):
 
 
 def show(document, seen, **options):
-    """The proxy after feedback; asserts that a second look finds nothing to do."""
+    """Return the proxy with the mirror patch applied, and assert that no second patch is needed."""
     patch = proxy_status.shown(as_pod(document), seen, KEYS, at=AT, **options)
     if patch is None:
         return document
@@ -121,7 +121,7 @@ def test_an_unbound_proxy_shows_its_containers_and_why_it_is_not_bound():
     assert scheduled["message"] == "starts in cluster c2"
 
 
-def test_an_unbound_proxy_shows_an_end():
+def test_an_unbound_proxy_shows_the_terminal_phase_of_its_delegate():
     assert show(proxy(node=""), delegate("Succeeded"))["status"]["phase"] == "Succeeded"
 
 
@@ -184,7 +184,7 @@ def test_an_outdated_reason_is_removed():
     assert not {"reason", "message"} & status.keys()
 
 
-def test_conditions_of_others_are_kept():
+def test_conditions_of_other_controllers_are_kept():
     disruption = condition("DisruptionTarget", "True", reason="EvictionByEvictionAPI")
 
     after = show(
@@ -236,7 +236,7 @@ def test_annotations_added_to_the_delegate_are_copied_to_the_proxy():
     assert annotations == {KEYS.elect: "", "workflows.argoproj.io/outputs": "{}"}
 
 
-def test_a_queue_manager_of_the_source_does_not_see_what_that_of_the_target_noted():
+def test_kueue_annotations_of_the_delegate_are_not_copied_to_the_proxy():
     noted = {"kueue.x-k8s.io/workload": "theirs"}
 
     shown = show(
@@ -314,7 +314,7 @@ def release(document, **options):
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_release_shows_the_delegates_end(phase):
+def test_a_release_copies_the_terminal_status_of_the_delegate(phase):
     seen = delegate(phase, containerStatuses=[container(terminated={"exitCode": 0})])
 
     status = release(proxy(status={"phase": "Running"}), delegate=seen)["status"]
@@ -339,7 +339,7 @@ def test_a_release_without_an_observed_end_still_ends_the_proxy(end, phase, reas
     assert (status["phase"], status.get("reason")) == (phase, reason)
 
 
-def test_a_release_has_its_reason():
+def test_a_release_sets_the_given_reason_and_message():
     status = release(proxy(), reason="ClusterRemoved", message="c2 is dead")["status"]
 
     assert (status["reason"], status["message"]) == ("ClusterRemoved", "c2 is dead")
@@ -355,7 +355,7 @@ def test_a_released_proxy_is_not_ready():
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_release_keeps_the_end_shown_before(phase):
+def test_a_release_keeps_an_existing_terminal_phase(phase):
     after = release(proxy(status={"phase": phase}), delegate=delegate("Running"), reason="Other")
 
     assert after["status"]["phase"] == phase

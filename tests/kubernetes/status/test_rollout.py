@@ -1,12 +1,12 @@
-"""Whether a workload is ready, and why its pods are not."""
+"""The rollout status of a workload, and the reasons why its pods are not running."""
 
 import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Condition, Metadata, Pod, PodStatus
 from mcs.kubernetes.status.rollout import (
-    Generated,
-    Workload,
+    GenerationMetadata,
+    ReplicatedWorkload,
     WorkloadSpec,
     WorkloadStatus,
     current_pods,
@@ -16,8 +16,8 @@ from mcs.kubernetes.status.rollout import (
 
 
 def workload(generation=1, **status):
-    return Workload(
-        metadata=Generated(name="a", generation=generation),
+    return ReplicatedWorkload(
+        metadata=GenerationMetadata(name="a", generation=generation),
         spec=WorkloadSpec(replicas=2),
         status=WorkloadStatus(observed_generation=1, **status),
     )
@@ -45,7 +45,7 @@ def test_a_workload_is_ready_when_all_its_pods_are_of_the_newest_version_and_rea
     assert missing(workload(2, **ready)) == "0 of 2 pods are ready"
 
 
-def test_pods_that_cannot_be_created_have_the_reason():
+def test_a_replica_failure_is_reported_with_its_message():
     refused = Condition(type="ReplicaFailure", status="True", message="exceeded quota")
 
     assert missing(workload(conditions=(refused,))) == "exceeded quota"
@@ -55,7 +55,8 @@ def test_only_pods_of_the_newest_version_count():
     pods = [pod("old"), pod("new", "2026-01-02T00:00:00Z"), pod("new", "2026-01-02T00:00:01Z")]
 
     assert current_pods(workload(updated_replicas=2), pods) == pods[1:]
-    assert current_pods(workload(updated_replicas=0), pods) == []  # they are not created yet
+    # The pods of the newest revision have not been created yet.
+    assert current_pods(workload(updated_replicas=0), pods) == []
     assert current_pods(workload(2, updated_replicas=2), pods) == []
 
 
@@ -77,6 +78,6 @@ def test_a_pod_without_a_node_has_the_schedulers_reason():
     assert trouble(pod(conditions=(condition,))) == ("0/1 nodes are available", False, False)
 
 
-def test_a_pod_that_starts_has_no_trouble():
+def test_a_starting_pod_has_no_problem():
     assert trouble(pod()) is None
     assert trouble(pod(waiting=("ContainerCreating",))) is None

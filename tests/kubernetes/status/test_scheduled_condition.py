@@ -45,7 +45,7 @@ def test_a_proxy_with_the_same_condition_is_not_patched():
     assert scheduled(after, changed)["lastTransitionTime"] == AT
 
 
-def test_a_proxy_that_has_its_virtual_node_already_is_not_ready_for_a_reason():
+def test_a_bound_proxy_shows_why_it_waits_in_its_ready_condition():
     bound = proxy(nodeName="mcs-c2")
 
     found = scheduled(bound, waiting(bound))

@@ -1,7 +1,7 @@
 import msgspec
 
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.status.status_patch import condition_changes, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
 
 POD = msgspec.convert(
     {
@@ -32,8 +32,8 @@ def test_only_conditions_that_differ_are_patched():
     same = Condition(type="A", status="True", last_transition_time="t9")
     new = Condition(type="B", status="False", reason="R")
 
-    assert condition_changes(POD, [same], at="t1") == []
-    assert condition_changes(POD, [same, new], at="t1") == [
+    assert diff_conditions(POD, [same], at="t1") == []
+    assert diff_conditions(POD, [same, new], at="t1") == [
         {
             "type": "B",
             "status": "False",
@@ -42,5 +42,5 @@ def test_only_conditions_that_differ_are_patched():
             "lastTransitionTime": "t1",
         }
     ]
-    turned = condition_changes(POD, [Condition(type="A", status="False")], at="t1")
+    turned = diff_conditions(POD, [Condition(type="A", status="False")], at="t1")
     assert turned[0]["lastTransitionTime"] == "t1"
