@@ -1,3 +1,4 @@
-"""Kubernetes objects: reads the few fields that mcs needs, and builds manifests and
-patches. PURE.
+"""Pure functions that parse Kubernetes objects and build manifests and patches.
+
+Only the few fields that mcs needs are parsed. Nothing in this package performs I/O.
 """

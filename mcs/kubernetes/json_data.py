@@ -1,4 +1,4 @@
-"""Objects as decoded JSON, where mcs must keep fields that it does not know."""
+"""Accessors for Kubernetes objects as plain dicts, which preserve fields that mcs does not know."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from collections.abc import Mapping, Sequence
 from typing import cast
 
 Json = dict[str, object]
+"""A decoded JSON object."""
 
 
-def child(place: Mapping[str, object], key: str) -> Json:
-    """An object in it; empty if missing."""
-    found = place.get(key)
-    return found if isinstance(found, dict) else {}
+def get_dict(parent: Mapping[str, object], key: str) -> Json:
+    """Return the JSON object under `key`, or an empty dict if the value is not an object."""
+    value = parent.get(key)
+    return value if isinstance(value, dict) else {}
 
 
-def items(place: Mapping[str, object], key: str) -> Sequence[Json]:
-    """A list of objects in it; empty if missing."""
-    return cast(Sequence[Json], place.get(key) or ())
+def items(parent: Mapping[str, object], key: str) -> Sequence[Json]:
+    """Return the list of JSON objects under `key`, or an empty sequence if it is missing."""
+    return cast(Sequence[Json], parent.get(key) or ())

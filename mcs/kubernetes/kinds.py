@@ -1,8 +1,9 @@
-"""The kinds of Kubernetes objects that mcs uses, with the few fields that it reads.
+"""The kinds of Kubernetes objects that mcs uses, as structs with only the fields that it reads.
 
-Decoding into these structs takes microseconds; generated model classes take half a millisecond.
-Fields that are only passed on stay ``msgspec.Raw``, all others are skipped. So these structs are
-never written back: writes are manifests (plain dicts) or patches.
+Decoding an object into one of these structs takes microseconds, while generated model classes take
+half a millisecond. Fields that mcs only forwards stay undecoded as `msgspec.Raw`, and all other
+fields are skipped. The structs are therefore incomplete and are never written back to the API
+server. Writes use manifests (plain dicts) or patches.
 """
 
 from __future__ import annotations
@@ -15,17 +16,22 @@ import msgspec
 
 Raw = msgspec.Raw
 NOTHING: Final = Raw(b"null")
-CA: Final = "ca.crt"  # in a Secret of type kubernetes.io/tls, or in a folder
+"""The value of a missing `Raw` field, which is the JSON `null`."""
+# These are the keys in a Secret of type kubernetes.io/tls, and the file names in a directory with
+# credentials.
+CA: Final = "ca.crt"
 CERTIFICATE: Final = "tls.crt"
 KEY: Final = "tls.key"
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class Camel(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A Kubernetes value: lowerCamelCase on the wire."""
+    """Base class for Kubernetes structs, whose field names are lowerCamelCase in JSON."""
 
 
 class OwnerReference(Camel, frozen=True, kw_only=True):
+    """An entry of `metadata.ownerReferences`."""
+
     api_version: str = ""
     kind: str = ""
     name: str = ""
@@ -34,7 +40,7 @@ class OwnerReference(Camel, frozen=True, kw_only=True):
 
 
 class Metadata(Camel, frozen=True, kw_only=True):
-    """``metadata`` of any object."""
+    """The `metadata` of a Kubernetes object."""
 
     name: str = ""
     namespace: str = ""
@@ -50,7 +56,7 @@ class Metadata(Camel, frozen=True, kw_only=True):
 
 
 class ManagedFields(Camel, frozen=True, kw_only=True):
-    """The fields of an object that one client wrote."""
+    """An entry of `metadata.managedFields`, which lists the fields that one client wrote."""
 
     manager: str = ""
     operation: str = ""
@@ -58,23 +64,27 @@ class ManagedFields(Camel, frozen=True, kw_only=True):
 
 
 class ManagedMetadata(Metadata, frozen=True, kw_only=True):
-    """``metadata`` with ``managedFields``, which is too large to decode for every kind."""
+    """Object metadata including `managedFields`, which is too large to decode for every kind."""
 
     managed_fields: tuple[ManagedFields, ...] | None = None
 
 
 class Object(Camel, frozen=True, kw_only=True):
-    """Any object, as far as its metadata."""
+    """Base class for Kubernetes objects, with only their metadata."""
 
     metadata: Metadata = Metadata()
 
 
 class ResourceRequirements(Camel, frozen=True, kw_only=True):
+    """The resource requests and limits of a container or a pod."""
+
     requests: dict[str, str | int | float] | None = None
     limits: dict[str, str | int | float] | None = None
 
 
 class Container(Camel, frozen=True, kw_only=True):
+    """A container in a pod spec."""
+
     name: str = ""
     image: str = ""
     restart_policy: str | None = None
@@ -83,6 +93,8 @@ class Container(Camel, frozen=True, kw_only=True):
 
 
 class TolerationSpec(Camel, frozen=True, kw_only=True):
+    """An entry of a pod's `spec.tolerations`."""
+
     key: str | None = None
     operator: str | None = None
     value: str | None = None
@@ -91,50 +103,66 @@ class TolerationSpec(Camel, frozen=True, kw_only=True):
 
 
 class RequirementSpec(Camel, frozen=True, kw_only=True):
+    """A requirement on one node label or field (`NodeSelectorRequirement`)."""
+
     key: str = ""
     operator: str = ""
     values: tuple[str, ...] | None = None
 
 
 class TermSpec(Camel, frozen=True, kw_only=True):
+    """A node selector term, which matches a node that satisfies all of its requirements."""
+
     match_expressions: tuple[RequirementSpec, ...] | None = None
     match_fields: tuple[RequirementSpec, ...] | None = None
 
 
 class NodeSelectorSpec(Camel, frozen=True, kw_only=True):
+    """Required node affinity, which matches a node that satisfies any of its terms."""
+
     node_selector_terms: tuple[TermSpec, ...] | None = None
 
 
 class PreferenceSpec(Camel, frozen=True, kw_only=True):
+    """A weighted term of preferred node affinity."""
+
     weight: int = 0
     preference: TermSpec = TermSpec()
 
 
 class NodeAffinitySpec(Camel, frozen=True, kw_only=True):
+    """A pod's `spec.affinity.nodeAffinity`."""
+
     required_during_scheduling_ignored_during_execution: NodeSelectorSpec | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferenceSpec, ...] | None = None
 
 
 class AffinitySpec(Camel, frozen=True, kw_only=True):
+    """A pod's `spec.affinity`, of which mcs reads only the node affinity."""
+
     node_affinity: NodeAffinitySpec | None = None
 
 
 class Gate(Camel, frozen=True, kw_only=True):
+    """An entry of a pod's `spec.schedulingGates`."""
+
     name: str = ""
 
 
 class ReadinessGate(Camel, frozen=True, kw_only=True):
+    """An entry of a pod's `spec.readinessGates`."""
+
     condition_type: str = ""
 
 
 class SchedulingGroup(Camel, frozen=True, kw_only=True):
-    """``spec.schedulingGroup`` (Kubernetes 1.36)."""
+    """A pod's `spec.schedulingGroup`, which names its pod group in Kubernetes 1.36."""
 
     pod_group_name: str | None = None
 
 
 class WorkloadRef(Camel, frozen=True, kw_only=True):
-    """``spec.workloadRef`` (Kubernetes 1.35)."""
+    """A pod's `spec.workloadRef`, which names its pod group in Kubernetes 1.35."""
 
     name: str = ""
     pod_group: str = ""
@@ -142,6 +170,8 @@ class WorkloadRef(Camel, frozen=True, kw_only=True):
 
 
 class PodSpec(Camel, frozen=True, kw_only=True):
+    """The fields of a pod's `spec` that mcs reads."""
+
     node_name: str | None = None
     scheduler_name: str | None = None
     containers: tuple[Container, ...] = ()
@@ -163,6 +193,8 @@ class PodSpec(Camel, frozen=True, kw_only=True):
 
 
 class Condition(Camel, frozen=True, kw_only=True):
+    """An entry of an object's `status.conditions`."""
+
     type: str = ""
     status: str = ""
     reason: str | None = None
@@ -171,6 +203,8 @@ class Condition(Camel, frozen=True, kw_only=True):
 
 
 class PodStatus(Camel, frozen=True, kw_only=True):
+    """The fields of a pod's `status` that mcs reads or forwards."""
+
     phase: str | None = None
     reason: str | None = None
     message: str | None = None
@@ -185,19 +219,31 @@ class PodStatus(Camel, frozen=True, kw_only=True):
 
 
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
-    """Parts of a proxy as JSON; see ``origin``."""
+    """The undecoded `spec` and `managedFields` of a proxy, from which its delegate is built.
+
+    See `mcs.kubernetes.pods.pod_decoding`.
+    """
 
     spec: Raw = NOTHING
     managed_fields: Raw = NOTHING
 
 
 class Pod(Object, frozen=True, kw_only=True):
+    """A Kubernetes Pod.
+
+    Attributes:
+        origin: The undecoded parts of a pod for which mcs may create a delegate, or None for other
+            pods. mcs adds this field, and Kubernetes does not have it.
+    """
+
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()
-    origin: Origin | None = None  # of proxies only; no field of Kubernetes
+    origin: Origin | None = None
 
 
 class TaintSpec(Camel, frozen=True, kw_only=True):
+    """A taint on a node or a device."""
+
     key: str = ""
     value: str | None = None
     effect: str = ""
@@ -205,36 +251,48 @@ class TaintSpec(Camel, frozen=True, kw_only=True):
 
 
 class NodeInfo(Camel, frozen=True, kw_only=True):
+    """A node's `status.nodeInfo`."""
+
     kubelet_version: str = ""
 
 
 class NodeSpec(Camel, frozen=True, kw_only=True):
+    """The fields of a node's `spec` that mcs reads."""
+
     taints: tuple[TaintSpec, ...] | None = None
     unschedulable: bool | None = None
     provider_id: str | None = msgspec.field(name="providerID", default=None)
 
 
 class UserInfo(Camel, frozen=True, kw_only=True):
-    """A user in a review of the API server (``authentication.k8s.io/v1``)."""
+    """An authenticated user, as a TokenReview reports it (`authentication.k8s.io/v1`)."""
 
     username: str = ""
     groups: tuple[str, ...] = ()
 
 
 class NodeAddress(Camel, frozen=True, kw_only=True):
+    """An entry of a node's `status.addresses`."""
+
     type: str = ""
     address: str = ""
 
 
 class KubeletEndpoint(msgspec.Struct, frozen=True, kw_only=True):
+    """The port of a node's kubelet. Kubernetes capitalizes this field in JSON."""
+
     port: int = msgspec.field(default=0, name="Port")
 
 
 class DaemonEndpoints(Camel, frozen=True, kw_only=True):
+    """A node's `status.daemonEndpoints`."""
+
     kubelet_endpoint: KubeletEndpoint = KubeletEndpoint()
 
 
 class NodeStatus(Camel, frozen=True, kw_only=True):
+    """The fields of a node's `status` that mcs reads."""
+
     capacity: dict[str, str] | None = None
     allocatable: dict[str, str] | None = None
     conditions: tuple[Condition, ...] | None = None
@@ -245,15 +303,19 @@ class NodeStatus(Camel, frozen=True, kw_only=True):
 
 
 class Node(Object, frozen=True, kw_only=True):
+    """A Kubernetes Node."""
+
     spec: NodeSpec = NodeSpec()
     status: NodeStatus = NodeStatus()
 
 
 class Namespace(Object, frozen=True, kw_only=True):
-    pass
+    """A Kubernetes Namespace, of which mcs reads only the metadata."""
 
 
 class ServicePort(Camel, frozen=True, kw_only=True):
+    """An entry of a Service's `spec.ports`."""
+
     name: str | None = None
     protocol: str | None = None
     app_protocol: str | None = None
@@ -262,6 +324,8 @@ class ServicePort(Camel, frozen=True, kw_only=True):
 
 
 class ServiceSpec(Camel, frozen=True, kw_only=True):
+    """The fields of a Service's `spec` that mcs reads and copies to targets."""
+
     type: str | None = None
     selector: dict[str, str] | None = None
     publish_not_ready_addresses: bool | None = None
@@ -270,11 +334,15 @@ class ServiceSpec(Camel, frozen=True, kw_only=True):
 
 
 class Service(Object, frozen=True, kw_only=True):
+    """A Kubernetes Service, including its `managedFields`."""
+
     metadata: ManagedMetadata = ManagedMetadata()
     spec: ServiceSpec = ServiceSpec()
 
 
 class LeaseSpec(Camel, frozen=True, kw_only=True):
+    """The `spec` of a Lease."""
+
     holder_identity: str | None = None
     lease_duration_seconds: int | None = None
     acquire_time: str | None = None
@@ -283,28 +351,38 @@ class LeaseSpec(Camel, frozen=True, kw_only=True):
 
 
 class Lease(Object, frozen=True, kw_only=True):
+    """A Kubernetes Lease (`coordination.k8s.io/v1`)."""
+
     spec: LeaseSpec = LeaseSpec()
 
 
 class Secret(Object, frozen=True, kw_only=True):
+    """A Kubernetes Secret. The values of `data` are base64-encoded."""
+
     type: str | None = None
     data: dict[str, str] | None = None
 
 
 class ObjectReference(Camel, frozen=True, kw_only=True):
+    """A reference to the object that an Event is about."""
+
     uid: str = ""
 
 
 class EventSource(Camel, frozen=True, kw_only=True):
+    """The component that reported an Event."""
+
     component: str = ""
 
 
 class EventSeries(Camel, frozen=True, kw_only=True):
+    """The number of occurrences of a repeated Event."""
+
     count: int = 0
 
 
 class CoreEvent(Object, frozen=True, kw_only=True):
-    """A Kubernetes Event (``v1``)."""
+    """A Kubernetes Event of the core API group (`v1`), as opposed to an event in the mcs log."""
 
     involved_object: ObjectReference = ObjectReference()
     reason: str | None = None
@@ -317,27 +395,33 @@ class CoreEvent(Object, frozen=True, kw_only=True):
 
 
 class Unread(Object, frozen=True, kw_only=True):
-    """A kind of which only metadata is read: lists do not transfer the rest."""
+    """An object of which only the metadata is decoded. List requests do not transfer the rest."""
 
 
 class LimitsStatus(Camel, frozen=True, kw_only=True):
+    """The `status` of a ResourceQuota."""
+
     used: dict[str, str] | None = None
 
 
 class Limits(Object, frozen=True, kw_only=True):
-    """A ResourceQuota, or a LimitRange, which has no status."""
+    """A ResourceQuota or a LimitRange. A LimitRange has no status."""
 
     spec: Raw = NOTHING
     status: LimitsStatus = LimitsStatus()
 
 
 class PriorityClass(Object, frozen=True, kw_only=True):
+    """A Kubernetes PriorityClass (`scheduling.k8s.io/v1`)."""
+
     value: int = 0
     global_default: bool = False
     preemption_policy: str | None = None
 
 
 class NetworkPolicy(Object, frozen=True, kw_only=True):
+    """A Kubernetes NetworkPolicy, with its `spec` as a plain dict."""
+
     spec: dict[str, Any] = {}
 
 
@@ -345,10 +429,18 @@ T_co = TypeVar("T_co", bound=Object, covariant=True)
 
 
 class Kind(Generic[T_co]):
-    """One kind: its path on the API server, and the struct that it is decoded into.
+    """A kind of Kubernetes object, with its API path and the struct that it is decoded into.
 
-    ``keep``: what lists hold of each object, if not the object itself (see ``keeping``); ``whole``:
-    the same kind without that.
+    Attributes:
+        type: The struct into which objects of this kind are decoded.
+        name: The name of the kind, such as `Pod`.
+        plural: The resource name in API paths, such as `pods`.
+        namespaced: Whether objects of this kind belong to a namespace.
+        group: The API group, which is empty for the core group.
+        version: The API version within the group.
+        keep: A function that reduces each listed object to the part that is kept in memory, or None
+            to keep complete objects. See `keeping`.
+        whole: The kind from which `keeping` derived this kind, or else this kind itself.
     """
 
     __slots__ = ("group", "keep", "name", "namespaced", "plural", "type", "version", "whole")
@@ -371,14 +463,14 @@ class Kind(Generic[T_co]):
 
     @property
     def api(self) -> str:
-        """``apiVersion``: ``v1`` or ``group/version``."""
+        """The `apiVersion` of the kind, such as `v1` or `apps/v1`."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def keeping(self, keep: Callable[[Any], Any]) -> Kind[T_co]:
-        """The same kind, for lists that hold only what ``keep`` returns for each object.
+        """Return a copy of this kind whose lists contain `keep(object)` instead of each object.
 
-        So a list of twenty thousand objects never holds more than one page of them whole. A watch
-        still delivers whole objects.
+        A list of twenty thousand objects then holds at most one page of complete objects in memory.
+        A watch still delivers complete objects.
         """
         kind = copy(self)
         kind.keep = keep
@@ -386,11 +478,14 @@ class Kind(Generic[T_co]):
         return kind
 
     def kept(self, items: Iterable[Any]) -> list[Any]:
-        """What a list holds of these objects."""
+        """Return the objects as a list, each reduced by `keep` if this kind has that function."""
         return list(items) if self.keep is None else [self.keep(item) for item in items]
 
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:
-        """Path on an API server; without a namespace, the collection over all of them."""
+        """Return the API path of a collection, an object or a subresource.
+
+        Without a namespace, the path refers to the collection across all namespaces.
+        """
         parts = ["/apis", self.group, self.version] if self.group else ["/api", self.version]
         if self.namespaced and namespace:
             parts += ["namespaces", namespace]

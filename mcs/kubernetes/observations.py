@@ -1,8 +1,8 @@
-"""Translates Kubernetes objects into the observations that an agent reports.
+"""Conversion of Kubernetes objects into the observations that an agent appends to the log.
 
-The same object always gives an equal event, so an observer can skip what it reported already.
-Objects that neither provide nor use capacity give None: virtual nodes, and pods that have ended or
-have no node.
+The same object always yields an equal event, so the observer can skip events that it has already
+reported. Objects that neither provide nor need capacity yield None. Examples are virtual nodes,
+finished pods, and pods that kube-scheduler has not yet tried to schedule.
 """
 
 from __future__ import annotations
@@ -23,18 +23,22 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.kubernetes.kinds import Node, Pod, Raw
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL
-from mcs.kubernetes.objects.copies import name_originals
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
+from mcs.kubernetes.objects.copies import restore_original_names
 from mcs.kubernetes.objects.dependencies import dependencies
-from mcs.kubernetes.objects.results import results_needs
-from mcs.kubernetes.pods.constraints import constraints, gates
-from mcs.kubernetes.pods.mirror_record import own_annotations, without_mirrored
+from mcs.kubernetes.objects.results import list_result_dependencies
+from mcs.kubernetes.pods.constraints import extract_constraints, gates
+from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
 from mcs.kubernetes.pods.ownership import home_placement, is_virtual
-from mcs.kubernetes.pods.pod_groups import readable_group
-from mcs.kubernetes.pods.resource_requests import bound_requests, effective_requests
+from mcs.kubernetes.pods.pod_groups import parse_group_leniently
+from mcs.kubernetes.pods.resource_requests import compute_bound_requests, effective_requests
 from mcs.kubernetes.pods.user_pod import user_pod
 from mcs.kubernetes.status import delegate_status
-from mcs.kubernetes.status.delegate_start import has_started, start_problem, unschedulable
+from mcs.kubernetes.status.delegate_start import (
+    find_unschedulable_message,
+    has_started,
+    start_problem,
+)
 from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_name
 from mcs.quantities import Resources, parse_all
 
@@ -42,22 +46,27 @@ POOL_LABELS: Final = (
     "cloud.google.com/gke-nodepool",
     "agentpool",
     "eks.amazonaws.com/nodegroup",
-    KARPENTER_POOL,
+    KARPENTER_POOL_LABEL,
 )
 DEFAULT_POOL: Final = "default"
-MAX_BYTES: Final = 32 * 1024
-"""Of a pod in the log, or of what others annotated on its delegate: a tenant fills no disk."""
-MAX_PROBLEM: Final = 200  # characters: the log has it once for each cluster
-MAX_USER: Final = 256  # characters: of a name that a certificate or an identity provider gave
+MAX_OBSERVED_BYTES: Final = 32 * 1024
+"""The size limit for a pod's description in the log, and for the annotations of a delegate.
+
+The limit keeps a single tenant from filling the disk.
+"""
+MAX_PROBLEM_LENGTH: Final = 200
+"""The maximum length of a proxy's problem text, which the log repeats for each cluster."""
+MAX_USER_LENGTH: Final = 256
+"""The maximum length of a user name, which comes from a certificate or an identity provider."""
 
 _encoder: Final = msgspec.json.Encoder()
 
 
 def node_observed(node: Node, keys: Keys) -> NodeObserved | None:
-    """A real node; None for a virtual one.
+    """Return the observation of a real node, or None for a virtual node.
 
     Raises:
-        BadQuantity: an allocatable amount is invalid.
+        BadQuantity: An allocatable amount is invalid.
     """
     if is_virtual(node):
         return None
@@ -75,14 +84,12 @@ def node_observed(node: Node, keys: Keys) -> NodeObserved | None:
             for condition in node.status.conditions or ()
         ),
         cordoned=bool(node.spec.unschedulable),
-        pool=pool(labels, keys),
+        pool=find_node_pool(labels, keys),
     )
 
 
-def pool(labels: dict[str, str], keys: Keys) -> str:
-    """The node pool of a node: the label of mcs, else that of the cloud provider, else
-    ``default``.
-    """
+def find_node_pool(labels: dict[str, str], keys: Keys) -> str:
+    """Return a node's pool name from the mcs label or the cloud's label, or else `default`."""
     for key in (keys.key("nodepool"), *POOL_LABELS):
         if name := labels.get(key):
             return name
@@ -90,7 +97,7 @@ def pool(labels: dict[str, str], keys: Keys) -> str:
 
 
 def virtual_node_observed(node: Node, keys: Keys) -> VirtualNodeObserved | None:
-    """The state of a virtual node; None for another node."""
+    """Return the observation of a virtual node, or None for any other node."""
     target = (node.metadata.labels or {}).get(keys.target, "")
     if not is_virtual(node) or not target:
         return None
@@ -98,11 +105,14 @@ def virtual_node_observed(node: Node, keys: Keys) -> VirtualNodeObserved | None:
 
 
 def pod_observed(pod: Pod) -> PodObserved | None:
-    """What a pod of others uses on its node, or needs if kube-scheduler finds none for it (``node``
-    is empty then); None if that is not known yet, or if the pod has ended.
+    """Return the resources that a pod uses or needs, for a pod that mcs does not manage.
+
+    Returns:
+        The observation, in which `node` is empty if the pod is unschedulable. None if the pod has
+        finished, or if it has no node and is not marked as unschedulable.
 
     Raises:
-        BadQuantity: a requested amount is invalid.
+        BadQuantity: A requested amount is invalid.
     """
     if phase_of(pod).ended or not (pod.spec.node_name or lacks_node(pod)):
         return None
@@ -111,58 +121,68 @@ def pod_observed(pod: Pod) -> PodObserved | None:
         namespace=pod.metadata.namespace,
         name=pod.metadata.name,
         node=pod.spec.node_name or "",
-        requests=bound_requests(pod) if pod.spec.node_name else effective_requests(pod.spec),
+        requests=compute_bound_requests(pod)
+        if pod.spec.node_name
+        else effective_requests(pod.spec),
         priority=pod.spec.priority or 0,
     )
 
 
 def lacks_node(pod: Pod) -> bool:
-    """Whether kube-scheduler finds no node for a pod."""
+    """Return whether kube-scheduler has found no node for a pod that still needs one."""
     if pod.spec.node_name or pod.metadata.deletion_timestamp:
         return False
-    return bool(unschedulable(pod.status.conditions or ()))
+    return bool(find_unschedulable_message(pod.status.conditions or ()))
 
 
 def proxy_observed(pod: Pod, keys: Keys) -> ProxyObserved:
-    """The observation of a proxy: what placement must know of the pod that its user wrote, or the
-    problem with it. One that has a node in its own cluster is never placed again.
+    """Return the observation of a proxy, with the facts that the scheduler needs to place it.
+
+    The facts describe the pod that the user wrote. If that pod is invalid or too large for the log,
+    the observation reports the problem instead.
     """
     ended = phase_of(pod).ended
-    bare = ProxyObserved(
+    identity = ProxyObserved(
         uid=pod.metadata.uid,
         namespace=pod.metadata.namespace,
         name=pod.metadata.name,
         created=pod.metadata.creation_timestamp or "",
         priority=pod.spec.priority or 0,
         ended=ended,
-        group=readable_group(pod, keys),
-        user=(pod.metadata.annotations or {}).get(keys.creator, "")[:MAX_USER],
+        group=parse_group_leniently(pod, keys),
+        user=(pod.metadata.annotations or {}).get(keys.creator, "")[:MAX_USER_LENGTH],
     )
     try:
-        home = home_placement(pod, keys) is not None
-        if home and pod.spec.node_name:
-            requests, needed = effective_requests(pod.spec), constraints(pod.spec)
-            return msgspec.structs.replace(bare, requests=requests, constraints=needed)
+        is_local = home_placement(pod, keys) is not None
+        # A local pod that has a node is never placed again, so its requests and constraints are
+        # enough.
+        if is_local and pod.spec.node_name:
+            requests, node_constraints = effective_requests(pod.spec), extract_constraints(pod.spec)
+            return msgspec.structs.replace(
+                identity, requests=requests, constraints=node_constraints
+            )
         user = user_pod(pod, keys)
         observed = msgspec.structs.replace(
-            bare,
-            digest="" if home or ended else user.digest,
+            identity,
+            digest="" if is_local or ended else user.digest,
             gates=gates(pod.spec),
             requests=effective_requests(user.pod.spec),
-            constraints=constraints(user.pod.spec, user.pod.admitted_tolerations),
-            dependencies=(*dependencies(user.spec), *results_needs(pod)),
-            pinned_to=_pinned_to(pod, keys),
+            constraints=extract_constraints(user.pod.spec, user.pod.admitted_tolerations),
+            dependencies=(*dependencies(user.spec), *list_result_dependencies(pod)),
+            pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,
         )
     except (BadManifest, BadQuantity) as error:
-        return msgspec.structs.replace(bare, problem=str(error)[:MAX_PROBLEM])
-    problem = size_problem(observed)
-    return msgspec.structs.replace(bare, problem=problem) if problem else observed
+        return msgspec.structs.replace(identity, problem=str(error)[:MAX_PROBLEM_LENGTH])
+    problem = check_log_size(observed)
+    return msgspec.structs.replace(identity, problem=problem) if problem else observed
 
 
-def _pinned_to(pod: Pod, keys: Keys) -> str:
-    """The only cluster that the pod can run in: the one that its user named, or the one that it
-    left its own cluster for.
+def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
+    """Return the only cluster in which a pod can run, or an empty string if it is not pinned.
+
+    A pod is pinned to the cluster that its user named. A local pod that was moved to a virtual node
+    is pinned to the target of that node, because a binding cannot be changed.
     """
     annotations = pod.metadata.annotations or {}
     if keys.placement in annotations and is_virtual_name(pod.spec.node_name):
@@ -170,24 +190,24 @@ def _pinned_to(pod: Pod, keys: Keys) -> str:
     return annotations.get(keys.clustername, "").strip()
 
 
-def log_size(described: object) -> int:
-    """The bytes that this takes in the log."""
-    return len(_encoder.encode(described))
+def measure_log_bytes(value: object) -> int:
+    """Return the number of bytes that a value occupies in the log."""
+    return len(_encoder.encode(value))
 
 
-def size_problem(described: object) -> str:
-    """Why what placement must know of a pod is too much for the log; empty: it is not."""
-    size = log_size(described)
-    if size <= MAX_BYTES:
+def check_log_size(description: object) -> str:
+    """Return an error message if a pod's description is too large for the log, or else ""."""
+    size = measure_log_bytes(description)
+    if size <= MAX_OBSERVED_BYTES:
         return ""
     return (
-        f"its node selector, affinity, tolerations and references to other objects have {size} "
-        f"bytes in the log, which takes {MAX_BYTES}: state fewer"
+        f"the pod's node selector, affinity, tolerations and references to other objects take "
+        f"{size} bytes, but the limit is {MAX_OBSERVED_BYTES}. Remove some of them"
     )
 
 
 def proxy_deleted(pod: Pod) -> ProxyDeleting | None:
-    """The requested deletion of a proxy; None: there is none."""
+    """Return the observation of a proxy's deletion, or None if it is not being deleted."""
     if pod.metadata.deletion_timestamp is None:
         return None
     return ProxyDeleting(
@@ -201,23 +221,36 @@ def proxy_deleted(pod: Pod) -> ProxyDeleting | None:
 def delegate_observed(
     pod: Pod, placement: PlacementId, keys: Keys, *, problem: str = ""
 ) -> DelegateObserved:
-    """The delegate of ``placement`` as it is. ``problem``: why it cannot start, by its Events.
+    """Return the observation of a delegate.
+
+    Args:
+        pod: The delegate, or a local pod, which is its own delegate.
+        placement: The placement that the delegate belongs to.
+        keys: The annotation and label keys of mcs.
+        problem: The reason why the delegate cannot start, according to its Kubernetes Events.
 
     Raises:
-        BadQuantity: a requested amount is none.
+        BadQuantity: A requested amount is invalid.
     """
-    phase, status = phase_of(pod), delegate_status.shown(without_mirrored(pod, keys))
+    phase, status = phase_of(pod), delegate_status.shown(remove_mirrored_conditions(pod, keys))
     metadata = pod.metadata
+    # Status messages can name copies of ConfigMaps and Secrets, but the user knows only the names
+    # of the originals.
     if keys.copies in (metadata.annotations or {}):
-        text = bytes(delegate_status.carried(status)).decode()
-        named = name_originals(text, metadata.annotations or {}, metadata.labels or {}, keys)
-        status = delegate_status.read(Raw(named.encode()))
+        text = bytes(delegate_status.encode_status(status)).decode()
+        with_original_names = restore_original_names(
+            text, metadata.annotations or {}, metadata.labels or {}, keys
+        )
+        status = delegate_status.read(Raw(with_original_names.encode()))
     deleting = pod.metadata.deletion_timestamp is not None
-    own = home_placement(pod, keys) is not None  # the user's annotations stay out of the log
-    # A pod that a kubelet refused at home has ended as well: nobody can try it elsewhere.
-    started = has_started(status, deleting=deleting) or (own and phase.ended)
-    # Then kube-scheduler preempted others, and waits until they left.
-    on_its_way = started or bool(pod.status.nominated_node_name)
+    # The annotations of a local pod are the user's own, and must stay out of the log.
+    is_local = home_placement(pod, keys) is not None
+    # A local pod that the kubelet rejected counts as started, because the failed pod cannot be
+    # tried in another cluster.
+    started = has_started(status, deleting=deleting) or (is_local and phase.ended)
+    # A nominated node means that kube-scheduler has preempted other pods and is waiting for them to
+    # terminate.
+    is_progressing = started or bool(pod.status.nominated_node_name)
     return DelegateObserved(
         placement=placement,
         namespace=pod.metadata.namespace,
@@ -225,39 +258,41 @@ def delegate_observed(
         uid=pod.metadata.uid,
         phase=phase,
         node=pod.spec.node_name or "",
-        requests=_used(pod, phase),
+        requests=_compute_delegate_usage(pod, phase),
         started=started,
-        problem="" if on_its_way else start_problem(status) or _held(pod) or problem,
+        problem=""
+        if is_progressing
+        else start_problem(status) or _describe_scheduling_gates(pod) or problem,
         deleting=deleting,
-        annotations={} if own else _within(own_annotations(pod, keys)),
-        status=delegate_status.carried(status),
+        annotations={} if is_local else _limit_annotations(get_unmirrored_annotations(pod, keys)),
+        status=delegate_status.encode_status(status),
     )
 
 
-def _held(pod: Pod) -> str:
-    """The gates by which others keep a pod from its scheduler, such as a queue manager."""
-    closed = gates(pod.spec)
-    return f"held there by scheduling gate {', '.join(closed)}" if closed else ""
+def _describe_scheduling_gates(pod: Pod) -> str:
+    """Return a problem text if another controller, such as a queue manager, gates the pod."""
+    names = gates(pod.spec)
+    return f"held there by scheduling gate {', '.join(names)}" if names else ""
 
 
-def _within(annotations: dict[str, str]) -> dict[str, str]:
-    """The annotations without those that exceed ``MAX_BYTES``."""
+def _limit_annotations(annotations: dict[str, str]) -> dict[str, str]:
+    """Return as many of the annotations as fit into `MAX_OBSERVED_BYTES`."""
     kept, size = {}, 0
     for key, value in annotations.items():
-        if size + (more := len(_encoder.encode((key, value)))) <= MAX_BYTES:
-            kept[key], size = value, size + more
+        if size + (added := len(_encoder.encode((key, value)))) <= MAX_OBSERVED_BYTES:
+            kept[key], size = value, size + added
     return kept
 
 
-def _used(pod: Pod, phase: Phase) -> Resources:
-    """What the delegate uses on its node; without a node, what it requests."""
+def _compute_delegate_usage(pod: Pod, phase: Phase) -> Resources:
+    """Return the resources that a delegate uses on its node, or its requests if it is unbound."""
     if phase.ended:
         return {}
-    return bound_requests(pod) if pod.spec.node_name else effective_requests(pod.spec)
+    return compute_bound_requests(pod) if pod.spec.node_name else effective_requests(pod.spec)
 
 
 def phase_of(pod: Pod) -> Phase:
-    """A pod's phase; Unknown for one that this version does not know."""
+    """Return the phase of a pod, or `Phase.UNKNOWN` if this version does not know the value."""
     try:
         return Phase(pod.status.phase or Phase.PENDING)
     except ValueError:

@@ -1,8 +1,8 @@
-"""Loads YAML and JSON files within limits on the size to which they expand.
+"""Loading of YAML and JSON files, with limits on the size to which they expand.
 
-All YAML that mcs reads goes through this module. A few hundred bytes of aliases can stand for
-gigabytes, and deep nesting overflows the stack of PyYAML's C loader. So the parser's events are
-checked first, which builds no objects and needs no recursion.
+All YAML that mcs reads goes through this module. A few hundred bytes of aliases can expand to
+gigabytes, and deep nesting overflows the stack of PyYAML's C loader. The parser's events are
+therefore checked first, which builds no objects and needs no recursion.
 """
 
 from __future__ import annotations
@@ -15,11 +15,14 @@ import yaml
 
 from mcs.errors import BadManifest
 
-MAX_VALUES: Final = 500_000  # loading that many takes about 180 MiB
+# Loading this many values takes about 180 MiB of memory.
+MAX_VALUES: Final = 500_000
 MAX_ALIASED_CHARACTERS: Final = 16 * 1024 * 1024
-MAX_DEPTH: Final = 100  # far beyond any manifest, and far below Python's recursion limit
+# This depth is far beyond any real manifest, and far below Python's recursion limit.
+MAX_DEPTH: Final = 100
 MAX_DOCUMENTS: Final = 20_000
-MAX_INTEGER_CHARACTERS: Final = 100  # PyYAML converts integers such as 1:2:3 in quadratic time
+# PyYAML needs quadratic time to convert base-60 integers such as 1:2:3.
+MAX_INTEGER_CHARACTERS: Final = 100
 _TOO_DEEP: Final = f"values are nested more than {MAX_DEPTH} levels deep. Use fewer levels"
 
 
@@ -77,7 +80,7 @@ def load_documents(
 
 @dataclass(slots=True)
 class _Size:
-    """The size of a value with all aliases expanded. ``depth`` counts nested collections."""
+    """The size of a value with all aliases expanded. `depth` counts nested collections."""
 
     values: int = 1
     characters: int = 0
@@ -86,11 +89,12 @@ class _Size:
 
 
 class _Expansion:
-    """Adds up the size to which a stream of parser events expands."""
+    """A running total of the size to which a stream of parser events expands."""
 
     def __init__(self) -> None:
         self._documents = self._values = self._aliased_characters = 0
-        self._open: list[_Size] = []  # the collections around the next event
+        # These are the collections that enclose the next event, with the innermost one last.
+        self._open: list[_Size] = []
         self._anchors: dict[str, _Size] = {}
 
     def add(self, event: yaml.Event) -> None:
@@ -104,7 +108,7 @@ class _Expansion:
             raise BadManifest(f"line {line}: {problem}")
 
     def _count(self, event: yaml.Event) -> str:
-        """Count an event, and return its problem if it has one."""
+        """Count an event, and return an error message if it is invalid or nested too deeply."""
         if isinstance(event, yaml.ScalarEvent):
             self._add_to_parent(self._begin(event.anchor, _Size(characters=len(event.value))))
         elif isinstance(event, yaml.CollectionStartEvent):
@@ -150,7 +154,10 @@ class _Expansion:
                 "Use fewer aliases or fewer objects"
             )
         if self._aliased_characters > MAX_ALIASED_CHARACTERS:
-            return f"aliases expand to more than {MAX_ALIASED_CHARACTERS >> 20} MiB. Use fewer"
+            limit_mib = MAX_ALIASED_CHARACTERS >> 20
+            return f"aliases expand to more than {limit_mib} MiB. Use fewer aliases"
         if self._documents > MAX_DOCUMENTS:
-            return f"the text has more than {MAX_DOCUMENTS:,} documents. Split it"
+            return (
+                f"the text has more than {MAX_DOCUMENTS:,} documents. Split it into several files"
+            )
         return ""

@@ -1,4 +1,4 @@
-"""Pods as the DaemonSet controller makes them."""
+"""Pods as the DaemonSet controller creates them."""
 
 import msgspec
 
@@ -8,7 +8,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def daemon_manifest(node, *, name="d", owner="DaemonSet", **spec):
-    """A pod for one node; ``spec`` replaces fields of its spec."""
+    """Build the manifest of a DaemonSet pod for one node. `spec` overrides fields of its spec."""
     field = {"key": "metadata.name", "operator": "In", "values": [node]}
     affinity = {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchFields": [field]}]}}}
     owners = [{"apiVersion": "apps/v1", "kind": owner, "name": "d", "uid": "u", "controller": True}]
@@ -24,7 +24,7 @@ def daemon_manifest(node, *, name="d", owner="DaemonSet", **spec):
 
 
 def daemon_pod(node, *, metadata=None, status=None, **fields):
-    """The same, decoded; ``metadata`` and ``status`` are added."""
+    """Build a decoded DaemonSet pod, with additional `metadata` and a `status`."""
     made = daemon_manifest(node, **fields)
     made["metadata"] |= metadata or {}
     return msgspec.convert(made | {"status": status or {}}, Pod)

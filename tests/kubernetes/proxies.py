@@ -1,9 +1,9 @@
-"""Proxies as the webhook makes them and an agent reads them."""
+"""Helpers that build proxies as the webhook creates them and as an agent decodes them."""
 
 import copy
 import json
 
-from mcs.kubernetes.admission.elected_pods import Admitted, mutate
+from mcs.kubernetes.admission.elected_pods import PodAdmission, mutate
 from mcs.kubernetes.pods.origin import decoded
 from mcs.names import Keys
 from mcs.ports import Patch
@@ -14,14 +14,14 @@ ELECTED = {KEYS.elect: ""}
 
 
 def admitted(pod, **request):
-    """The pod, a dictionary, after the webhook's answer to this ``request`` was applied to it."""
+    """Return the pod, as a dict, with the webhook's patch for this `request` applied."""
     before = copy.deepcopy(pod)
     answer = mutate(pod, KEYS, **request)
-    assert isinstance(answer, Admitted), answer
+    assert isinstance(answer, PodAdmission), answer
     assert pod == before
     return patched(pod, list(answer.operations), Patch.JSON)
 
 
 def as_read(pod):
-    """A pod as an agent reads it from an API server."""
+    """Decode a pod as an agent does when it reads the pod from an API server."""
     return decoded(json.dumps(pod).encode())

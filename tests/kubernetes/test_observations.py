@@ -16,9 +16,9 @@ from mcs.kubernetes.admission.elected_pods import Creator
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.observations import (
     delegate_observed,
+    find_node_pool,
     node_observed,
     pod_observed,
-    pool,
     proxy_deleted,
     proxy_observed,
     virtual_node_observed,
@@ -68,7 +68,7 @@ def test_a_node_is_observed_with_the_fields_for_placement():
 
 
 @pytest.mark.parametrize("status", ["False", "Unknown", None])
-def test_a_node_is_ready_only_with_that_condition(status):
+def test_a_node_is_ready_only_if_its_ready_condition_is_true(status):
     conditions = [{"type": "Ready", "status": status}] if status else []
 
     assert node_observed(node(conditions=conditions), KEYS).ready is False
@@ -86,10 +86,10 @@ def test_a_node_is_ready_only_with_that_condition(status):
     ],
 )
 def test_pools_are_read_from_labels(labels, expected):
-    assert pool(labels, KEYS) == expected
+    assert find_node_pool(labels, KEYS) == expected
 
 
-def test_virtual_nodes_are_no_capacity():
+def test_virtual_nodes_are_not_observed_as_capacity():
     virtual = {"virtual-kubelet.io/provider": "mcs", KEYS.target: "c2"}
 
     assert node_observed(node(labels=virtual), KEYS) is None
@@ -192,14 +192,14 @@ def test_a_proxy_is_observed_as_its_user_wrote_it():
     )
 
 
-def test_a_proxy_is_observed_with_the_user_whom_the_api_server_named():
+def test_a_proxy_is_observed_with_its_authenticated_creator():
     made = {"metadata": {"annotations": ELECTED}, "spec": {"containers": CONTAINERS}}
     for name in ("ann@example.com", "x" * 300):
         seen = as_read_proxy(admitted(made, creator=Creator(username=name), home="c1"))
         assert proxy_observed(seen, KEYS).user == name[:256]
 
 
-def test_blanks_around_a_clusters_name_do_not_count():
+def test_whitespace_around_a_pinned_cluster_name_is_ignored():
     for typed in ("c2", " c2 ", "c2\n"):
         assert proxy_observed(proxy(annotations={KEYS.clustername: typed}), KEYS).pinned_to == "c2"
 
@@ -225,7 +225,8 @@ def test_no_environment_argument_or_annotation_is_in_an_observation_i10():
 def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotations, spec, problem):
     made = admitted({"metadata": {"annotations": ELECTED}, "spec": {"containers": CONTAINERS}})
     made["metadata"]["annotations"] |= annotations
-    made["spec"] |= spec  # by a client that came past the webhook
+    # This simulates a client that bypassed the webhook.
+    made["spec"] |= spec
 
     observed = proxy_observed(as_read_proxy(made), KEYS)
 
@@ -233,7 +234,7 @@ def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotation
     assert len(msgspec.json.encode(observed)) < 1000
 
 
-def test_others_fill_no_log_by_annotating_a_delegate():
+def test_the_observed_annotations_of_a_delegate_are_limited_in_size():
     notes = {f"note-{number:02}": "x" * 1000 for number in range(99)}
 
     observed = delegate_observed(proxy(annotations=notes), "u.1", KEYS)
@@ -259,7 +260,7 @@ def test_writes_of_mcs_do_not_change_the_observation():
     assert proxy_observed(after, KEYS) == proxy_observed(proxy(), KEYS)
 
 
-def test_a_pod_that_waits_for_a_node_at_home_is_observed_with_what_keeps_it_there():
+def test_an_unbound_local_pod_is_observed_with_its_pinning_and_dependencies():
     notes = {**ELECTED, KEYS.placement: "u-1.1", KEYS.clustername: "c1"}
     claim = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
     metadata = {"name": "a", "namespace": "default", "uid": "u-1", "annotations": notes}
@@ -317,14 +318,14 @@ def test_an_unscheduled_delegate_has_its_reason():
     assert delegate_observed(pod(labels=DELEGATE), "u-0.1", KEYS).problem == ""
 
 
-def test_a_delegate_for_which_others_leave_is_on_its_way():
+def test_a_delegate_with_a_nominated_node_has_no_start_problem():
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     status = {"conditions": [{**condition, "message": "0/3 nodes"}], "nominatedNodeName": "n1"}
 
     assert delegate_observed(pod(labels=DELEGATE, status=status), "u-0.1", KEYS).problem == ""
 
 
-def test_a_delegate_that_others_gate_cannot_start():
+def test_a_delegate_with_a_foreign_scheduling_gate_has_a_start_problem():
     gated = {"schedulingGates": [{"name": "kueue.x-k8s.io/admission"}]}
 
     observed = delegate_observed(pod(labels=DELEGATE, **gated), "u-0.1", KEYS)
@@ -340,6 +341,6 @@ def test_an_ended_delegate_uses_nothing():
     assert (observed.phase, observed.requests) == (Phase.SUCCEEDED, {})
 
 
-def test_a_phase_of_a_later_kubernetes_is_unknown():
+def test_an_unrecognized_pod_phase_is_observed_as_unknown():
     seen = pod(labels=DELEGATE, status={"phase": "New"})
     assert delegate_observed(seen, "u-0.1", KEYS).phase is Phase.UNKNOWN

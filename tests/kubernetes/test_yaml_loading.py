@@ -18,7 +18,7 @@ from mcs.kubernetes.yaml_loading import load_documents
 
 
 def chain(first, level, count):
-    """Return YAML in which each line refers to the line before it, as ``level`` describes."""
+    """Return YAML in which each line refers to the line before it, as `level` describes."""
     lines = (f"a{n}: &a{n} {level.replace('*', f'*a{n - 1}')}" for n in range(1, count))
     return "\n".join([f"a0: &a0 {first}", *lines])
 
