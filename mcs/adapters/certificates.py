@@ -1,4 +1,4 @@
-"""X.509 certificates and their keys: of an authority, and those that it signs."""
+"""Creation and inspection of X.509 certificates, for CAs, servers and clients."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 SERVER: Final = ExtendedKeyUsageOID.SERVER_AUTH
 CLIENT: Final = ExtendedKeyUsageOID.CLIENT_AUTH
 
-_BACKDATED: Final = dt.timedelta(hours=1)  # clocks of other machines may be slow
+# Certificates are backdated so that machines with a slow clock accept them immediately.
+_BACKDATING: Final = dt.timedelta(hours=1)
 
 
 class KeyPair(msgspec.Struct, frozen=True):
@@ -27,77 +28,96 @@ class KeyPair(msgspec.Struct, frozen=True):
     key: ec.EllipticCurvePrivateKey
 
     def certificate_pem(self) -> bytes:
-        """The certificate as PEM."""
-        return pem(self.certificate)
+        """Return the certificate in PEM format."""
+        return encode_certificate_pem(self.certificate)
 
     def key_pem(self) -> bytes:
-        """The key as PEM, not encrypted."""
+        """Return the private key in unencrypted PEM format."""
         return key_pem(self.key)
 
 
-def new_authority(name: str, now: dt.datetime, life: dt.timedelta) -> KeyPair:
-    """A certificate authority. Clients look it up by ``name``, so each needs its own."""
+def new_authority(name: str, now: dt.datetime, lifetime: dt.timedelta) -> KeyPair:
+    """Create a self-signed certificate authority (CA).
+
+    Args:
+        name: The common name of the CA. It must be unique, because clients look up a CA by name.
+        now: The current time.
+        lifetime: How long the CA certificate is valid.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = common_name(name)
     builder = (
-        _builder(subject, subject, key, now, life)
+        _create_builder(subject, subject, key, now, lifetime)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-        .add_extension(_usage(signs=True), critical=True)
+        .add_extension(_build_key_usage(is_ca=True), critical=True)
     )
-    builder = _identified(builder, key, key)
+    builder = _add_key_identifiers(builder, key, key)
     return KeyPair(builder.sign(key, hashes.SHA256()), key)
 
 
 def issue(
-    authority: KeyPair,
+    ca: KeyPair,
     subject: x509.Name,
     now: dt.datetime,
-    life: dt.timedelta,
+    lifetime: dt.timedelta,
     *,
     usages: Iterable[x509.ObjectIdentifier],
     names: Sequence[x509.GeneralName] = (),
 ) -> KeyPair:
-    """A certificate that ``authority`` signs; ``names``: its subject alternative names."""
+    """Create a private key and a certificate for it that is signed by a CA.
+
+    Args:
+        ca: The CA that signs the certificate.
+        subject: The subject of the certificate.
+        now: The current time.
+        lifetime: How long the certificate is valid.
+        usages: The extended key usages: `SERVER_AUTH`, `CLIENT_AUTH` or both.
+        names: The subject alternative names.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     builder = (
-        _builder(subject, authority.certificate.subject, key, now, life)
+        _create_builder(subject, ca.certificate.subject, key, now, lifetime)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_usage(signs=False), critical=True)
+        .add_extension(_build_key_usage(is_ca=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
     )
-    builder = _identified(builder, key, authority.key)
+    builder = _add_key_identifiers(builder, key, ca.key)
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-    return KeyPair(builder.sign(authority.key, hashes.SHA256()), key)
+    return KeyPair(builder.sign(ca.key, hashes.SHA256()), key)
 
 
-def read_pair(certificate: bytes, key: bytes) -> KeyPair:
-    """Read PEM data. Raises ValueError if it is none, or if they do not belong together."""
-    found = x509.load_pem_x509_certificate(certificate)
-    private = serialization.load_pem_private_key(key, password=None)
+def load_key_pair(certificate: bytes, key: bytes) -> KeyPair:
+    """Load a certificate and its private key from PEM data.
+
+    Raises:
+        ValueError: The data is not valid PEM, or the key does not match the certificate.
+    """
+    parsed = x509.load_pem_x509_certificate(certificate)
+    private_key = serialization.load_pem_private_key(key, password=None)
     if (
-        not isinstance(private, ec.EllipticCurvePrivateKey)
-        or found.public_key() != private.public_key()
+        not isinstance(private_key, ec.EllipticCurvePrivateKey)
+        or parsed.public_key() != private_key.public_key()
     ):
-        raise ValueError("the key is not that of the certificate")
-    return KeyPair(found, private)
+        raise ValueError("the private key does not match the certificate")
+    return KeyPair(parsed, private_key)
 
 
 def common_name(text: str) -> x509.Name:
-    """A subject with only a common name."""
+    """Return an X.509 subject that consists only of the given common name."""
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
 def host_name(host: str) -> x509.GeneralName:
-    """The alternative name for a DNS name or an IP address."""
+    """Convert a DNS name or an IP address to a subject alternative name."""
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
         return x509.DNSName(host)
 
 
-def hosts(certificate: x509.Certificate) -> list[str]:
-    """The DNS names and IP addresses of a server's certificate, sorted."""
+def list_hosts(certificate: x509.Certificate) -> list[str]:
+    """Return the DNS names and IP addresses that a server certificate is valid for, sorted."""
     names = alternative_names(certificate)
     return sorted(
         [
@@ -108,35 +128,35 @@ def hosts(certificate: x509.Certificate) -> list[str]:
 
 
 def alternative_names(certificate: x509.Certificate) -> x509.SubjectAlternativeName:
-    """The certificate's alternative names, empty if it has none."""
+    """Return the subject alternative names of a certificate, which may be empty."""
     try:
         return certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return x509.SubjectAlternativeName([])
 
 
-def issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
-    """Whether ``authority`` signed the certificate."""
+def issued_by(certificate: x509.Certificate, ca: x509.Certificate) -> bool:
+    """Return whether the certificate was signed by the given CA."""
     try:
-        certificate.verify_directly_issued_by(authority)
+        certificate.verify_directly_issued_by(ca)
     except (ValueError, TypeError, InvalidSignature):
         return False
     return True
 
 
-def made(certificate: x509.Certificate) -> dt.datetime:
-    """When one of our certificates was issued."""
-    return certificate.not_valid_before_utc + _BACKDATED
+def get_issue_time(certificate: x509.Certificate) -> dt.datetime:
+    """Return the time at which mcs issued a certificate, ignoring its backdating."""
+    return certificate.not_valid_before_utc + _BACKDATING
 
 
-def is_due(certificate: x509.Certificate, now: dt.datetime) -> bool:
-    """Whether to renew it: two thirds of its lifetime have passed."""
+def is_due_for_renewal(certificate: x509.Certificate, now: dt.datetime) -> bool:
+    """Return whether two thirds of the certificate's lifetime have passed."""
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     return now >= start + (end - start) * 2 / 3
 
 
 def days_left(data: bytes) -> float:
-    """The days until a certificate (PEM) expires, as of now; 0 if it cannot be read."""
+    """Return the number of days until a PEM certificate expires, or 0 if it is unreadable."""
     try:
         end = x509.load_pem_x509_certificate(data).not_valid_after_utc
     except ValueError:
@@ -144,13 +164,13 @@ def days_left(data: bytes) -> float:
     return (end - dt.datetime.now(dt.UTC)) / dt.timedelta(days=1)
 
 
-def pem(certificate: x509.Certificate) -> bytes:
-    """The certificate as PEM."""
+def encode_certificate_pem(certificate: x509.Certificate) -> bytes:
+    """Return a certificate in PEM format."""
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
-    """The key as PEM, not encrypted."""
+    """Return a private key in unencrypted PEM format."""
     return key.private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,
@@ -158,12 +178,12 @@ def key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
     )
 
 
-def _builder(
+def _create_builder(
     subject: x509.Name,
     issuer: x509.Name,
     key: ec.EllipticCurvePrivateKey,
     now: dt.datetime,
-    life: dt.timedelta,
+    lifetime: dt.timedelta,
 ) -> x509.CertificateBuilder:
     return (
         x509.CertificateBuilder()
@@ -171,31 +191,36 @@ def _builder(
         .issuer_name(issuer)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - _BACKDATED)
-        .not_valid_after(now + life)
+        .not_valid_before(now - _BACKDATING)
+        .not_valid_after(now + lifetime)
     )
 
 
-def _identified(
+def _add_key_identifiers(
     builder: x509.CertificateBuilder,
     key: ec.EllipticCurvePrivateKey,
     signer: ec.EllipticCurvePrivateKey,
 ) -> x509.CertificateBuilder:
-    """Name both keys, without which strict clients refuse a certificate (RFC 5280, 4.2.1)."""
-    own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
-    signers = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
-    return builder.add_extension(own, critical=False).add_extension(signers, critical=False)
+    """Add the subject and authority key identifiers to a certificate.
+
+    Strict TLS clients reject a certificate that lacks them (RFC 5280, section 4.2.1).
+    """
+    subject_key_id = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
+    authority_key_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
+    return builder.add_extension(subject_key_id, critical=False).add_extension(
+        authority_key_id, critical=False
+    )
 
 
-def _usage(*, signs: bool) -> x509.KeyUsage:
+def _build_key_usage(*, is_ca: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
-        digital_signature=not signs,
+        digital_signature=not is_ca,
         content_commitment=False,
         key_encipherment=False,
         data_encipherment=False,
         key_agreement=False,
-        key_cert_sign=signs,
-        crl_sign=signs,
+        key_cert_sign=is_ca,
+        crl_sign=is_ca,
         encipher_only=False,
         decipher_only=False,
     )

@@ -1,6 +1,6 @@
 """Advice on how to install the optional dependencies of mcs.
 
-The name ``mcs`` on PyPI belongs to an unrelated project, so the advice names the missing package
+The name `mcs` on PyPI belongs to an unrelated project, so the advice names the missing package
 instead of an extra of mcs.
 """
 
@@ -18,7 +18,7 @@ REQUIREMENTS: Final[dict[Extra, str]] = {
     "otel": "opentelemetry-exporter-otlp-proto-http>=1.41",
     "parquet": "pyarrow>=21",
 }
-"""The optional dependencies in pyproject.toml."""
+"""The requirement of each extra, as declared in pyproject.toml."""
 
 
 def install_advice(extra: Extra) -> str:

@@ -1,7 +1,7 @@
-"""Sends spans to an OpenTelemetry collector, by OTLP over HTTP.
+"""Export of spans to an OpenTelemetry collector, using OTLP over HTTP.
 
-Endpoint, headers, certificates and compression are those of the environment variables
-``OTEL_EXPORTER_OTLP_…`` (opentelemetry.io/docs/specs/otel/protocol/exporter).
+The standard `OTEL_EXPORTER_OTLP_*` environment variables set the endpoint, headers, certificates
+and compression. See https://opentelemetry.io/docs/specs/otel/protocol/exporter
 """
 
 from __future__ import annotations
@@ -23,10 +23,13 @@ import mcs
 from mcs.errors import Refused, Unavailable
 from mcs.text.spans import PodSpan
 
-_AGAIN: Final = {429, 502, 503, 504}
-"""Only after these may spans be sent again (opentelemetry.io/docs/specs/otlp, "Failures")."""
-_LONGEST_WAIT_S: Final = 600.0
-_PROVIDERS: Final = {
+_RETRYABLE_STATUSES: Final = {429, 502, 503, 504}
+"""The HTTP status codes after which OTLP allows a client to resend spans.
+
+See "Failures" in https://opentelemetry.io/docs/specs/otlp
+"""
+_MAX_RETRY_AFTER_S: Final = 600.0
+_CREDENTIAL_PROVIDER_VARIABLES: Final = {
     "OTEL_PYTHON_EXPORTER_OTLP_HTTP_CREDENTIAL_PROVIDER",
     "OTEL_PYTHON_EXPORTER_OTLP_HTTP_TRACES_CREDENTIAL_PROVIDER",
 }
@@ -34,54 +37,67 @@ _SCOPE = InstrumentationScope("mcs", mcs.__version__)
 
 
 class SpanSender:
-    """A connection to the collector. ``asked_s``: how long it asked us to wait, when it refused."""
+    """A client that sends spans to an OpenTelemetry collector.
+
+    Attributes:
+        retry_after_s: The delay that the collector requested in the Retry-After header of its last
+            response, or 0.
+    """
 
     def __init__(self) -> None:
         self.asked_s = 0.0
         self._status = 0
-        # The exporter says only that it failed. A provider of credentials has a session of its own.
-        session = None if _PROVIDERS & os.environ.keys() else requests.Session()
+        # The exporter reports only success or failure, so a response hook on its session records
+        # the HTTP status. A credential provider creates its own session, which must not be
+        # replaced.
+        session = None if _CREDENTIAL_PROVIDER_VARIABLES & os.environ.keys() else requests.Session()
         if session is not None:
-            session.hooks["response"].append(self._answered)
+            session.hooks["response"].append(self._record_response)
         self._exporter = OTLPSpanExporter(session=session)
 
     async def send(self, spans: Sequence[PodSpan]) -> None:
-        """Send spans; those that the collector has already get the same ids.
+        """Send spans to the collector. Spans keep their IDs when they are sent again.
 
         Raises:
-            Refused: the collector will never accept them.
-            Unavailable: it does not accept them now, or does not answer in time.
+            Refused: The collector rejected the spans permanently.
+            Unavailable: The collector rejected the spans temporarily, or did not respond in time.
         """
         self.asked_s, self._status = 0.0, 0
-        found = [_readable(span) for span in spans]
-        if await asyncio.to_thread(self._exporter.export, found) is SpanExportResult.SUCCESS:
+        sdk_spans = [_to_sdk_span(span) for span in spans]
+        if await asyncio.to_thread(self._exporter.export, sdk_spans) is SpanExportResult.SUCCESS:
             return
-        answer = f"answers with status {self._status}" if self._status else "does not answer"
-        kind = Refused if self._status and self._status not in _AGAIN else Unavailable
-        raise kind(
-            f"the OpenTelemetry collector {answer}: check OTEL_EXPORTER_OTLP_ENDPOINT (by default "
+        outcome = (
+            f"responded with HTTP status {self._status}" if self._status else "did not respond"
+        )
+        error_type = (
+            Refused if self._status and self._status not in _RETRYABLE_STATUSES else Unavailable
+        )
+        raise error_type(
+            f"the OpenTelemetry collector {outcome}: check OTEL_EXPORTER_OTLP_ENDPOINT (by default "
             "http://localhost:4318)"
         )
 
-    def _answered(self, response: requests.Response, **_: object) -> None:
+    def _record_response(self, response: requests.Response, **_: object) -> None:
         self._status = response.status_code
-        asked = response.headers.get("Retry-After", "")
-        self.asked_s = min(float(asked), _LONGEST_WAIT_S) if asked.isdecimal() else 0.0
+        retry_after = response.headers.get("Retry-After", "")
+        self.asked_s = (
+            min(float(retry_after), _MAX_RETRY_AFTER_S) if retry_after.isdecimal() else 0.0
+        )
 
     def close(self) -> None:
-        """Close the connection."""
-        self._exporter.shutdown()  # type: ignore[no-untyped-call]  # it has no annotations
+        """Close the connection to the collector."""
+        self._exporter.shutdown()  # type: ignore[no-untyped-call]  # the SDK lacks type hints
 
 
-def _readable(span: PodSpan) -> ReadableSpan:
+def _to_sdk_span(span: PodSpan) -> ReadableSpan:
     status = Status(StatusCode.ERROR, span.error) if span.error else Status()
     return ReadableSpan(
         name=span.name,
-        context=_context(span.trace_id, span.span_id),
-        parent=_context(span.trace_id, span.parent_id) if span.parent_id else None,
+        context=_build_span_context(span.trace_id, span.span_id),
+        parent=_build_span_context(span.trace_id, span.parent_id) if span.parent_id else None,
         resource=Resource({"service.name": span.service, "k8s.cluster.name": span.cluster}),
         attributes=span.attributes,
-        events=[Event(each.name, each.attributes, each.time_ns) for each in span.events],
+        events=[Event(event.name, event.attributes, event.time_ns) for event in span.events],
         status=status,
         start_time=span.begun_ns,
         end_time=span.ended_ns,
@@ -89,6 +105,6 @@ def _readable(span: PodSpan) -> ReadableSpan:
     )
 
 
-def _context(trace_id: int, span_id: int) -> SpanContext:
+def _build_span_context(trace_id: int, span_id: int) -> SpanContext:
     sampled = TraceFlags(TraceFlags.SAMPLED)
     return SpanContext(trace_id, span_id, is_remote=False, trace_flags=sampled)

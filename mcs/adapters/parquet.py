@@ -1,6 +1,6 @@
-"""Writes the log as Parquet tables: one file for each kind of event, with a row for each event.
+"""Export of the event log to Parquet, with one table per event type and one row per event.
 
-Kinds and columns are those of the structs in ``mcs.events``.
+The tables and their columns are derived from the structs in `mcs.events`.
 """
 
 from __future__ import annotations
@@ -22,39 +22,47 @@ from mcs.events import codec
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.ports import Stored, Stream, StreamInfo
 
-_MESSAGE: Final[dict[str, Any]] = {
+_MESSAGE_COLUMNS: Final[dict[str, Any]] = {
     "time": pa.timestamp("us", tz="UTC"),
     "sequence": pa.int64(),
     "item": pa.int64(),
 }
-"""Columns of every table; ``item`` is the event's place in its message, from 0."""
-_FRAME: Final = ("cluster", "channel", "cycle", "based_on")
-"""Fields of frames that are columns, too, except where an event has one of that name."""
-_ABOUT: Final = b"mcs"  # the key in a table's metadata: which part of which stream it has
-_HELD_BYTES: Final = 32 * 2**20  # of rows that are in no file yet, in all tables together
-_ROW_BYTES: Final = 1000  # what a row takes in memory besides its message, roughly
+"""The columns that every table has. `item` is the zero-based index of the event in its frame."""
+_FRAME_COLUMNS: Final = ("cluster", "channel", "cycle", "based_on")
+"""The frame fields that become columns, unless the event has a field of the same name."""
+# Under this key, a table's metadata records the stream and the range of sequences that it covers.
+_METADATA_KEY: Final = b"mcs"
+# When the unwritten rows of all tables together exceed this size, the largest table is flushed.
+_MAX_BUFFERED_BYTES: Final = 32 * 2**20
+# This is roughly the memory that a buffered row needs in addition to its share of the message.
+_ROW_BYTES: Final = 1000
 
 
 @contextlib.contextmanager
-def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[Tables]:
-    """Tables for all events of ``log``. At the end they replace those in the folder.
+def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[ParquetTables]:
+    """Open a Parquet table for each event type in the given streams.
+
+    The new tables replace the tables in the folder only when the context exits without an error.
 
     Raises:
-        BadSettings: the folder cannot be written, has other files, or another export uses it.
-        LogLost: its tables have events that the log lacks.
+        BadSettings: The folder is not writable, contains other files, or is in use by another
+            export.
+        LogLost: The existing tables contain events that the log does not have.
     """
     schemas = {
-        f"{kind}.parquet": schema for each in log for kind, schema in _schemas(each, log[each])
+        f"{kind}.parquet": schema
+        for stream in log
+        for kind, schema in _build_schemas(stream, log[stream])
     }
     with contextlib.ExitStack() as stack:
         with os_errors_reported(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-            _check(folder, schemas)
+            _check_folder(folder, schemas)
             stack.enter_context(locked(folder))
-            tables = Tables(
+            tables = ParquetTables(
                 {
                     name.removesuffix(".parquet"): stack.enter_context(
-                        _Table(folder / name, schema)
+                        _TableFile(folder / name, schema)
                     )
                     for name, schema in schemas.items()
                 }
@@ -64,21 +72,29 @@ def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[Tabl
             tables.finish()
 
 
-class Tables:
-    """Tables by kind. ``messages`` were read so far, with as many ``events``; those ``skipped`` are
-    unknown to this version.
+class ParquetTables:
+    """The Parquet tables of an export in progress, one for each event type.
+
+    Attributes:
+        messages: The number of log messages added so far.
+        events: The number of events that were decoded from these messages.
+        skipped: The number of frames and events that this version of mcs cannot decode.
     """
 
-    def __init__(self, tables: dict[str, _Table]) -> None:
+    def __init__(self, tables: dict[str, _TableFile]) -> None:
         self.messages = self.events = self.skipped = 0
         self._tables = tables
-        self._held = 0
+        self._buffered_bytes = 0
 
     def add(self, stored: Stored) -> None:
-        """Add the events of one message. Raises BadSettings if they cannot be written."""
+        """Add a row for each event in a log message.
+
+        Raises:
+            BadSettings: The rows cannot be written to the folder.
+        """
         self.messages += 1
-        decided = stored.subject.startswith("mcs.dec.")
-        decode = codec.decode_decision if decided else codec.decode_observation
+        is_decision = stored.subject.startswith("mcs.dec.")
+        decode = codec.decode_decision if is_decision else codec.decode_observation
         try:
             frame, unknown = decode(stored.subject, stored.data)
         except BadFrame:
@@ -86,35 +102,46 @@ class Tables:
             return
         self.skipped += len(unknown)
         self.events += len(frame.events)
-        of_frame = {name: getattr(frame, name, None) for name in _FRAME}
+        frame_columns = {name: getattr(frame, name, None) for name in _FRAME_COLUMNS}
         size = _ROW_BYTES + len(stored.data) // max(len(frame.events), 1)
         for item, event in enumerate(frame.events):
             row = {
                 "time": stored.time_ns // 1000,
                 "sequence": stored.sequence,
                 "item": item,
-                **of_frame,
+                **frame_columns,
                 **msgspec.structs.asdict(event),
             }
             table = self._tables[str(event.__struct_config__.tag)]
             table.rows.append(row)
             table.size += size
-            self._held += size
-        if self._held > _HELD_BYTES:
-            fullest = max(self._tables.values(), key=lambda table: table.size)
-            self._held -= fullest.size
-            fullest.write()
+            self._buffered_bytes += size
+        if self._buffered_bytes > _MAX_BUFFERED_BYTES:
+            largest = max(self._tables.values(), key=lambda table: table.size)
+            self._buffered_bytes -= largest.size
+            largest.write()
 
     def finish(self) -> None:
-        """Complete all files, and only then give them their names. Raises OSError."""
+        """Complete all files, then rename them from their temporary to their final names.
+
+        Raises:
+            OSError: A file cannot be completed or renamed.
+        """
         for table in self._tables.values():
             table.close()
         for table in self._tables.values():
             table.part.replace(table.path)
 
 
-class _Table:
-    """One file. Its ``rows`` wait to be written; ``size`` is about what they take in memory."""
+class _TableFile:
+    """A Parquet file that is being written under a temporary name.
+
+    Attributes:
+        path: The final path of the file.
+        part: The temporary path of the file.
+        rows: The buffered rows that have not been written yet.
+        size: The approximate memory use of the buffered rows, in bytes.
+    """
 
     def __init__(self, path: Path, schema: Any) -> None:
         self.path, self.part = path, path.with_name(path.name + PART)
@@ -128,14 +155,16 @@ class _Table:
         return self
 
     def __exit__(self, *_: object) -> None:
-        with contextlib.suppress(OSError), self._file:  # what was not completed is removed
+        # Errors while closing do not matter here. The file is either complete or about to be
+        # removed.
+        with contextlib.suppress(OSError), self._file:
             self._writer.close()
         self.part.unlink(missing_ok=True)
 
     def write(self) -> None:
-        """Write the rows as one row group."""
+        """Write the buffered rows as one Parquet row group."""
         columns = [
-            pa.array([_plain(row[field.name]) for row in self.rows], field.type)
+            pa.array([_to_arrow_value(row[field.name]) for row in self.rows], field.type)
             for field in self._schema
         ]
         with os_errors_reported(self.path.parent):
@@ -143,7 +172,7 @@ class _Table:
         self.rows, self.size = [], 0
 
     def close(self) -> None:
-        """Complete the file."""
+        """Write the remaining rows and the Parquet footer, and sync the file to disk."""
         if self.rows:
             self.write()
         self._writer.close()
@@ -151,83 +180,108 @@ class _Table:
         os.fsync(self._file.fileno())
 
 
-def _schemas(stream: Stream, info: StreamInfo) -> Iterator[tuple[str, Any]]:
-    """The kinds of events in a stream, each with the schema of its table."""
+def _build_schemas(stream: Stream, info: StreamInfo) -> Iterator[tuple[str, Any]]:
+    """Yield the tag and the Arrow schema of each event type in a stream."""
     frame = inspect.type_info(ObservationFrame if stream is Stream.OBSERVATIONS else DecisionFrame)
     assert isinstance(frame, inspect.StructType)
     fields = {field.name: field.type for field in frame.fields}
-    of_frame = {name: _arrow(fields[name]) for name in _FRAME if name in fields}
+    frame_columns = {
+        name: _to_arrow_type(fields[name]) for name in _FRAME_COLUMNS if name in fields
+    }
     events = fields["events"]
     assert isinstance(events, inspect.VarTupleType)
     assert isinstance(events.item_type, inspect.UnionType)
     for event in events.item_type.types:
         assert isinstance(event, inspect.StructType)
-        own = {field.name: _arrow(field.type) for field in event.fields}
-        about = {_ABOUT: msgspec.json.encode(info)}
-        yield str(event.tag), pa.schema(_MESSAGE | of_frame | own, metadata=about)
+        event_columns = {field.name: _to_arrow_type(field.type) for field in event.fields}
+        metadata = {_METADATA_KEY: msgspec.json.encode(info)}
+        yield (
+            str(event.tag),
+            pa.schema(_MESSAGE_COLUMNS | frame_columns | event_columns, metadata=metadata),
+        )
 
 
-def _arrow(kind: inspect.Type) -> Any:
-    """The Arrow type of a field. Of several structs, one has the fields of all, and the tag."""
+def _to_arrow_type(kind: inspect.Type) -> Any:
+    """Return the Arrow type for the type of a struct field.
+
+    A union of structs becomes a single Arrow struct with the tag and the fields of all members.
+    """
     match kind:
         case inspect.BoolType():
             return pa.bool_()
         case inspect.IntType():
             return pa.int64()
         case inspect.VarTupleType():
-            return pa.list_(_arrow(kind.item_type))
+            return pa.list_(_to_arrow_type(kind.item_type))
         case inspect.DictType():
-            return pa.map_(_arrow(kind.key_type), _arrow(kind.value_type))
+            return pa.map_(_to_arrow_type(kind.key_type), _to_arrow_type(kind.value_type))
         case inspect.StructType():
-            return pa.struct({field.name: _arrow(field.type) for field in kind.fields})
+            return pa.struct({field.name: _to_arrow_type(field.type) for field in kind.fields})
         case inspect.UnionType():
-            kinds = [each for each in kind.types if not isinstance(each, inspect.NoneType)]
+            kinds = [member for member in kind.types if not isinstance(member, inspect.NoneType)]
             if len(kinds) == 1:
-                return _arrow(kinds[0])
-            found = {}
-            for each in kinds:
-                assert isinstance(each, inspect.StructType)
-                found[str(each.tag_field)] = pa.string()
-                found |= {field.name: _arrow(field.type) for field in each.fields}
-            return pa.struct(found)
+                return _to_arrow_type(kinds[0])
+            fields = {}
+            for member in kinds:
+                assert isinstance(member, inspect.StructType)
+                fields[str(member.tag_field)] = pa.string()
+                fields |= {field.name: _to_arrow_type(field.type) for field in member.fields}
+            return pa.struct(fields)
         case _:
-            return pa.string()  # enumerations, and the JSON of `delegate.observed`
+            # This case covers strings, enums and the raw JSON in `delegate.observed` events.
+            return pa.string()
 
 
-def _plain(value: object) -> object:
-    """A field's value for Arrow, with all defaults."""
+def _to_arrow_value(value: object) -> object:
+    """Convert a field value to plain Python data for Arrow, including default values."""
     match value:
         case msgspec.Struct():
             config = value.__struct_config__
-            fields = {name: _plain(getattr(value, name)) for name in value.__struct_fields__}
+            fields = {
+                name: _to_arrow_value(getattr(value, name)) for name in value.__struct_fields__
+            }
             return fields | ({config.tag_field: config.tag} if config.tag_field else {})
         case dict():
-            return [(key, _plain(each)) for key, each in value.items()]
+            return [(key, _to_arrow_value(item)) for key, item in value.items()]
         case tuple():
-            return [_plain(each) for each in value]
+            return [_to_arrow_value(item) for item in value]
         case msgspec.Raw():
             return bytes(value).decode(errors="replace")
         case _:
             return value
 
 
-def _check(folder: Path, schemas: Mapping[str, Any]) -> None:
-    """Check that the folder has nothing else, and no event that the log lacks."""
+def _check_folder(folder: Path, schemas: Mapping[str, Any]) -> None:
+    """Check that the tables in a folder can be replaced without losing data.
+
+    Raises:
+        BadSettings: The folder contains a file that is not an mcs table.
+        LogLost: An existing table contains events that the log does not have.
+    """
     names = {path.name for path in folder.iterdir()}
-    if foreign := sorted(names - {LOCK} - {name + end for name in schemas for end in ("", PART)}):
+    table_files = {name + suffix for name in schemas for suffix in ("", PART)}
+    if foreign := sorted(names - {LOCK} - table_files):
         raise BadSettings(
             f"{folder} contains other files ({', '.join(foreign[:3])}): use an empty folder"
         )
     for name in names & schemas.keys():
         try:
-            about = (pq.read_schema(folder / name).metadata or {})[_ABOUT]
-            kept = msgspec.json.decode(about, type=StreamInfo)
+            metadata = (pq.read_schema(folder / name).metadata or {})[_METADATA_KEY]
+            existing = msgspec.json.decode(metadata, type=StreamInfo)
         except (pa.ArrowInvalid, KeyError, msgspec.DecodeError) as error:
-            raise BadSettings(f"{folder / name} is no table of mcs: use an empty folder") from error
-        now = msgspec.json.decode(schemas[name].metadata[_ABOUT], type=StreamInfo)
-        if kept.identity != now.identity or kept.first < now.first or kept.last > now.last:
+            raise BadSettings(
+                f"{folder / name} is not a table that mcs exported: use an empty folder"
+            ) from error
+        current = msgspec.json.decode(schemas[name].metadata[_METADATA_KEY], type=StreamInfo)
+        if (
+            existing.identity != current.identity
+            or existing.first < current.first
+            or existing.last > current.last
+        ):
             raise LogLost(
-                f"{folder / name} has messages {kept.first} to {kept.last} of the log "
-                f"{kept.identity}, and this one has {now.first} to {now.last} of {now.identity}: "
-                "use another folder, or read an export (--log), which keeps what NATS trims"
+                f"cannot replace {folder / name} without losing events: it holds messages "
+                f"{existing.first} to {existing.last} of log {existing.identity}, but this export "
+                f"has messages {current.first} to {current.last} of log {current.identity}; use "
+                "another folder, or read from an exported log (--log), which keeps trimmed "
+                "messages"
             )

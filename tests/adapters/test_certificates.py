@@ -1,10 +1,10 @@
-"""A certificate is renewed in good time."""
+"""Tests for the renewal time of certificates."""
 
 import datetime as dt
 
 import pytest
 
-from mcs.adapters.certificates import is_due, new_authority
+from mcs.adapters.certificates import is_due_for_renewal, new_authority
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 LIFE = dt.timedelta(days=300)
@@ -13,7 +13,7 @@ LIFE = dt.timedelta(days=300)
 @pytest.mark.parametrize(
     ("passed", "due"), [(0.0, False), (0.66, False), (0.67, True), (1.1, True)]
 )
-def test_a_certificate_is_due_after_two_thirds_of_its_life(passed, due):
+def test_a_certificate_is_due_for_renewal_after_two_thirds_of_its_lifetime(passed, due):
     certificate = new_authority("test", NOW, LIFE).certificate
 
-    assert is_due(certificate, NOW + passed * LIFE) is due
+    assert is_due_for_renewal(certificate, NOW + passed * LIFE) is due

@@ -1,5 +1,7 @@
-"""Servers whose certificates lack key identifiers, as those of EKS and of old federations, are
-accepted where Python's default context is strict, as it is since Python 3.13.
+"""Tests that mcs accepts server certificates without key identifiers.
+
+Amazon EKS and older versions of mcs issue such certificates, and the default TLS context rejects
+them since Python 3.13.
 """
 
 import datetime as dt
@@ -22,7 +24,7 @@ NOW, LIFE = dt.datetime.now(dt.UTC), dt.timedelta(days=1)
 
 @pytest.fixture
 def strict(monkeypatch):
-    """Python's contexts are those of 3.13."""
+    """Make the default TLS contexts as strict as they are in Python 3.13."""
     lenient = ssl.create_default_context
 
     def create(*arguments, **options):
@@ -34,13 +36,13 @@ def strict(monkeypatch):
 
 
 @pytest.fixture
-def unidentified(monkeypatch):
-    """Certificates are issued without key identifiers."""
-    monkeypatch.setattr(certificates, "_identified", lambda builder, key, signer: builder)
+def without_key_identifiers(monkeypatch):
+    """Make mcs issue certificates without key identifiers."""
+    monkeypatch.setattr(certificates, "_add_key_identifiers", lambda builder, key, signer: builder)
 
 
-def served(folder):
-    """The context of a server on loopback, whose authority is in ``ca.crt``."""
+def create_server_context(folder):
+    """Return the TLS context of a loopback server, and write its CA certificate to `ca.crt`."""
     pair = Authority(folder).server("server", ["localhost"], ["127.0.0.1"])
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(pair.certificate, pair.key)
@@ -48,7 +50,7 @@ def served(folder):
 
 
 def handshake(client, server):
-    """Connect both contexts in memory."""
+    """Run a TLS handshake between two contexts in memory, and return the TLS version."""
     up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
     ours = client.wrap_bio(down, up, server_hostname="localhost")
     theirs = server.wrap_bio(up, down, server_side=True)
@@ -61,26 +63,26 @@ def handshake(client, server):
     return ours.version()
 
 
-@pytest.mark.usefixtures("strict", "unidentified")
+@pytest.mark.usefixtures("strict", "without_key_identifiers")
 def test_a_nats_server_without_key_identifiers_is_accepted(tmp_path):
-    server = served(tmp_path)
+    server = create_server_context(tmp_path)
     with pytest.raises(ssl.SSLCertVerificationError, match="Key Identifier"):
         handshake(ssl.create_default_context(cafile=tmp_path / "ca.crt"), server)
 
     assert handshake(tls_context(str(tmp_path / "ca.crt"), "", ""), server)
 
 
-@pytest.mark.usefixtures("strict", "unidentified")
+@pytest.mark.usefixtures("strict", "without_key_identifiers")
 async def test_an_api_server_without_key_identifiers_is_accepted(tmp_path):
     async def answer(request, body):
         return web.json_response(lease("a"))
 
-    tls, trust = served(tmp_path), {"certificate-authority": "ca.crt"}
+    tls, trust = create_server_context(tmp_path), {"certificate-authority": "ca.crt"}
     async with FakeServer(tmp_path, answer, tls=tls, cluster=trust).connected() as cluster:
         assert (await cluster.get(LEASES, "a", namespace="n")).metadata.name == "a"
 
 
-@pytest.mark.usefixtures("strict", "unidentified")
+@pytest.mark.usefixtures("strict", "without_key_identifiers")
 async def test_an_oidc_issuer_without_key_identifiers_is_accepted(tmp_path):
     async with Issuer(tmp_path).serving() as issuer:
         assert await renew(issuer.settings)

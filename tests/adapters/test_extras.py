@@ -1,4 +1,4 @@
-"""Advice on installing names packages that provide what is missing, and never `mcs` itself.
+"""Tests that installation advice names the missing package, and never `mcs` itself.
 
 The name `mcs` on PyPI belongs to an unrelated project.
 """
@@ -66,7 +66,7 @@ def test_only_one_module_gives_advice_on_pip():
     assert [file.name for file in files if "pip install" in file.read_text()] == ["extras.py"]
 
 
-def test_the_advice_has_the_requirements_of_pyproject():
+def test_the_advised_requirements_match_pyproject():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     advised = {extra: [requirement] for extra, requirement in REQUIREMENTS.items()}
 

@@ -1,4 +1,4 @@
-"""Spans arrive at an OpenTelemetry collector as they were, with its names for their attributes."""
+"""Tests that spans reach an OpenTelemetry collector unchanged, with standard attribute names."""
 
 import socket
 
@@ -20,7 +20,7 @@ def collector(monkeypatch):
         yield collector
 
 
-async def sent(spans):
+async def send_spans(spans):
     sender = SpanSender()
     try:
         await sender.send(spans)
@@ -31,7 +31,7 @@ async def sent(spans):
 async def test_spans_arrive_with_ids_times_and_events(collector):
     spans = spans_of(whole_life())
 
-    await sent(spans)
+    await send_spans(spans)
 
     arrived = {span.span_id: span for _, span in collector.spans}
     assert len(arrived) == len(spans)
@@ -48,7 +48,7 @@ async def test_spans_arrive_with_ids_times_and_events(collector):
 
 
 async def test_attributes_have_the_names_of_the_semantic_conventions(collector):
-    await sent(spans_of(whole_life()))
+    await send_spans(spans_of(whole_life()))
 
     own = {"mcs.attempts", "mcs.placement", "mcs.target"}
     found = {name for _, span in collector.spans for name in attributes(span)}
@@ -67,19 +67,17 @@ async def test_attributes_have_the_names_of_the_semantic_conventions(collector):
 async def test_spans_that_are_refused_are_not_sent_again(collector):
     collector.status = 400
 
-    with pytest.raises(Refused, match=f"answers with status 400: check {VARIABLE}"):
-        await sent(spans_of(whole_life()))
+    with pytest.raises(Refused, match=f"responded with HTTP status 400: check {VARIABLE}"):
+        await send_spans(spans_of(whole_life()))
     assert collector.asked == 1
 
 
 @pytest.mark.parametrize("status", [429, 502, 503, 504])
-async def test_spans_may_be_sent_again_after_the_time_that_the_collector_asks_for(
-    collector, status
-):
+async def test_a_retryable_status_is_unavailable_and_reports_retry_after(collector, status):
     collector.status, collector.retry_after = status, "70"
     sender = SpanSender()
 
-    with pytest.raises(Unavailable, match=f"answers with status {status}") as refused:
+    with pytest.raises(Unavailable, match=f"responded with HTTP status {status}") as refused:
         await sender.send(spans_of(whole_life()))
     assert type(refused.value) is Unavailable
     assert sender.asked_s == 70
@@ -90,10 +88,10 @@ async def test_spans_may_be_sent_again_after_the_time_that_the_collector_asks_fo
     sender.close()
 
 
-async def test_a_collector_that_stops_answering_is_unavailable(monkeypatch):
+async def test_an_unresponsive_collector_is_unavailable(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setenv(VARIABLE, f"http://127.0.0.1:{silent.getsockname()[1]}")
         monkeypatch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "0.2")
 
-        with pytest.raises(Unavailable, match="does not answer"):
-            await sent(spans_of(whole_life()))
+        with pytest.raises(Unavailable, match="did not respond"):
+            await send_spans(spans_of(whole_life()))

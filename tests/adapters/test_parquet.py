@@ -1,4 +1,4 @@
-"""The tables have every event that can be read, whole, and take the place of older ones at once."""
+"""Tests that Parquet tables contain every readable event and safely replace older tables."""
 
 import json
 from typing import get_args
@@ -48,15 +48,16 @@ def rows(folder, kind):
     return pq.read_table(folder / f"{kind}.parquet").to_pylist(maps_as_pydicts="strict")
 
 
-def has(value, written):
-    """Whether a value of a table is what was written as JSON, with or without its defaults."""
+def matches_json(value, written):
+    """Return whether a table value equals the JSON that was written, ignoring default values."""
     match written:
-        case _ if isinstance(value, str) and value != written:  # a part that has no fixed type
+        # Fields without a fixed type are stored as JSON text.
+        case _ if isinstance(value, str) and value != written:
             return json.loads(value) == written
         case dict():
-            return all(has(value[key], each) for key, each in written.items())
+            return all(matches_json(value[key], each) for key, each in written.items())
         case list():
-            return all(has(*pair) for pair in zip(value, written, strict=True))
+            return all(matches_json(*pair) for pair in zip(value, written, strict=True))
         case _:
             return value == written
 
@@ -74,7 +75,7 @@ def test_each_kind_of_event_has_a_table(tmp_path):
 
 @settings(max_examples=10, deadline=None, suppress_health_check=list(HealthCheck))
 @given(events=st.lists(OBSERVATIONS | DECISIONS, max_size=30))
-def test_whatever_can_be_read_is_a_row_with_all_its_fields(tmp_path_factory, events):
+def test_every_readable_event_becomes_a_row_with_all_its_fields(tmp_path_factory, events):
     folder, expected, messages = tmp_path_factory.mktemp("tables"), {}, []
     heads = (observed(1), codec.decode_observation), (decided(1), codec.decode_decision)
     for stored, decode in heads:
@@ -90,10 +91,10 @@ def test_whatever_can_be_read_is_a_row_with_all_its_fields(tmp_path_factory, eve
     assert tables.events == sum(map(len, expected.values()))
     assert tables.skipped == 2 * len(events) - tables.events
     for kind, written in expected.items():
-        assert has(rows(folder, kind), written)
+        assert matches_json(rows(folder, kind), written)
 
 
-def test_rows_know_their_message_and_nested_values_have_types(tmp_path):
+def test_rows_identify_their_message_and_nested_values_are_typed(tmp_path):
     reasons = {
         "c1": Insufficient(resource="cpu"),
         "c2": Excluded(reason=Exclusion.TAINT, detail="gpu"),
@@ -109,8 +110,8 @@ def test_rows_know_their_message_and_nested_values_have_types(tmp_path):
     assert why == (7, 9, "cpu", "gpu", "insufficient")
 
 
-def test_a_long_log_is_written_in_parts(tmp_path, monkeypatch):
-    monkeypatch.setattr(parquet, "_HELD_BYTES", 3 * parquet._ROW_BYTES)
+def test_a_long_log_is_written_in_several_row_groups(tmp_path, monkeypatch):
+    monkeypatch.setattr(parquet, "_MAX_BUFFERED_BYTES", 3 * parquet._ROW_BYTES)
     write(tmp_path, [observed(number + 1, each) for number, each in enumerate(GONE)])
 
     assert pq.ParquetFile(tmp_path / "pod.gone.parquet").metadata.num_row_groups > 2
@@ -132,7 +133,7 @@ def test_the_same_log_gives_the_same_files_and_a_longer_one_replaces_them(tmp_pa
     assert files().keys() == before.keys()
 
 
-def test_an_interrupted_export_leaves_the_older_tables(tmp_path):
+def test_an_interrupted_export_keeps_the_existing_tables(tmp_path):
     write(tmp_path, [observed(1, GONE[0])])
     before = sorted(tmp_path.iterdir())
 
@@ -160,7 +161,7 @@ def test_a_folder_with_other_files_is_refused(tmp_path, name):
 @pytest.mark.parametrize(
     "other", [StreamInfo(1, 100, "other"), StreamInfo(2, 100, "log"), StreamInfo(1, 99, "log")]
 )
-def test_tables_are_not_replaced_by_those_of_a_log_that_lacks_their_events(tmp_path, other):
+def test_tables_are_not_replaced_if_the_log_lacks_some_of_their_events(tmp_path, other):
     write(tmp_path, [observed(1, GONE[0])])
 
     with pytest.raises(LogLost, match="use another folder"):

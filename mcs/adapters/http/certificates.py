@@ -17,15 +17,15 @@ from mcs.adapters.certificates import (
     SERVER,
     KeyPair,
     common_name,
+    encode_certificate_pem,
+    get_issue_time,
     host_name,
-    hosts,
-    is_due,
+    is_due_for_renewal,
     issue,
     issued_by,
-    made,
+    list_hosts,
+    load_key_pair,
     new_authority,
-    pem,
-    read_pair,
 )
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 
@@ -50,7 +50,7 @@ class CertificateAuthority:
         """
         now = dt.datetime.fromtimestamp(now_s, dt.UTC)
         signer, others = _authorities(data, now)
-        if signer is None or is_due(signer.certificate, now):
+        if signer is None or is_due_for_renewal(signer.certificate, now):
             others = [signer.certificate] if signer else []
             signer = new_authority(
                 f"mcs webhook authority {now:%Y-%m-%d %H:%M:%S}", now, AUTHORITY_LIFE
@@ -61,7 +61,7 @@ class CertificateAuthority:
             names = [host_name(host) for host in self._hosts]
             serving = issue(signer, _SUBJECT, now, SERVING_LIFE, usages=[SERVER], names=names)
         wanted = {
-            CA: b"".join(map(pem, authorities)),
+            CA: b"".join(map(encode_certificate_pem, authorities)),
             CA_KEY: signer.key_pem(),
             CERTIFICATE: serving.certificate_pem(),
             KEY: serving.key_pem(),
@@ -80,11 +80,13 @@ class CertificateAuthority:
         newest = authorities[0]
         usable = (
             now < serving.not_valid_after_utc
-            and hosts(serving) == sorted(self._hosts)
+            and list_hosts(serving) == sorted(self._hosts)
             and any(issued_by(serving, authority) for authority in authorities)
         )
-        settling = len(authorities) > 1 and now < made(newest) + SETTLING
-        return usable and (settling or (issued_by(serving, newest) and not is_due(serving, now)))
+        settling = len(authorities) > 1 and now < get_issue_time(newest) + SETTLING
+        return usable and (
+            settling or (issued_by(serving, newest) and not is_due_for_renewal(serving, now))
+        )
 
 
 def _authorities(
@@ -100,6 +102,6 @@ def _authorities(
 
 def _read(data: Mapping[str, bytes], certificate: str, key: str) -> KeyPair | None:
     try:
-        return read_pair(data[certificate], data[key])
+        return load_key_pair(data[certificate], data[key])
     except (KeyError, ValueError):
         return None

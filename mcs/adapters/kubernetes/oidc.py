@@ -13,7 +13,7 @@ from urllib.parse import quote_plus
 import aiohttp
 import msgspec
 
-from mcs.adapters.client_tls import client_context
+from mcs.adapters.client_tls import create_client_context
 from mcs.adapters.kubernetes.proxies import Route, find_proxy
 from mcs.errors import BadSettings
 
@@ -97,7 +97,7 @@ def end(token: str) -> float:
 
 def _trust(provider: dict[str, str]) -> ssl.SSLContext:
     data = provider.get("idp-certificate-authority-data") or None
-    return client_context(
+    return create_client_context(
         cafile=provider.get("idp-certificate-authority") if data is None else None,
         cadata=base64.b64decode(data).decode() if data is not None else None,
     )

@@ -21,7 +21,7 @@ import msgspec
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.client_proto import ResponseHandler
 
-from mcs.adapters.client_tls import client_context
+from mcs.adapters.client_tls import create_client_context
 from mcs.adapters.kubernetes.tcp_keepalive import keep_alive, keep_open
 from mcs.errors import BadSettings
 
@@ -104,7 +104,7 @@ async def _tunnel(
             username=unquote(place.username or "") or None,
             password=unquote(place.password or ""),
             rdns=True,
-            proxy_ssl=(tls or client_context()) if place.scheme == "https" else None,
+            proxy_ssl=(tls or create_client_context()) if place.scheme == "https" else None,
         ).connect(host, port, timeout=CONNECT_S)
     except (ProxyError, OSError) as error:
         raise ConnectionError(f"{proxy} does not connect to {host}:{port}: {error}") from error

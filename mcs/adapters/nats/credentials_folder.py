@@ -36,12 +36,12 @@ from mcs.adapters.certificates import (
     alternative_names,
     common_name,
     host_name,
-    hosts,
-    is_due,
+    is_due_for_renewal,
     issue,
     issued_by,
+    list_hosts,
+    load_key_pair,
     new_authority,
-    read_pair,
 )
 from mcs.adapters.nats.credentials import Credentials
 from mcs.deployment.nats_accounts import Member, Role
@@ -287,7 +287,7 @@ class CredentialsFolder:
             _write(certificate, made.certificate_pem(), durable=True)
             return made
         try:
-            return read_pair(certificate.read_bytes(), key.read_bytes())
+            return load_key_pair(certificate.read_bytes(), key.read_bytes())
         except (OSError, ValueError) as error:
             raise BadSettings(
                 f"{certificate} and {key} are not a certificate authority ({error}): copy them "
@@ -303,8 +303,8 @@ class CredentialsFolder:
             _write(self.path / _URL, f"tls://{host}:{port}\n".encode())
         file = self.server / CERTIFICATE
         old = _certificate(file) if file.exists() else None
-        names = sorted({*SERVER_HOSTS, *wanted}) if wanted or old is None else hosts(old)
-        kept = old and hosts(old) == names and (self.server / KEY).exists()
+        names = sorted({*SERVER_HOSTS, *wanted}) if wanted or old is None else list_hosts(old)
+        kept = old and list_hosts(old) == names and (self.server / KEY).exists()
         if kept and _is_good(self.server, old, authority, now):
             return False
         # Servers of a cluster are clients of each other.
@@ -357,12 +357,12 @@ def _is_good(
     place: Path, certificate: x509.Certificate | None, authority: KeyPair, now: dt.datetime
 ) -> bool:
     """Whether to keep a certificate. Its key may be elsewhere, but no other may be in its place."""
-    if certificate is None or is_due(certificate, now):
+    if certificate is None or is_due_for_renewal(certificate, now):
         return False
     if not issued_by(certificate, authority.certificate):
         return False
     try:
-        read_pair((place / CERTIFICATE).read_bytes(), (place / KEY).read_bytes())
+        load_key_pair((place / CERTIFICATE).read_bytes(), (place / KEY).read_bytes())
     except FileNotFoundError:
         return True
     except ValueError:

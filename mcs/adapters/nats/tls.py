@@ -10,7 +10,7 @@ from typing import Final
 
 from cryptography import x509
 
-from mcs.adapters.client_tls import client_context
+from mcs.adapters.client_tls import create_client_context
 from mcs.errors import BadSettings
 
 logger = logging.getLogger(__name__)
@@ -29,7 +29,7 @@ def tls_context(ca: str, certificate: str, key: str) -> ssl.SSLContext:
         BadSettings: a file cannot be used, or the certificate has expired.
     """
     try:
-        context = client_context(ca or None)
+        context = create_client_context(ca or None)
         if certificate:
             context.load_cert_chain(certificate, key or None)
     except (OSError, ssl.SSLError) as error:

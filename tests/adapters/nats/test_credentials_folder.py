@@ -8,7 +8,7 @@ import threading
 import pytest
 from cryptography import x509
 
-from mcs.adapters.certificates import hosts, issued_by
+from mcs.adapters.certificates import issued_by, list_hosts
 from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder, default_folder
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.deployment.nats_server import (
@@ -129,14 +129,18 @@ def test_a_renewed_certificate_is_for_the_same_user(folder):
 
 def test_other_hosts_give_the_server_another_certificate(folder):
     assert folder.url == "tls://127.0.0.1:4222"
-    assert {"localhost", "127.0.0.1", "nats.mcs-nats"} <= set(hosts(certificate(folder.server)))
+    assert {"localhost", "127.0.0.1", "nats.mcs-nats"} <= set(
+        list_hosts(certificate(folder.server))
+    )
 
     change = folder.update(NOW, server_hosts=["nats.example.com", "10.0.0.1"])
 
     assert change.server_certificate
     assert folder.url == "tls://nats.example.com:4222"
     assert folder.login(C1).url == folder.url
-    assert {"localhost", "nats.example.com", "10.0.0.1"} <= set(hosts(certificate(folder.server)))
+    assert {"localhost", "nats.example.com", "10.0.0.1"} <= set(
+        list_hosts(certificate(folder.server))
+    )
     assert not folder.update(NOW).server_certificate
 
 

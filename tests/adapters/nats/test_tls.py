@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from mcs.adapters.certificates import SERVER, common_name, host_name, issue, read_pair
+from mcs.adapters.certificates import SERVER, common_name, host_name, issue, load_key_pair
 from mcs.adapters.nats import event_log
 from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder
@@ -79,7 +79,7 @@ async def test_each_wrong_credential_has_its_remedy(tmp_path):
 )
 async def test_a_wrong_certificate_of_the_server_has_its_remedy(tmp_path, host, made, remedy):
     folder = federation(tmp_path, C1)
-    authority = read_pair(*((tmp_path / name).read_bytes() for name in ("ca.crt", "ca.key")))
+    authority = load_key_pair(*((tmp_path / name).read_bytes() for name in ("ca.crt", "ca.key")))
     wrong = issue(
         authority,
         common_name("nats-server"),
