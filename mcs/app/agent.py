@@ -16,7 +16,11 @@ from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.lifecycle import freeze_gc
-from mcs.adapters.process.metrics import meter_services, metered_cluster, metered_log
+from mcs.adapters.process.metrics import (
+    instrument_cluster,
+    instrument_log,
+    register_controller_metrics,
+)
 from mcs.adapters.process.sealing import HpkeSealing
 from mcs.agent.agent import Agent
 from mcs.agent.cluster_properties import read_properties
@@ -88,7 +92,7 @@ async def run_agent(
         )
         access = await connect(kubeconfig, context)
         stack.push_async_callback(access.close)
-        cluster = metered_cluster(access, registry)
+        cluster = instrument_cluster(access, registry)
         labels = _read_labels(stack, cluster, settings)
         away = Availability(connections).missing
         admission = await start_webhook(stack, cluster, settings, webhook, away=away, labels=labels)
@@ -165,11 +169,11 @@ def _agent(
 ) -> Agent:
     clock = SystemClock()
     log, streams = connections
-    meter_services(COUNTERS, QUEUES, registry)
+    register_controller_metrics(COUNTERS, QUEUES, registry)
     return Agent(
         settings,
         cluster=cluster,
-        log=metered_log(log, clock, registry),
+        log=instrument_log(log, clock, registry),
         requests=log,
         streams=streams,
         servers=servers,

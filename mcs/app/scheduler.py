@@ -11,7 +11,11 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.adapters.process.lifecycle import freeze_gc
-from mcs.adapters.process.metrics import meter_log_bytes, meter_state, metered_log
+from mcs.adapters.process.metrics import (
+    instrument_log,
+    register_log_size_metrics,
+    register_state_metrics,
+)
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, new_id, serve_metrics
 from mcs.decisions.capacity import kernel
@@ -51,8 +55,8 @@ async def run_scheduler(
         return connections[0].connection.missing or ("" if scheduler.state.term else "starting")
 
     async with contextlib.AsyncExitStack() as stack:
-        meter_state(state, clock, registry)
-        meter_log_bytes(
+        register_state_metrics(state, clock, registry)
+        register_log_size_metrics(
             lambda: scheduler.log_bytes if scheduler else {}, settings.log_limit_bytes, registry
         )
         meter_certificate(source, registry)
@@ -60,7 +64,7 @@ async def run_scheduler(
         log = await wait_for_log(stack, source, "mcs scheduler")
         connections.append(log)
         scheduler = Scheduler(
-            metered_log(log, clock, registry),
+            instrument_log(log, clock, registry),
             log,
             clock,
             settings,

@@ -1,1 +1,1 @@
-"""The process: clock, signals, logging, fork, metrics."""
+"""Process-level adapters: the clock, signals, logging, forking, metrics and encryption."""

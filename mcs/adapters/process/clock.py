@@ -7,16 +7,16 @@ import time
 
 
 class SystemClock:
-    """The ``Clock`` of ``mcs.ports`` on this machine's clocks."""
+    """An implementation of `mcs.ports.Clock` that uses the operating system's clocks."""
 
     def now(self) -> float:
-        """Unix time in seconds; it may jump when the system clock is set."""
+        """Return the Unix time in seconds. It can jump when the system clock is set."""
         return time.time()
 
     def monotonic(self) -> float:
-        """Seconds from an arbitrary start; they never jump."""
+        """Return the seconds since an arbitrary starting point. This clock never jumps."""
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:
-        """Wait for ``seconds``."""
+        """Sleep for the given number of seconds."""
         await asyncio.sleep(seconds)

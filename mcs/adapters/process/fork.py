@@ -1,9 +1,10 @@
-"""Computes in a forked child process, on a consistent copy of the memory, while the parent goes on.
+"""Background computation in a forked child process, on a consistent copy of the memory.
 
-``fork`` costs some milliseconds per gigabyte, and a page of memory for each page that changes
-meanwhile; serializing a large state in the parent would block it for seconds. The child only
-computes: it runs no event loop, uses no connection and exits without clean-up, since all of these
-belong to the parent.
+Serializing a large state in the parent would block it for seconds. A fork costs only a few
+milliseconds per gigabyte, plus a copy of each memory page that changes while the child runs.
+
+The child only computes. It runs no event loop, uses no connections and exits without cleanup,
+because all of these belong to the parent.
 """
 
 from __future__ import annotations
@@ -17,83 +18,93 @@ from typing import Final
 
 from mcs.errors import Unavailable
 
-_CHUNK: Final = 1 << 20
+_READ_BYTES: Final = 1 << 20
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class ProcessFork:
-    """The ``Fork`` of ``mcs.ports``, by ``os.fork``."""
+    """An implementation of `mcs.ports.Fork` that uses `os.fork`."""
 
     def start(self, work: Callable[[], bytes]) -> Awaitable[bytes]:
-        """See ``Fork.start``."""
-        reading, writing = os.pipe()
-        child = os.fork()
-        if not child:
-            os.close(reading)  # else the child would not notice that its parent was killed
-            _compute(work, writing)
-        os.close(writing)
-        result = asyncio.ensure_future(_result(child, reading))
-        # Not in ``_result``, whose body never runs if it is cancelled before its first step.
-        result.add_done_callback(lambda done: _clean_up(child, reading, done))
+        """Run `work` in a forked child process, and return an awaitable for its result.
+
+        Cancelling the awaitable kills the child. Awaiting it raises `Unavailable` if the child
+        exits without a result.
+        """
+        read_fd, write_fd = os.pipe()
+        child_pid = os.fork()
+        if not child_pid:
+            # The child closes its copy of the read end, so that writing fails if the parent is
+            # killed. Otherwise the child would block forever on a full pipe.
+            os.close(read_fd)
+            _run_in_child(work, write_fd)
+        os.close(write_fd)
+        result = asyncio.ensure_future(_read_result(child_pid, read_fd))
+        # Clean up in a callback, because the body of `_read_result` never runs if the task is
+        # cancelled before its first step.
+        result.add_done_callback(lambda done: _clean_up(child_pid, read_fd, done))
         return result
 
 
-def _compute(work: Callable[[], bytes], writing: int) -> None:
-    """In the child: write the result and exit."""
+def _run_in_child(work: Callable[[], bytes], write_fd: int) -> None:
+    """Run `work` in the child process, write its result to the pipe, and exit."""
     status = 1
     try:
+        # Drop the inherited signal handling. The wakeup file descriptor is shared with the parent,
+        # whose event loop would otherwise receive the child's signals.
         signal.set_wakeup_fd(-1)
         for number in _SIGNALS:
             signal.signal(number, signal.SIG_DFL)
-        gc.disable()  # a collection would write to, and so copy, every page
+        # A garbage collection would write to every memory page, which forces the kernel to copy it.
+        gc.disable()
         data = memoryview(work())
         while data:
-            data = data[os.write(writing, data) :]
+            data = data[os.write(write_fd, data) :]
         status = 0
     finally:
         os._exit(status)
 
 
-async def _result(child: int, reading: int) -> bytes:
-    """In the parent: what the child wrote, once it has exited."""
+async def _read_result(child_pid: int, read_fd: int) -> bytes:
+    """Read the child's output from the pipe, and return it once the child has exited."""
     parts: list[bytes] = []
     loop = asyncio.get_running_loop()
-    ended = loop.create_future()
-    os.set_blocking(reading, False)
+    end_of_file = loop.create_future()
+    os.set_blocking(read_fd, False)
 
-    def more() -> None:
+    def read_available() -> None:
         try:
-            part = os.read(reading, _CHUNK)
+            part = os.read(read_fd, _READ_BYTES)
         except BlockingIOError:
             return
         if part:
             parts.append(part)
-        elif not ended.done():
-            ended.set_result(None)
+        elif not end_of_file.done():
+            end_of_file.set_result(None)
 
-    loop.add_reader(reading, more)
+    loop.add_reader(read_fd, read_available)
     try:
-        await ended
+        await end_of_file
     finally:
-        loop.remove_reader(reading)
-    if status := _reap(child):
-        raise Unavailable(f"the forked process ended without a result: {_describe(status)}")
+        loop.remove_reader(read_fd)
+    if status := _reap(child_pid):
+        raise Unavailable(f"the forked process exited without a result: {_describe_exit(status)}")
     return b"".join(parts)
 
 
-def _clean_up(child: int, reading: int, result: asyncio.Future[bytes]) -> None:
-    """Kill the child if its result was cancelled; close the pipe."""
+def _clean_up(child_pid: int, read_fd: int, result: asyncio.Future[bytes]) -> None:
+    """Close the pipe, and kill the child process if the task that awaits it was cancelled."""
     if result.cancelled():
-        os.kill(child, signal.SIGKILL)
-        _reap(child)
-    os.close(reading)
+        os.kill(child_pid, signal.SIGKILL)
+        _reap(child_pid)
+    os.close(read_fd)
 
 
-def _reap(child: int) -> int:
-    """Wait for the child's exit; returns its status."""
-    return os.waitpid(child, 0)[1]
+def _reap(child_pid: int) -> int:
+    """Wait for the child process to exit, and return its wait status."""
+    return os.waitpid(child_pid, 0)[1]
 
 
-def _describe(status: int) -> str:
+def _describe_exit(status: int) -> str:
     code = os.waitstatus_to_exitcode(status)
     return signal.Signals(-code).name if code < 0 else f"exit code {code}"

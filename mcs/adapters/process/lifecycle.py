@@ -1,4 +1,4 @@
-"""Logging, signals and garbage collection of a long-running process."""
+"""Setup of logging, signal handling and garbage collection for long-running processes."""
 
 from __future__ import annotations
 
@@ -17,41 +17,57 @@ import msgspec
 from mcs.adapters.process.log_rate_limit import LogRateLimit
 
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
-_POD_FIELDS: Final = ("pod", "uid", "placement")  # see ``mcs.runtime.log_fields``
+# JSON logs include these record attributes, which `mcs.runtime.log_fields` provides.
+_POD_FIELDS: Final = ("pod", "uid", "placement")
 _logger = logging.getLogger(__name__)
 
 
 def configure_logging(*, form: str, level: str, component: str, cluster: str) -> None:
-    """Log to standard error from ``level`` on, as ``plain`` lines or ``json`` objects.
+    """Configure logging to standard error.
 
-    ``component`` is the process, such as ``agent``; ``cluster`` is empty for a scheduler.
+    Args:
+        form: The output format, either `plain` or `json`.
+        level: The lowest level that is logged, such as `info`.
+        component: The kind of process, such as `agent`.
+        cluster: The name of the agent's cluster. It is empty for other processes.
     """
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(
-        _Json(component, cluster) if form == "json" else _Plain(cluster or component)
+        _JsonFormatter(component, cluster)
+        if form == "json"
+        else _PlainFormatter(cluster or component)
     )
     handler.addFilter(LogRateLimit())
-    # Of libraries, only warnings and errors.
+    # Third-party libraries log only warnings and errors, regardless of the configured level.
     logging.basicConfig(handlers=[handler], level=logging.WARNING, force=True)
     logging.getLogger("mcs").setLevel(level.upper())
 
 
 async def run_until_signalled(work: Coroutine[Any, Any, None]) -> None:
-    """Run ``work``; the first SIGTERM or SIGINT cancels it, a second one exits at once."""
-    running, loop = asyncio.create_task(work), asyncio.get_running_loop()
+    """Run a coroutine until it finishes or the process receives SIGTERM or SIGINT.
 
-    def signalled(number: int) -> None:
-        if running.cancelling():
+    The first signal cancels the coroutine, so that it can shut down gracefully. A second signal
+    exits the process immediately.
+    """
+    task, loop = asyncio.create_task(work), asyncio.get_running_loop()
+
+    def handle_signal(number: int) -> None:
+        if task.cancelling():
             os._exit(128 + number)
-        _logger.info("%s: stopping; a second signal exits at once", signal.Signals(number).name)
-        running.cancel()
+        _logger.info(
+            "received %s, shutting down; send the signal again to exit immediately",
+            signal.Signals(number).name,
+        )
+        task.cancel()
 
     for number in _SIGNALS:
-        loop.add_signal_handler(number, signalled, number)
+        loop.add_signal_handler(number, handle_signal, number)
     try:
-        await running
+        await task
     except asyncio.CancelledError:
-        if not running.cancelling():  # no signal did it: something that it awaits was cancelled
+        # If no signal cancelled the task, then something that it awaited was cancelled. That is a
+        # failure, and must not look like a clean shutdown.
+        if not task.cancelling():
             raise
     finally:
         for number in _SIGNALS:
@@ -59,44 +75,49 @@ async def run_until_signalled(work: Coroutine[Any, Any, None]) -> None:
 
 
 def freeze_gc() -> None:
-    """Exclude all present objects from garbage collection; call this when the process is ready.
+    """Exclude all existing objects from garbage collection. Call this once startup is complete.
 
-    They are mostly modules, which stay. A full collection that visits them blocks the event loop,
-    and so an agent's admission of pods: for some 45 ms where it was measured. Objects that are
-    created later are collected as usual.
+    These objects are mostly modules, which live as long as the process. A full collection that
+    visits them blocked the event loop for about 45 ms in a measurement, which delays an agent's
+    admission webhook. Objects that are created later are collected as usual.
     """
     gc.collect()
     gc.freeze()
 
 
-class _Plain(logging.Formatter):
-    def __init__(self, writer: str) -> None:
+class _PlainFormatter(logging.Formatter):
+    """A formatter that writes each record as a line of plain text."""
+
+    def __init__(self, process_name: str) -> None:
         super().__init__()
-        self._writer = writer
+        self._process = process_name
 
     def format(self, record: logging.LogRecord) -> str:
-        """``12:00:01.234 WARNING c1 publisher: append failed …``."""
-        time_of_day = _time(record)[11:23]
-        where = record.name.rpartition(".")[2]
-        # What users wrote must neither look like a line of ours nor command a terminal.
-        text = "".join(each if each.isprintable() else "\ufffd" for each in record.getMessage())
-        line = f"{time_of_day} {record.levelname:<7} {self._writer} {where}: {text}"
+        """Format a record like `12:00:01.234 WARNING c1 publisher: append failed`."""
+        time_of_day = _format_time(record)[11:23]
+        module = record.name.rpartition(".")[2]
+        # Messages can contain user input. Replace unprintable characters, so that the input cannot
+        # forge a log line or send escape sequences to a terminal.
+        text = "".join(char if char.isprintable() else "\ufffd" for char in record.getMessage())
+        line = f"{time_of_day} {record.levelname:<7} {self._process} {module}: {text}"
         if record.exc_info:
             line += "\n" + self.formatException(record.exc_info)
         return line
 
 
-class _Json(logging.Formatter):
+class _JsonFormatter(logging.Formatter):
+    """A formatter that writes each record as a JSON object."""
+
     def __init__(self, component: str, cluster: str) -> None:
         super().__init__()
-        self._writer = {"component": component, **({"cluster": cluster} if cluster else {})}
+        self._process = {"component": component, **({"cluster": cluster} if cluster else {})}
 
     def format(self, record: logging.LogRecord) -> str:
-        """One object; ``error`` holds a traceback, if there is one."""
+        """Format a record as a JSON object, with any traceback in the `error` field."""
         fields = {
-            "time": _time(record),
+            "time": _format_time(record),
             "level": record.levelname.lower(),
-            **self._writer,
+            **self._process,
             "logger": record.name,
             "message": record.getMessage(),
             **{name: getattr(record, name) for name in _POD_FIELDS if hasattr(record, name)},
@@ -106,7 +127,7 @@ class _Json(logging.Formatter):
         return msgspec.json.encode(fields).decode()
 
 
-def _time(record: logging.LogRecord) -> str:
-    """RFC 3339 in UTC, to the millisecond."""
-    moment = datetime.fromtimestamp(record.created, UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"
+def _format_time(record: logging.LogRecord) -> str:
+    """Return the time of a record in RFC 3339 format, in UTC and with milliseconds."""
+    created = datetime.fromtimestamp(record.created, UTC)
+    return created.strftime("%Y-%m-%dT%H:%M:%S.%f")[:-3] + "Z"

@@ -1,7 +1,8 @@
-"""Limits the warnings and errors that one statement in the code can write to the process log.
+"""Rate limit for the warnings and errors that each logging statement writes.
 
-Another cluster or a user can cause such a line with every bad frame, request or object. Without a
-limit, they could fill the node's disk and push all other lines out of the container's log.
+Another cluster or a user can trigger such a line with every invalid frame, request or object.
+Without a limit, they could fill the node's disk and push all other lines out of the container's
+log.
 """
 
 from __future__ import annotations
@@ -15,17 +16,19 @@ MAX_CHARACTERS: Final = 4000
 
 
 class LogRateLimit(logging.Filter):
-    """Drops repeated warnings and errors, and truncates long ones.
+    """A logging filter that drops repeated warnings and errors, and truncates long ones.
 
     Lines below WARNING always pass, because they record what happened to each pod.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self._windows: dict[tuple[str, int], tuple[float, int]] = {}  # start and count, by location
+        # This maps a source location (file and line) to the start of its current time window and
+        # the number of lines logged in that window.
+        self._windows: dict[tuple[str, int], tuple[float, int]] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Return whether to write the record, whose message this method may change."""
+        """Return whether to write the record. Its message may be truncated or annotated."""
         if record.levelno < logging.WARNING:
             return True
         location = record.pathname, record.lineno

@@ -1,24 +1,30 @@
-"""Prometheus metrics: what passes the ports, what services count, and a scheduler's state.
+"""Prometheus metrics for the event log, API server writes, controllers and the scheduler's state.
 
-mcs_events_appended_total{stream,event}     events that the log confirmed
-mcs_append_seconds{stream}                  one append, from the call to the answer
-mcs_append_retries_total{subject}           appends of an agent that failed and were retried
-mcs_cycle_seconds                           from the newest observations to their decisions
-mcs_api_writes_total{verb,kind,result}      writes to the API server; result ok or the error
-mcs_workqueue_depth{queue}                  keys of a work queue that wait for their turn
-mcs_workqueue_retries_total{queue}          keys of a work queue that failed and were retried
-mcs_kubernetes_events_dropped_total{reason} Kubernetes Events that were not written
-mcs_objects_skipped_total{resource}         Kubernetes objects that could not be handled
-mcs_frames_skipped_total{reason,writer}     frames and events that could not be used; schedulers
-                                            show which cluster wrote them
-mcs_frames_missing_total{stream}            frames that a reader found missing
-mcs_gateway_bytes_total{service}            bytes between a Service and its pods elsewhere
-mcs_fold_lag_seconds                        age of the newest observation folded
-mcs_pods_waiting                            pods that wait for a cluster
-mcs_log_bytes{stream}                       what the log takes on disk (active scheduler)
-mcs_log_limit_bytes                         what it may take (--log-limit); 0: no limit
-mcs_cluster_observation_age_seconds{cluster}          log time since a cluster's last observation
-mcs_nats_certificate_expiration_timestamp_seconds     when the certificate for NATS expires
+Event log:
+    mcs_events_appended_total{stream,event}: Events whose append the log acknowledged.
+    mcs_append_seconds{stream}: Latency of an append.
+    mcs_append_retries_total{subject}: Failed appends that an agent retried.
+    mcs_frames_skipped_total{reason,writer}: Frames and events that could not be processed. Only
+    schedulers set `writer`, the cluster that wrote them.
+    mcs_frames_missing_total{stream}: Frames that a reader found to be missing.
+    mcs_log_bytes{stream}: Disk usage of a stream, as reported by the active scheduler.
+    mcs_log_limit_bytes: The value of --log-limit, or 0 if there is no limit.
+    mcs_nats_certificate_expiration_timestamp_seconds: Expiry of the NATS client certificate.
+
+Scheduler:
+    mcs_cycle_seconds: Time from reading observations to storing the resulting decisions.
+    mcs_fold_lag_seconds: Age of the newest observation that was folded into the state.
+    mcs_pods_waiting: Pods that are waiting to be placed.
+    mcs_cluster_observation_age_seconds{cluster}: Log time since a cluster's last observation.
+
+Agent:
+    mcs_api_writes_total{verb,kind,result}: Writes to the API server. `result` is `ok` or the name
+    of the error.
+    mcs_workqueue_depth{queue}: Keys that are waiting in a work queue.
+    mcs_workqueue_retries_total{queue}: Keys that were retried after a failure.
+    mcs_kubernetes_events_dropped_total{reason}: Kubernetes Events that were not written.
+    mcs_objects_skipped_total{resource}: Kubernetes objects that could not be processed.
+    mcs_gateway_bytes_total{service}: Bytes forwarded between a Service and its remote pods.
 """
 
 from __future__ import annotations
@@ -36,107 +42,153 @@ from mcs.errors import McsError
 from mcs.kubernetes.kinds import Kind
 from mcs.ports import Clock, Cluster, EventLog, Reader, Stored, Stream
 
-if TYPE_CHECKING:  # agents import this module and need no numpy: 16 MiB
+# Importing `State` at run time would load numpy, which costs 16 MiB and which agents do not need.
+if TYPE_CHECKING:
     from mcs.projections.state import State
 
 _BUCKETS: Final = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0)
-_WRITES: Final = ("create", "patch", "delete")
-_HEARTBEAT: Final = "scheduler.heartbeat"  # an idle scheduler appends it, seconds later
-_SERVICE_COUNTERS: Final = {  # name in ``mcs.runtime.counters`` → metric, its label, meaning
-    "append_retries": ("mcs_append_retries", "subject", "Appends retried"),
-    "workqueue_retries": ("mcs_workqueue_retries", "queue", "Keys of a work queue retried"),
-    "events_dropped": ("mcs_kubernetes_events_dropped", "reason", "Kubernetes Events not written"),
-    "objects_skipped": ("mcs_objects_skipped", "resource", "Kubernetes objects not handled"),
-    "frames_skipped": ("mcs_frames_skipped", "reason", "Frames and events that could not be used"),
-    "frames_missing": ("mcs_frames_missing", "stream", "Frames that a reader found missing"),
-    "gateway_bytes": ("mcs_gateway_bytes", "service", "Bytes to and from pods elsewhere"),
+_WRITE_VERBS: Final = ("create", "patch", "delete")
+# An idle scheduler appends a heartbeat seconds after its last read, so a heartbeat must not count
+# as a cycle.
+_HEARTBEAT: Final = "scheduler.heartbeat"
+# This maps each counter in `mcs.runtime.counters` to its metric name, label and help text.
+_SERVICE_COUNTERS: Final = {
+    "append_retries": (
+        "mcs_append_retries",
+        "subject",
+        "Number of failed appends that were retried",
+    ),
+    "workqueue_retries": (
+        "mcs_workqueue_retries",
+        "queue",
+        "Number of work queue keys that were retried after a failure",
+    ),
+    "events_dropped": (
+        "mcs_kubernetes_events_dropped",
+        "reason",
+        "Number of Kubernetes Events that were dropped instead of written",
+    ),
+    "objects_skipped": (
+        "mcs_objects_skipped",
+        "resource",
+        "Number of Kubernetes objects that the agent could not process",
+    ),
+    "frames_skipped": (
+        "mcs_frames_skipped",
+        "reason",
+        "Number of frames and events that were skipped because they could not be processed",
+    ),
+    "frames_missing": (
+        "mcs_frames_missing",
+        "stream",
+        "Number of frames that a reader found to be missing from the log",
+    ),
+    "gateway_bytes": (
+        "mcs_gateway_bytes",
+        "service",
+        "Bytes that the gateway forwarded to and from remote pods",
+    ),
 }
 
 
-class _Tag(msgspec.Struct):
+class _EventTag(msgspec.Struct):
+    """The type of an event, decoded without its other fields."""
+
     type: str = ""
 
 
-class _Tags(msgspec.Struct):
-    events: list[_Tag] = []
+class _FrameTags(msgspec.Struct):
+    """The event types in a frame."""
+
+    events: list[_EventTag] = []
 
 
-_tags = msgspec.json.Decoder(_Tags)
+_tag_decoder = msgspec.json.Decoder(_FrameTags)
 
 
 def meter_expiration(expires_s: Callable[[], float], registry: CollectorRegistry) -> None:
-    """Report when the certificate for NATS expires (Unix)."""
+    """Register a gauge for the expiry of the NATS client certificate.
+
+    Args:
+        expires_s: A function that returns the expiry as a Unix time. It is called on each scrape.
+        registry: The registry to add the gauge to.
+    """
     Gauge(
         "mcs_nats_certificate_expiration_timestamp_seconds",
-        "When the certificate for NATS expires",
+        "Unix time at which the NATS client certificate expires",
         registry=registry,
     ).set_function(expires_s)
 
 
-def metered_cluster(cluster: Cluster, registry: CollectorRegistry) -> Cluster:
-    """``cluster``, with its writes counted."""
+def instrument_cluster(cluster: Cluster, registry: CollectorRegistry) -> Cluster:
+    """Wrap an API server client so that its writes are counted."""
     return cast("Cluster", _MeteredCluster(cluster, registry))
 
 
 class _MeteredCluster:
-    """Counts writes, and passes every call on."""
+    """A wrapper around a `Cluster` that counts writes and forwards every call."""
 
     def __init__(self, cluster: Cluster, registry: CollectorRegistry) -> None:
         self._cluster = cluster
         self._writes = Counter(
             "mcs_api_writes",
-            "Writes to the API server",
+            "Number of write requests to the API server",
             ["verb", "kind", "result"],
             registry=registry,
         )
 
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._cluster, name)
-        return self._counted(name, method) if name in _WRITES else method
+        return self._count_calls(name, method) if name in _WRITE_VERBS else method
 
-    def _counted(self, verb: str, write: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
+    def _count_calls(self, verb: str, write: Callable[..., Awaitable[Any]]) -> Callable[..., Any]:
         async def counted(
             kind: Kind[Any], *args: Any, subresource: str = "", **options: Any
         ) -> Any:
-            what, result = kind.plural, "ok"
+            resource, result = kind.plural, "ok"
             if subresource:
-                what, options["subresource"] = f"{what}/{subresource}", subresource
+                resource, options["subresource"] = f"{resource}/{subresource}", subresource
             try:
                 return await write(kind, *args, **options)
             except McsError as error:
                 result = type(error).__name__
                 raise
             finally:
-                self._writes.labels(verb, what, result).inc()
+                self._writes.labels(verb, resource, result).inc()
 
         return counted
 
 
-def metered_log(log: EventLog, clock: Clock, registry: CollectorRegistry) -> EventLog:
-    """``log``, with its appends counted and timed."""
+def instrument_log(log: EventLog, clock: Clock, registry: CollectorRegistry) -> EventLog:
+    """Wrap an event log so that its appends are counted and timed."""
     return cast("EventLog", _MeteredLog(log, clock, registry))
 
 
 class _MeteredLog:
-    """Counts and times appends, and passes every call on."""
+    """A wrapper around an `EventLog` that measures appends and forwards every call."""
 
     def __init__(self, log: EventLog, clock: Clock, registry: CollectorRegistry) -> None:
         self._log = log
         self._clock = clock
-        self._observed_s: float | None = None  # when observations were read, since the last append
+        # This is the time of the latest read of observations, or None if no observations were read
+        # since the last cycle.
+        self._observed_s: float | None = None
         self._events = Counter(
-            "mcs_events_appended", "Events stored", ["stream", "event"], registry=registry
+            "mcs_events_appended",
+            "Number of events appended to the log",
+            ["stream", "event"],
+            registry=registry,
         )
         self._append = Histogram(
             "mcs_append_seconds",
-            "One append, from the call to the answer",
+            "Latency of an append to the log, in seconds",
             ["stream"],
             buckets=_BUCKETS,
             registry=registry,
         )
         self._cycle = Histogram(
             "mcs_cycle_seconds",
-            "From the newest observations until the decisions on them are stored",
+            "Seconds from reading the newest observations to storing the resulting decisions",
             buckets=_BUCKETS,
             registry=registry,
         )
@@ -147,13 +199,13 @@ class _MeteredLog:
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """See ``EventLog.append``."""
+        """Append messages to the log, and record the latency and the event types."""
         stream = Stream.of(messages[0][0])
-        begun_s = self._clock.monotonic()
+        started_s = self._clock.monotonic()
         sequence = await self._log.append(messages, expected_last=expected_last)
         ended_s = self._clock.monotonic()
-        self._append.labels(stream).observe(ended_s - begun_s)
-        tags = [event.type for _, data in messages for event in _tags.decode(data).events]
+        self._append.labels(stream).observe(ended_s - started_s)
+        tags = [event.type for _, data in messages for event in _tag_decoder.decode(data).events]
         for tag in tags:
             self._events.labels(stream, tag).inc()
         if stream is Stream.DECISIONS and self._observed_s is not None and tags != [_HEARTBEAT]:
@@ -162,19 +214,19 @@ class _MeteredLog:
         return sequence
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> Reader:
-        """See ``EventLog.read``."""
+        """Return a reader for a stream. Reads of observations start the cycle timer."""
         reader = await self._log.read(stream, after=after, subject=subject)
         if stream is Stream.DECISIONS:
             return reader
         return cast("Reader", _MeteredReader(reader, self))
 
-    def observed(self) -> None:
-        """Observations were read: the next decisions answer them."""
+    def start_cycle_timer(self) -> None:
+        """Start timing a cycle, which ends when the next decisions are stored."""
         self._observed_s = self._clock.monotonic()
 
 
 class _MeteredReader:
-    """Notes when observations are read, and passes every call on."""
+    """A wrapper around a `Reader` of observations that starts the cycle timer."""
 
     def __init__(self, reader: Reader, log: _MeteredLog) -> None:
         self._reader = reader
@@ -184,88 +236,96 @@ class _MeteredReader:
         return getattr(self._reader, name)
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """See ``Reader.next``."""
+        """Return the next messages, and start the cycle timer if there are any."""
         messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         if messages:
-            self._log.observed()
+            self._log.start_cycle_timer()
         return messages
 
 
-class _Collected(Collector):
-    """Metrics that are made anew whenever somebody asks for them."""
+class _CallbackCollector(Collector):
+    """A Prometheus collector that computes its metrics on each scrape."""
 
-    def __init__(self, make: Callable[[], Iterator[Metric]], registry: CollectorRegistry) -> None:
-        self._make = make
+    def __init__(
+        self, compute: Callable[[], Iterator[Metric]], registry: CollectorRegistry
+    ) -> None:
+        self._compute = compute
         registry.register(self)
 
     def collect(self) -> Iterator[Metric]:
-        """The numbers of now."""
-        return self._make()
+        """Return the current values of the metrics."""
+        return self._compute()
 
 
-class Queue(Protocol):
-    """What is shown of a work queue."""
+class MeteredQueue(Protocol):
+    """The part of a work queue's interface that metrics need."""
 
     @property
     def depth(self) -> int:
-        """How many keys wait for their turn."""
+        """The number of keys that are waiting to be processed."""
 
 
-def meter_services(
+def register_controller_metrics(
     counters: Mapping[tuple[Any, str], int],
-    queues: Mapping[str, Queue],
+    queues: Mapping[str, MeteredQueue],
     registry: CollectorRegistry,
 ) -> None:
-    """Show the counters of ``mcs.runtime.counters``, and the work queues, by name."""
+    """Register metrics for the counters in `mcs.runtime.counters` and for work queue depths."""
 
     def collect() -> Iterator[Metric]:
         depth = GaugeMetricFamily(
-            "mcs_workqueue_depth", "Keys of a work queue that wait for their turn", labels=["queue"]
+            "mcs_workqueue_depth", "Number of keys waiting in a work queue", labels=["queue"]
         )
-        for queue, found in sorted(queues.items()):
-            depth.add_metric([queue], found.depth)
+        for queue_name, queue in sorted(queues.items()):
+            depth.add_metric([queue_name], queue.depth)
         yield depth
         counted = sorted(counters.items())
-        for name, (metric, label, meaning) in _SERVICE_COUNTERS.items():
-            family = CounterMetricFamily(metric, meaning, labels=[label])
+        for name, (metric, label, help_text) in _SERVICE_COUNTERS.items():
+            family = CounterMetricFamily(metric, help_text, labels=[label])
             for (counter, value), count in counted:
                 if counter == name:
                     family.add_metric([value], count)
             yield family
 
-    _Collected(collect, registry)
+    _CallbackCollector(collect, registry)
 
 
-def meter_log_bytes(
+def register_log_size_metrics(
     used: Callable[[], Mapping[Stream, int]], limit: int, registry: CollectorRegistry
 ) -> None:
-    """Show what each stream takes on disk, and the limit for both."""
+    """Register gauges for the disk usage of each stream and for their combined limit."""
 
     def collect() -> Iterator[Metric]:
-        meaning = "Bytes that the log may take on disk; 0: no limit"
-        yield GaugeMetricFamily("mcs_log_limit_bytes", meaning, value=limit)
-        family = GaugeMetricFamily("mcs_log_bytes", "Bytes of a stream on disk", labels=["stream"])
+        help_text = "Maximum disk usage of the log in bytes, or 0 if there is no limit"
+        yield GaugeMetricFamily("mcs_log_limit_bytes", help_text, value=limit)
+        family = GaugeMetricFamily(
+            "mcs_log_bytes", "Disk usage of a stream in bytes", labels=["stream"]
+        )
         for stream, size in sorted(used().items()):
             family.add_metric([stream], size)
         yield family
 
-    _Collected(collect, registry)
+    _CallbackCollector(collect, registry)
 
 
-def meter_state(state: Callable[[], State], clock: Clock, registry: CollectorRegistry) -> None:
-    """Show a scheduler's state."""
-    _Collected(lambda: _metrics_of(state(), clock.now()), registry)
+def register_state_metrics(
+    state: Callable[[], State], clock: Clock, registry: CollectorRegistry
+) -> None:
+    """Register the metrics that are computed from the scheduler's state."""
+    _CallbackCollector(lambda: _collect_state_metrics(state(), clock.now()), registry)
 
 
-def _metrics_of(state: State, now_s: float) -> Iterator[Metric]:
+def _collect_state_metrics(state: State, now_s: float) -> Iterator[Metric]:
     lag_s = max(0.0, now_s - state.now_ns / 1e9) if state.now_ns else 0.0
-    lag = "Seconds since the newest observation folded was stored"
-    yield GaugeMetricFamily("mcs_fold_lag_seconds", lag, value=lag_s)
+    lag_help = "Age in seconds of the newest observation that the scheduler has processed"
+    yield GaugeMetricFamily("mcs_fold_lag_seconds", lag_help, value=lag_s)
     waiting = state.backlog.queue.count
-    yield GaugeMetricFamily("mcs_pods_waiting", "Pods that wait for a cluster", value=waiting)
+    yield GaugeMetricFamily(
+        "mcs_pods_waiting", "Number of pods waiting to be placed", value=waiting
+    )
     skipped = CounterMetricFamily(
         "mcs_frames_skipped",
-        "Frames and events that could not be used",
+        "Number of frames and events that were skipped because they could not be processed",
         labels=["reason", "writer"],
     )
     for reason, entry in sorted(state.skipped.items()):
@@ -274,10 +334,11 @@ def _metrics_of(state: State, now_s: float) -> Iterator[Metric]:
     yield skipped
     age = GaugeMetricFamily(
         "mcs_cluster_observation_age_seconds",
-        "Log time since a cluster's last observation",
+        "Seconds since a cluster's last observation was stored in the log",
         labels=["cluster"],
     )
     for name, member in sorted(state.membership.members.items()):
         if not member.removed:
+            # The state's clock stops at the newest observation, so add the time since then.
             age.add_metric([name], (state.elapsed_ms - member.last_seen_ms) / 1000 + lag_s)
     yield age

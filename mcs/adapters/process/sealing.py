@@ -1,4 +1,7 @@
-"""Sealing by HPKE (RFC 9180): X25519, HKDF-SHA256, ChaCha20-Poly1305."""
+"""Public-key encryption between agents, using HPKE (RFC 9180).
+
+The cipher suite is X25519, HKDF-SHA256 and ChaCha20-Poly1305.
+"""
 
 from __future__ import annotations
 
@@ -16,27 +19,42 @@ _SUITE: Final = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.CHACHA20_POLY1305)
 
 
 class HpkeSealing:
-    """``Sealing`` of ``mcs.ports``. Public keys are base64 text of 44 characters."""
+    """An implementation of `mcs.ports.Sealing` that uses HPKE.
+
+    Public keys are base64 strings of 44 characters.
+    """
 
     def __init__(self) -> None:
         self._private = X25519PrivateKey.generate()
 
     def renew(self) -> str:
-        """See ``mcs.ports.Sealing.renew``."""
+        """Generate a new key pair, and return its public key."""
         self._private = X25519PrivateKey.generate()
         return base64.b64encode(self._private.public_key().public_bytes_raw()).decode()
 
     def seal(self, data: bytes, key: str, context: bytes) -> bytes:
-        """See ``mcs.ports.Sealing.seal``."""
+        """Encrypt data for the owner of a public key, and bind it to a context.
+
+        Raises:
+            BadSeal: `key` is not a valid public key.
+        """
         try:
             public = X25519PublicKey.from_public_bytes(base64.b64decode(key, validate=True))
         except (binascii.Error, ValueError) as error:
-            raise BadSeal("not a public key") from error
+            raise BadSeal(
+                "cannot encrypt the message: the recipient's key is not a public key"
+            ) from error
         return _SUITE.encrypt(data, public, info=context)
 
     def open(self, sealed: bytes, context: bytes) -> bytes:
-        """See ``mcs.ports.Sealing.open``."""
+        """Decrypt data that was encrypted for the current key pair with the same context.
+
+        Raises:
+            BadSeal: The key or the context does not match, or the data was modified.
+        """
         try:
             return _SUITE.decrypt(sealed, self._private, info=context)
         except (InvalidTag, ValueError) as error:
-            raise BadSeal("the message is not sealed to this process") from error
+            raise BadSeal(
+                "cannot decrypt the message: it was modified, or is not encrypted for this process"
+            ) from error

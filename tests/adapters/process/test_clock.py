@@ -5,7 +5,7 @@ import time
 from mcs.adapters.process.clock import SystemClock
 
 
-async def test_the_clock_tells_the_time_and_sleeps():
+async def test_the_clock_returns_the_current_time_and_sleeps():
     clock = SystemClock()
     before, start = time.time(), clock.monotonic()
     await clock.sleep(0.001)

@@ -1,4 +1,4 @@
-"""A process stops gracefully at the first signal, at once at the second; the forms of log lines."""
+"""Tests for signal handling, garbage collection and the log formats of a process."""
 
 import asyncio
 import gc
@@ -33,7 +33,7 @@ asyncio.run(run_until_signalled(main()))
 
 
 @pytest.fixture
-def restored():
+def restore_logging():
     root = logging.getLogger()
     handlers, level, ours = root.handlers[:], root.level, logging.getLogger("mcs").level
     yield
@@ -42,7 +42,7 @@ def restored():
     logging.getLogger("mcs").setLevel(ours)
 
 
-def test_only_objects_created_later_are_garbage_collected():
+def test_only_objects_created_after_freeze_gc_are_garbage_collected():
     class Ring:
         pass
 
@@ -61,7 +61,7 @@ def test_only_objects_created_later_are_garbage_collected():
         gc.unfreeze()
 
 
-async def test_the_first_signal_asks_to_stop():
+async def test_the_first_signal_cancels_the_work_gracefully():
     said = []
 
     async def main():
@@ -76,7 +76,7 @@ async def test_the_first_signal_asks_to_stop():
     assert said == ["goodbye"]
 
 
-async def test_what_nobody_asked_to_stop_does_not_end_as_if_it_was():
+async def test_a_cancellation_without_a_signal_is_not_a_clean_shutdown():
     async def main():
         lost = asyncio.get_running_loop().create_future()
         lost.cancel()
@@ -86,7 +86,7 @@ async def test_what_nobody_asked_to_stop_does_not_end_as_if_it_was():
         await run_until_signalled(main())
 
 
-def test_the_second_signal_ends_at_once():
+def test_the_second_signal_exits_immediately():
     child = subprocess.Popen([sys.executable, "-c", STUBBORN], stdout=subprocess.PIPE, text=True)
     try:
         assert child.stdout.readline() == "up\n"
@@ -101,7 +101,7 @@ def test_the_second_signal_ends_at_once():
         child.stdout.close()
 
 
-def test_a_plain_line_has_time_level_and_cluster(restored, capsys):
+def test_a_plain_log_line_has_the_time_level_and_cluster(restore_logging, capsys):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
     logging.getLogger("mcs.agent.observer.publisher").warning("append %s", "failed")
     logging.getLogger("mcs.x").debug("too much")
@@ -111,7 +111,7 @@ def test_a_plain_line_has_time_level_and_cluster(restored, capsys):
     assert line[12:] == " WARNING c1 publisher: append failed"
 
 
-def test_what_users_wrote_stays_on_its_plain_line(restored, capsys):
+def test_control_characters_are_replaced_in_plain_log_lines(restore_logging, capsys):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
 
     logging.getLogger("mcs.x").warning("refused: %s", "a\n12:00:00.000 INFO b\x1b[2J")
@@ -120,7 +120,7 @@ def test_what_users_wrote_stays_on_its_plain_line(restored, capsys):
     assert line.endswith("refused: a\ufffd12:00:00.000 INFO b\ufffd[2J")
 
 
-def test_json_lines_hold_tracebacks(restored, capsys):
+def test_json_log_lines_include_tracebacks(restore_logging, capsys):
     configure_logging(form="json", level="debug", component="agent", cluster="c1")
     try:
         raise ValueError("oh")
@@ -132,7 +132,7 @@ def test_json_lines_hold_tracebacks(restored, capsys):
     assert "ValueError: oh" in found["error"]
 
 
-def test_json_lines_have_the_fields_of_a_pod_that_they_concern(restored, capsys):
+def test_json_log_lines_about_a_pod_have_pod_and_placement_fields(restore_logging, capsys):
     configure_logging(form="json", level="info", component="scheduler", cluster="")
     logging.getLogger("mcs.x").info("%s placed", "a", extra={"pod": "ns/a", "placement": "u.1"})
     logging.getLogger("mcs.x").info("active")
@@ -143,7 +143,7 @@ def test_json_lines_have_the_fields_of_a_pod_that_they_concern(restored, capsys)
     assert "pod" not in other
 
 
-def test_a_flood_of_errors_is_limited_and_hides_no_other_line(restored, capsys):
+def test_a_flood_of_errors_is_rate_limited_without_dropping_other_lines(restore_logging, capsys):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
     logger = logging.getLogger("mcs.test")
     for number in range(2000):
@@ -160,7 +160,7 @@ def test_a_flood_of_errors_is_limited_and_hides_no_other_line(restored, capsys):
     assert lines[-1].endswith("another problem")
 
 
-def test_the_first_line_after_a_flood_counts_the_dropped_lines(restored, capsys):
+def test_the_first_line_after_a_flood_counts_the_dropped_lines(restore_logging, capsys):
     configure_logging(form="plain", level="info", component="agent", cluster="c1")
     for created in [0.0] * 150 + [61.0]:
         fields = {"msg": "skipped", "levelno": logging.ERROR, "levelname": "ERROR", "name": "mcs"}

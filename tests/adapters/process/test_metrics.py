@@ -1,4 +1,4 @@
-"""Metrics of the ports, the services and the scheduler's state."""
+"""Tests for the metrics of the event log, API writes, controllers and the scheduler's state."""
 
 from typing import get_args
 
@@ -7,10 +7,10 @@ from prometheus_client import CollectorRegistry, generate_latest
 
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.metrics import (
-    meter_services,
-    meter_state,
-    metered_cluster,
-    metered_log,
+    instrument_cluster,
+    instrument_log,
+    register_controller_metrics,
+    register_state_metrics,
 )
 from mcs.errors import NotFound, Uncertain
 from mcs.kubernetes.kinds import NAMESPACES, PODS
@@ -25,7 +25,7 @@ from tests.log_builder import World, node, proxy
 def metered():
     registry = CollectorRegistry()
     connection = MemoryBroker(SystemClock()).connect()
-    return connection, metered_log(connection, SystemClock(), registry), registry
+    return connection, instrument_log(connection, SystemClock(), registry), registry
 
 
 def messages():
@@ -56,7 +56,7 @@ async def test_events_are_counted_once_they_are_stored():
     assert count == len(observations)
 
 
-async def test_what_is_not_known_to_be_stored_is_not_counted():
+async def test_events_of_an_unacknowledged_append_are_not_counted():
     connection, log, registry = metered()
     connection.fate = lambda _: Fate.LOST
     (message, *_), _ = messages()
@@ -68,7 +68,7 @@ async def test_what_is_not_known_to_be_stored_is_not_counted():
     assert value(registry, name, stream="OBSERVATIONS", event="cluster.joined") is None
 
 
-async def test_a_cycle_lasts_from_its_observations_to_its_storing():
+async def test_a_cycle_is_timed_from_reading_observations_to_storing_decisions():
     _, log, registry = metered()
     observations, decisions = messages()
     await log.append([observations[0]])
@@ -76,12 +76,13 @@ async def test_a_cycle_lasts_from_its_observations_to_its_storing():
     await reader.next()
 
     await log.append(decisions)
-    await log.append([decisions[0]])  # nothing arrived for this one
+    # No observations were read before this append, so it is not a cycle.
+    await log.append([decisions[0]])
 
     assert value(registry, "mcs_cycle_seconds_count") == 1
 
 
-async def test_a_heartbeat_of_an_idle_scheduler_is_no_cycle():
+async def test_a_heartbeat_of_an_idle_scheduler_does_not_count_as_a_cycle():
     _, log, registry = metered()
     observations, _ = messages()
     await log.append([observations[0]])
@@ -96,7 +97,7 @@ async def test_a_heartbeat_of_an_idle_scheduler_is_no_cycle():
 
 async def test_api_writes_are_counted_by_result():
     registry = CollectorRegistry()
-    cluster = metered_cluster(MemoryCluster("c1", SystemClock()), registry)
+    cluster = instrument_cluster(MemoryCluster("c1", SystemClock()), registry)
     await cluster.create(NAMESPACES, {"metadata": {"name": "a"}})
     await cluster.patch(NAMESPACES, "a", {"metadata": {"labels": {"x": "y"}}})
     await cluster.get(NAMESPACES, "a")
@@ -109,10 +110,10 @@ async def test_api_writes_are_counted_by_result():
     assert value(registry, name, verb="delete", kind="pods", result="NotFound") == 1
 
 
-def test_what_services_count_is_shown():
+def test_every_controller_counter_is_exported():
     registry = CollectorRegistry()
     counters = {(name, "x"): number for number, name in enumerate(get_args(Name), start=1)}
-    meter_services(counters, {}, registry)
+    register_controller_metrics(counters, {}, registry)
 
     samples = [sample for metric in registry.collect() for sample in metric.samples]
     assert {sample.name: sample.value for sample in samples} == {
@@ -126,9 +127,9 @@ def test_what_services_count_is_shown():
     }
 
 
-def test_the_depth_of_each_work_queue_that_runs_is_shown():
+def test_the_depth_of_each_running_work_queue_is_exported():
     registry, queues = CollectorRegistry(), {}
-    meter_services({}, queues, registry)
+    register_controller_metrics({}, queues, registry)
     queue = WorkQueue(None, SystemClock(), name="executor", workers=1)
     queue.add("a")
     assert value(registry, "mcs_workqueue_depth", queue="executor") is None
@@ -138,7 +139,7 @@ def test_the_depth_of_each_work_queue_that_runs_is_shown():
     assert value(registry, "mcs_workqueue_depth", queue="executor") == 1
 
 
-def test_a_state_is_shown_as_it_is():
+def test_scheduler_gauges_reflect_the_current_state():
     registry = CollectorRegistry()
     world = World()
     world.join("c1", node("n1", cpu=100))
@@ -150,7 +151,7 @@ def test_a_state_is_shown_as_it_is():
         def now(self):
             return world.now_ns / 1e9 + 2
 
-    meter_state(lambda: world.state, Clock(), registry)
+    register_state_metrics(lambda: world.state, Clock(), registry)
 
     assert value(registry, "mcs_pods_waiting") == 1
     assert value(registry, "mcs_fold_lag_seconds") == pytest.approx(2, abs=0.01)
