@@ -16,7 +16,13 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from msgspec import inspect
 
-from mcs.adapters.archive.writer import LOCK, PART, locked, os_errors_reported, private
+from mcs.adapters.archive.writer import (
+    LOCK_FILE,
+    TEMPORARY_SUFFIX,
+    lock_folder,
+    open_private,
+    translate_write_errors,
+)
 from mcs.errors import BadFrame, BadSettings, LogLost
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame, ObservationFrame
@@ -55,10 +61,10 @@ def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[Parq
         for kind, schema in _build_schemas(stream, log[stream])
     }
     with contextlib.ExitStack() as stack:
-        with os_errors_reported(folder):
+        with translate_write_errors(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             _check_folder(folder, schemas)
-            stack.enter_context(locked(folder))
+            stack.enter_context(lock_folder(folder))
             tables = ParquetTables(
                 {
                     name.removesuffix(".parquet"): stack.enter_context(
@@ -68,7 +74,7 @@ def open_tables(folder: Path, log: Mapping[Stream, StreamInfo]) -> Iterator[Parq
                 }
             )
         yield tables
-        with os_errors_reported(folder):
+        with translate_write_errors(folder):
             tables.finish()
 
 
@@ -144,13 +150,13 @@ class _TableFile:
     """
 
     def __init__(self, path: Path, schema: Any) -> None:
-        self.path, self.part = path, path.with_name(path.name + PART)
+        self.path, self.part = path, path.with_name(path.name + TEMPORARY_SUFFIX)
         self.rows: list[dict[str, object]] = []
         self.size = 0
         self._schema = schema
 
     def __enter__(self) -> Self:
-        self._file = open(self.part, "wb", opener=private)
+        self._file = open(self.part, "wb", opener=open_private)
         self._writer = pq.ParquetWriter(self._file, self._schema, compression="zstd")
         return self
 
@@ -167,7 +173,7 @@ class _TableFile:
             pa.array([_to_arrow_value(row[field.name]) for row in self.rows], field.type)
             for field in self._schema
         ]
-        with os_errors_reported(self.path.parent):
+        with translate_write_errors(self.path.parent):
             self._writer.write_table(pa.table(columns, schema=self._schema))
         self.rows, self.size = [], 0
 
@@ -259,8 +265,8 @@ def _check_folder(folder: Path, schemas: Mapping[str, Any]) -> None:
         LogLost: An existing table contains events that the log does not have.
     """
     names = {path.name for path in folder.iterdir()}
-    table_files = {name + suffix for name in schemas for suffix in ("", PART)}
-    if foreign := sorted(names - {LOCK} - table_files):
+    table_files = {name + suffix for name in schemas for suffix in ("", TEMPORARY_SUFFIX)}
+    if foreign := sorted(names - {LOCK_FILE} - table_files):
         raise BadSettings(
             f"{folder} contains other files ({', '.join(foreign[:3])}): use an empty folder"
         )

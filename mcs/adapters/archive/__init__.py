@@ -1,1 +1,1 @@
-"""The exported log: a folder of compressed JSON lines and a manifest."""
+"""Reading and writing of exported logs: folders of compressed JSON Lines files with a manifest."""

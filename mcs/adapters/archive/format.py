@@ -1,20 +1,28 @@
-"""The file format of an exported log, which plain tools can read.
+"""The file format of an exported log, which standard command-line tools can read.
 
-    manifest.json                                   names all segments; written last, atomically
-    base-000000004000.gz                            the scheduler's state at the beginning of a log
-                                                    that was trimmed before its first export
-    observations-000000000001-000000020000.jsonl.gz a segment: one JSON object per line
+An export is a folder with these files:
+
+    manifest.json
+        Lists all segments. It is written last, and atomically.
+    base-000000004000.gz
+        The scheduler's state at the start of the log. It exists only if the log was trimmed
+        before its first export.
+    observations-000000000001-000000020000.jsonl.gz
     decisions-000000000001-000000004711.jsonl.gz
+        Segments. Each holds a range of messages from one stream.
+
+Each line of a segment is one JSON object:
 
     {"sequence":7,"time":"2026-11-23T20:16:31Z","time_ns":1795464991123456789,
      "subject":"mcs.obs.c1.cluster","frame":{…}}
 
-``frame`` has the message's bytes unchanged, since a frame is JSON. So ``zcat … | jq .frame.events``
-works, and each digest can be computed again. A message that is not one JSON object on one line is
-in ``base64`` instead. ``time`` is for people; programs read ``time_ns``.
+A frame is already JSON, so `frame` holds the bytes of the message unchanged. This makes `zcat FILE
+| jq .frame.events` work, and allows every digest to be recomputed. A message that is not a
+single-line JSON object is stored in a `base64` field instead. `time` is for human readers, and
+programs should use `time_ns`.
 
-``sha256sum`` of a segment prints the digest in the manifest. A segment that the manifest does not
-name is not part of the export: an interrupted run left it behind.
+Running `sha256sum` on a segment prints the digest that the manifest records. A segment that the
+manifest does not list is left over from an interrupted run, and is not part of the export.
 """
 
 from __future__ import annotations
@@ -35,18 +43,32 @@ from mcs.ports import Stored, Stream
 MANIFEST: Final = "manifest.json"
 FORMAT: Final = "mcs-export"
 VERSION: Final = 2
-"""Of the manifest; docs/events.md lists all. Every later version reads the exports of all earlier
-ones, so a new field has a default, and raises this number.
+"""The version of the manifest format. docs/events.md lists all versions.
+
+Each release must read the exports of all earlier releases. A new field therefore needs a default
+value, and increments this number.
 """
 
-_FRAME: Final = b',"frame":'
-_RAW: Final = msgspec.json.Decoder(msgspec.Raw)
+_FRAME_SEPARATOR: Final = b',"frame":'
+_RAW_DECODER: Final = msgspec.json.Decoder(msgspec.Raw)
 
 
 class Segment(msgspec.Struct, frozen=True, kw_only=True):
-    """One file with the messages ``first`` to ``last``. ``last_digest`` is the digest of its last
-    message. ``running_digest`` is that of OBSERVATIONS up to this message; it is empty for
-    DECISIONS, whose frames are chained, and if the export does not begin at sequence 1.
+    """The manifest entry for one segment file, which holds consecutive messages of a stream.
+
+    Attributes:
+        file: The file name within the export folder.
+        first: The sequence of the first message.
+        last: The sequence of the last message.
+        first_time_ns: The time of the first message, in Unix nanoseconds.
+        last_time_ns: The time of the last message, in Unix nanoseconds.
+        uncompressed_bytes: The size of the content before compression.
+        file_bytes: The size of the file.
+        sha256: The digest of the file.
+        last_digest: The digest of the last message.
+        running_digest: The digest of OBSERVATIONS up to the last message. It is empty for
+            DECISIONS, whose frames form a hash chain, and if the export does not start at sequence
+            1.
     """
 
     file: str
@@ -62,8 +84,13 @@ class Segment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
-    """The messages ``first`` to ``last`` of a stream, in ``segments`` in order. If there are none,
-    first == last + 1.
+    """The manifest entry for one stream.
+
+    Attributes:
+        identity: The random ID that the stream was created with.
+        first: The sequence of the first exported message, or `last + 1` if there are none.
+        last: The sequence of the last exported message.
+        segments: The segments that hold these messages, in order.
     """
 
     identity: str
@@ -73,10 +100,18 @@ class ExportedStream(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """The content of ``manifest.json``. ``checkpoint`` is a value for ``mcs verify --expect``;
-    ``base`` the name of the snapshot with which the export of a trimmed log begins. ``ends``: where
-    the last run wanted to end in each stream; one that was interrupted did not get there (version
-    2).
+    """The content of `manifest.json`.
+
+    Attributes:
+        format: A constant that identifies the file as an mcs export.
+        version: The version of the manifest format.
+        mcs: The version of mcs that wrote the manifest.
+        written: The time at which the manifest was written.
+        checkpoint: The checkpoint at the end of the export, for `mcs verify --expect`.
+        streams: The exported part of each stream.
+        base: The name of the snapshot from which the export of a trimmed log starts.
+        ends: For each stream, the sequence up to which the last run intended to export. An
+            interrupted run did not reach it. Added in version 2.
     """
 
     format: str = FORMAT
@@ -90,27 +125,29 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def missing(self) -> int:
-        """How many messages are not there, as the last run was interrupted."""
-        held = {stream: exported.last for stream, exported in self.streams.items()}
-        return sum(max(0, end - held.get(stream, 0)) for stream, end in self.ends.items())
+        """The number of messages that the last run did not export because it was interrupted."""
+        exported_ends = {stream: exported.last for stream, exported in self.streams.items()}
+        return sum(max(0, end - exported_ends.get(stream, 0)) for stream, end in self.ends.items())
 
 
 class _Line(msgspec.Struct, frozen=True):
+    """The fields of a segment line, except for the frame."""
+
     sequence: int
     time_ns: int
     subject: str
     base64: str = ""
 
 
-_LINE: Final = msgspec.json.Decoder(_Line)
+_LINE_DECODER: Final = msgspec.json.Decoder(_Line)
 
 
 def read_manifest(folder: Path) -> Manifest | None:
-    """Read the folder's manifest; None if the folder has none.
+    """Read the manifest of an export folder, or return None if the folder has no manifest.
 
     Raises:
-        BadSettings: the file is not a manifest of mcs, or of a newer version.
-        LogLost: it is damaged.
+        BadSettings: The file is unreadable, is not an mcs manifest, or has an unsupported version.
+        LogLost: The manifest is damaged.
     """
     path = folder / MANIFEST
     try:
@@ -120,7 +157,9 @@ def read_manifest(folder: Path) -> Manifest | None:
     except OSError as error:
         raise BadSettings(f"cannot read {path}: {error}") from error
     try:
-        head = msgspec.json.decode(data, type=_Head)
+        # Check the format and the version first, because the other fields may have different types
+        # in other versions.
+        head = msgspec.json.decode(data, type=_ManifestHeader)
         if head.format != FORMAT:
             raise BadSettings(f"{path} is not the manifest of an exported log")
         if head.version > VERSION:
@@ -130,7 +169,7 @@ def read_manifest(folder: Path) -> Manifest | None:
             )
         if head.token is not None:
             raise BadSettings(
-                f"{path} was written before mcs 0.1.0, which later versions do not read: export "
+                f"{path} was written before mcs 0.1.0, in a format that is not supported: export "
                 "the log to another folder"
             )
         return msgspec.json.decode(data, type=Manifest)
@@ -138,66 +177,77 @@ def read_manifest(folder: Path) -> Manifest | None:
         raise LogLost(f"{path} is damaged ({error}): export the log to another folder") from error
 
 
-class _Head(msgspec.Struct):
+class _ManifestHeader(msgspec.Struct):
+    """The manifest fields that identify the format and its version."""
+
     format: str = ""
     version: int = 0
     mcs: str = ""
-    token: str | None = None  # until November 2026, before version 1 had its present fields
+    # Only development versions before 0.1.0 wrote this field. They also used version 1, but with
+    # different fields.
+    token: str | None = None
 
 
-def segment_name(stream: Stream, first: int, last: int) -> str:
-    """The file name of a segment."""
+def format_segment_name(stream: Stream, first: int, last: int) -> str:
+    """Return the file name of the segment with messages `first` to `last` of a stream."""
     return f"{stream.lower()}-{first:012}-{last:012}.jsonl.gz"
 
 
 def encode_line(stored: Stored) -> bytes:
-    """Encode a message as a line."""
+    """Encode a log message as one line of a segment, including the newline."""
     head = (
-        f'{{"sequence":{stored.sequence},"time":"{utc(stored.time_ns // 1_000_000_000)}",'
+        f'{{"sequence":{stored.sequence},"time":"{format_utc(stored.time_ns // 1_000_000_000)}",'
         f'"time_ns":{stored.time_ns},"subject":'
     ).encode() + msgspec.json.encode(stored.subject)
-    if _is_object(stored.data):
-        return head + _FRAME + stored.data + b"}\n"
+    if _is_single_line_object(stored.data):
+        return head + _FRAME_SEPARATOR + stored.data + b"}\n"
     return head + b',"base64":"' + base64.b64encode(stored.data) + b'"}\n'
 
 
 def decode_line(line: bytes) -> Stored:
-    """Decode a line without its line end. Raises an error of ``BAD_LINE``."""
-    # The subject cannot contain this separator: quotes in a JSON string are escaped.
-    head, frame, data = line.partition(_FRAME)
+    """Decode one line of a segment, given without its newline.
+
+    A malformed line raises one of the exceptions in `MALFORMED_LINE_ERRORS`.
+    """
+    # Split the line instead of parsing it, to keep the bytes of the frame unchanged. The subject
+    # cannot contain the separator, because quotes in a JSON string are escaped.
+    head, frame, data = line.partition(_FRAME_SEPARATOR)
     if frame:
-        found = _LINE.decode(head + b"}")
+        fields = _LINE_DECODER.decode(head + b"}")
         if data[-1:] != b"}":
             raise ValueError("the line is truncated")
-        return Stored(found.sequence, found.subject, found.time_ns, data[:-1])
-    found = _LINE.decode(line)
+        return Stored(fields.sequence, fields.subject, fields.time_ns, data[:-1])
+    fields = _LINE_DECODER.decode(line)
     return Stored(
-        found.sequence, found.subject, found.time_ns, base64.b64decode(found.base64, validate=True)
+        fields.sequence,
+        fields.subject,
+        fields.time_ns,
+        base64.b64decode(fields.base64, validate=True),
     )
 
 
-def sha256(data: bytes) -> str:
-    """The digest that ``sha256sum`` prints."""
+def compute_sha256(data: bytes) -> str:
+    """Return the SHA-256 digest of the data in hexadecimal, as `sha256sum` prints it."""
     return hashlib.sha256(data).hexdigest()
 
 
 @lru_cache(maxsize=16)
-def utc(seconds: int) -> str:
-    """Format a Unix time for people."""
+def format_utc(seconds: int) -> str:
+    """Format a Unix time as an RFC 3339 timestamp in UTC."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
 
 
-BAD_LINE: Final = (ValueError, msgspec.MsgspecError, binascii.Error)
-"""The errors that ``decode_line`` raises for a malformed line."""
+MALFORMED_LINE_ERRORS: Final = (ValueError, msgspec.MsgspecError, binascii.Error)
+"""The exceptions that `decode_line` raises for a malformed line."""
 
 
-def _is_object(data: bytes) -> bool:
-    """Whether the bytes are one JSON object on one line for every JSON parser."""
+def _is_single_line_object(data: bytes) -> bool:
+    """Return whether the data is a single-line JSON object that any JSON parser accepts."""
     if data[:1] != b"{" or data[-1:] != b"}" or b"\n" in data or b"\r" in data:
         return False
     try:
         data.decode()
-        _RAW.decode(data)
+        _RAW_DECODER.decode(data)
     except (UnicodeDecodeError, msgspec.MsgspecError, RecursionError):
         return False
     return True

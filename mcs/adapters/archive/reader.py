@@ -1,7 +1,8 @@
-"""Reads a log that ``mcs export`` wrote, through the port ``EventLog`` and without NATS.
+"""Read-only `EventLog` for a folder that `mcs export` wrote. It needs no NATS server.
 
-The log has the messages that the manifest named when it was opened, and never gets more. Segments
-are read on demand and compared with their digests in the manifest; only a few stay in memory.
+The log contains the messages that the manifest listed when the log was opened, and never grows.
+Segments are read on demand and verified against their digests in the manifest. Only a few of them
+are cached in memory.
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from pathlib import Path
 from typing import Final
 
 from mcs.adapters.archive.format import (
-    BAD_LINE,
+    MALFORMED_LINE_ERRORS,
     MANIFEST,
     ExportedStream,
     Manifest,
     Segment,
+    compute_sha256,
     decode_line,
     read_manifest,
-    sha256,
 )
 from mcs.errors import BadSettings, BadSnapshot, LogLost, Unavailable
 from mcs.events.checkpoints import Checkpoint
@@ -33,26 +34,28 @@ from mcs.events.subjects import matches
 from mcs.ports import Stored, Stream, StreamInfo
 
 _logger = logging.getLogger(__name__)
-_CACHED: Final = 16  # segments, of some 5 MB: two readers of each stream, and searches by time
+# Each cached segment takes about 5 MB. The cache is large enough for two readers per stream plus
+# binary searches by time.
+_CACHED_SEGMENTS: Final = 16
 
 
 def open_folder(folder: Path) -> FolderLog:
-    """Open the exported log in ``folder``.
+    """Open the exported log in a folder.
 
     Raises:
-        BadSettings: the folder has no exported log.
-        LogLost: its manifest is damaged.
+        BadSettings: The folder does not contain an exported log.
+        LogLost: The manifest is damaged.
     """
     manifest = read_manifest(folder)
     if manifest is None:
         raise BadSettings(
-            f"{folder} is not an exported log, {MANIFEST} is missing: `mcs export {folder}` "
-            "writes one"
+            f"{folder} is not an exported log, because it has no {MANIFEST}: run `mcs export "
+            f"{folder}` to create one"
         )
     if manifest.missing:
         _logger.warning(
-            "%s lacks the last %d messages: its export was interrupted, or still runs; "
-            "`mcs export %s` completes it",
+            "%s lacks the last %d messages, because its export was interrupted or is still "
+            "running; run `mcs export %s` to complete it",
             folder,
             manifest.missing,
             folder,
@@ -61,21 +64,26 @@ def open_folder(folder: Path) -> FolderLog:
 
 
 class FolderLog:
-    """A read-only ``EventLog`` of ``mcs.ports`` over a folder."""
+    """A read-only implementation of `mcs.ports.EventLog` for an export folder."""
 
     def __init__(self, folder: Path, manifest: Manifest) -> None:
         self.folder = folder
         self.manifest = manifest
         self.snapshots = FolderSnapshots(folder, manifest.base)
         self.closed = False
-        self.disconnects = 0  # there is no connection
-        self.messages = lru_cache(_CACHED)(partial(read_segment, folder))
-        """All messages of a segment. Raises LogLost if its file is missing or damaged."""
+        # The `EventLog` protocol requires this counter, although a folder has no connection.
+        self.disconnects = 0
+        self.messages = lru_cache(_CACHED_SEGMENTS)(partial(read_segment, folder))
+        """A cached function that returns the messages of a segment, or raises `LogLost`."""
         self._readers: list[FolderReader] = []
 
     @property
     def checkpoint(self) -> Checkpoint | None:
-        """The manifest's checkpoint, or None. Raises LogLost if it is damaged."""
+        """The checkpoint in the manifest, or None if the manifest has no checkpoint.
+
+        Raises:
+            LogLost: The checkpoint is malformed.
+        """
         text = self.manifest.checkpoint
         try:
             return Checkpoint.parse(text) if text else None
@@ -86,35 +94,35 @@ class FolderLog:
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """See ``mcs.ports.EventLog.append``; always raises Unavailable."""
+        """Raise `Unavailable`, because an exported log is read-only."""
         del messages, expected_last
         raise Unavailable(
             f"{self.folder} is an exported log and cannot be changed: use the live log (--nats)"
         )
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> FolderReader:
-        """See ``mcs.ports.EventLog.read``."""
+        """Return a reader that starts after sequence `after`, optionally filtered by subject."""
         reader = FolderReader(self, stream, after=after, subject=subject)
         self._readers.append(reader)
         return reader
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """See ``mcs.ports.EventLog.info``."""
-        exported = self.exported(stream)
+        """Return the identity and the exported sequence range of a stream."""
+        exported = self.get_exported_stream(stream)
         return StreamInfo(first=exported.first, last=exported.last, identity=exported.identity)
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """See ``mcs.ports.EventLog.get``."""
-        exported = self.exported(stream)
+        """Return the message with a sequence, or None if it is missing or on another subject."""
+        exported = self.get_exported_stream(stream)
         if not exported.first <= sequence <= exported.last:
             return None
-        segment = segment_of(exported, sequence)
-        found = self.messages(segment)[sequence - segment.first]
-        return found if matches(subject, found.subject) else None
+        segment = find_segment(exported, sequence)
+        message = self.messages(segment)[sequence - segment.first]
+        return message if matches(subject, message.subject) else None
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """See ``mcs.ports.EventLog.last``."""
-        for segment in reversed(self.exported(stream).segments):
+        """Return the last message that matches a subject, or None if no message matches."""
+        for segment in reversed(self.get_exported_stream(stream).segments):
             for stored in reversed(self.messages(segment)):
                 if matches(subject, stored.subject):
                     return stored
@@ -127,50 +135,64 @@ class FolderLog:
         for reader in self._readers:
             await reader.close()
 
-    def exported(self, stream: Stream) -> ExportedStream:
-        """The stream's entry in the manifest. Raises LogLost, Unavailable (closed)."""
+    def get_exported_stream(self, stream: Stream) -> ExportedStream:
+        """Return the manifest entry of a stream.
+
+        Raises:
+            LogLost: The manifest has no entry for the stream.
+            Unavailable: The log was closed.
+        """
         if self.closed:
             raise Unavailable("the log was closed")
         exported = self.manifest.streams.get(stream)
         if exported is None:
             raise LogLost(
-                f"{stream} is missing in {self.folder}: its first export was interrupted; run "
-                "`mcs export` again"
+                f"stream {stream} is missing in {self.folder}, because the first export was "
+                "interrupted; run `mcs export` again"
             )
         return exported
 
 
 class FolderSnapshots:
-    """``Snapshots`` of ``mcs.ports``: the one with which the export of a trimmed log begins."""
+    """A read-only implementation of `mcs.ports.Snapshots` for an export folder.
+
+    It holds at most one snapshot: the base from which the export of a trimmed log starts.
+    """
 
     def __init__(self, folder: Path, base: str) -> None:
         self._folder = folder
         self._base = base
 
     async def names(self) -> list[str]:
-        """See ``mcs.ports.Snapshots.names``."""
+        """Return the name of the base snapshot, or an empty list if there is no base."""
         return [self._base] if self._base else []
 
     async def load(self, name: str) -> bytes:
-        """See ``mcs.ports.Snapshots.load``."""
+        """Read and decompress a snapshot.
+
+        Raises:
+            BadSnapshot: The file is missing or damaged.
+        """
         path = self._folder / f"{name}.gz"
         try:
             return gzip.decompress(path.read_bytes())
         except (OSError, EOFError, zlib.error) as error:
-            raise BadSnapshot(f"restore the file {path} ({error})") from error
+            raise BadSnapshot(
+                f"cannot read the snapshot ({error}): restore the file {path}"
+            ) from error
 
     async def save(self, name: str, data: bytes) -> None:
-        """Not possible."""
+        """Raise `Unavailable`, because an exported log is read-only."""
         del name, data
         raise Unavailable(f"{self._folder} is an exported log and cannot be changed")
 
     async def delete(self, name: str) -> None:
-        """Not possible."""
+        """Raise `Unavailable`, because an exported log is read-only."""
         await self.save(name, b"")
 
 
 class FolderReader:
-    """See ``mcs.ports.Reader``."""
+    """An implementation of `mcs.ports.Reader` for one stream of an exported log."""
 
     def __init__(self, log: FolderLog, stream: Stream, *, after: int, subject: str) -> None:
         self._log = log
@@ -181,33 +203,37 @@ class FolderReader:
 
     @property
     def position(self) -> int:
-        """See ``mcs.ports.Reader.position``."""
+        """The sequence up to which all matching messages have been returned."""
         return self._position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """See ``mcs.ports.Reader.next``.
+        """Return up to `limit` of the next messages, or an empty list after the timeout.
 
         Raises:
-            LogLost: also at the end of the log if ``timeout_s`` is None: the wait would never end.
+            LogLost: A segment is damaged, or the position is outside the exported range. Also
+                raised at the end of the log if `timeout_s` is None, because the wait would never
+                end.
+            Unavailable: The reader or the log was closed.
         """
-        await asyncio.sleep(0)  # let other tasks run, as a network request would
+        # Yield to the event loop, as a network read would, so that other tasks can run.
+        await asyncio.sleep(0)
         if self._closed.is_set() or self._log.closed:
             raise Unavailable("the reader was closed")
-        exported = self._log.exported(self._stream)
-        self._check(exported)
+        exported = self._log.get_exported_stream(self._stream)
+        self._check_position(exported)
         while self._position < exported.last:
-            if taken := self._take(exported, limit):
+            if taken := self._take_messages(exported, limit):
                 return taken
             await asyncio.sleep(0)
-        return await self._end(exported, timeout_s)
+        return await self._wait_at_end(exported, timeout_s)
 
     async def close(self) -> None:
-        """See ``mcs.ports.Reader.close``."""
+        """Close the reader. A pending call to `next` raises `Unavailable`."""
         self._closed.set()
 
-    def _take(self, exported: ExportedStream, limit: int) -> list[Stored]:
-        """The matching messages of the next segment, at most ``limit``; advances the position."""
-        segment = segment_of(exported, self._position + 1)
+    def _take_messages(self, exported: ExportedStream, limit: int) -> list[Stored]:
+        """Return up to `limit` matching messages from one segment, and advance the position."""
+        segment = find_segment(exported, self._position + 1)
         taken: list[Stored] = []
         for stored in islice(self._log.messages(segment), self._position + 1 - segment.first, None):
             if len(taken) == limit:
@@ -217,16 +243,16 @@ class FolderReader:
                 taken.append(stored)
         return taken
 
-    def _check(self, exported: ExportedStream) -> None:
+    def _check_position(self, exported: ExportedStream) -> None:
         if exported.last < self._position:
             text = f"ends at {exported.last}, before position {self._position}"
         elif exported.first > self._position + 1:
-            text = f"begins at {exported.first}, after position {self._position} + 1"
+            text = f"begins at {exported.first}, but the reader needs message {self._position + 1}"
         else:
             return
         raise LogLost(f"{self._stream} in {self._log.folder} {text}")
 
-    async def _end(self, exported: ExportedStream, timeout_s: float | None) -> list[Stored]:
+    async def _wait_at_end(self, exported: ExportedStream, timeout_s: float | None) -> list[Stored]:
         if timeout_s is None:
             raise LogLost(
                 f"{self._stream} in {self._log.folder} ends at {exported.last}; an exported log "
@@ -240,30 +266,35 @@ class FolderReader:
         raise Unavailable("the reader was closed")
 
 
-def segment_of(exported: ExportedStream, sequence: int) -> Segment:
-    """The segment that contains ``sequence``, which must be exported."""
-    return exported.segments[bisect_left(exported.segments, sequence, key=lambda each: each.last)]
+def find_segment(exported: ExportedStream, sequence: int) -> Segment:
+    """Return the segment that contains a sequence, which must be within the exported range."""
+    return exported.segments[
+        bisect_left(exported.segments, sequence, key=lambda segment: segment.last)
+    ]
 
 
 def read_segment(folder: Path, segment: Segment) -> tuple[Stored, ...]:
-    """Read a segment's messages, and check that they are those that were exported.
+    """Read the messages of a segment, and verify them against the manifest.
 
     Raises:
-        LogLost: the file is missing or unreadable, or does not match the manifest.
+        LogLost: The file is missing or unreadable, or does not match the manifest.
     """
     path = folder / segment.file
     try:
         data = path.read_bytes()
     except OSError as error:
         raise LogLost(f"cannot read {path} of the exported log: {error}") from error
-    if sha256(data) != segment.sha256:
+    if compute_sha256(data) != segment.sha256:
         size = f"{len(data)} of {segment.file_bytes} bytes"
-        raise LogLost(f"{path} is damaged: its SHA-256 is not {segment.sha256} ({size})")
+        raise LogLost(
+            f"{path} is damaged: its SHA-256 digest differs from {segment.sha256} in the manifest "
+            f"({size}); restore the file"
+        )
     try:
         lines = gzip.decompress(data).splitlines()
         messages = tuple(decode_line(line) for line in lines)
-    except (*BAD_LINE, OSError, EOFError, zlib.error) as error:
+    except (*MALFORMED_LINE_ERRORS, OSError, EOFError, zlib.error) as error:
         raise LogLost(f"{path} is damaged: {error}") from error
-    if [each.sequence for each in messages] != list(range(segment.first, segment.last + 1)):
+    if [message.sequence for message in messages] != list(range(segment.first, segment.last + 1)):
         raise LogLost(f"{path} does not contain messages {segment.first} to {segment.last}")
     return messages

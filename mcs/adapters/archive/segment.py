@@ -1,4 +1,4 @@
-"""The last segment of an export, in memory until it is written."""
+"""In-memory buffer for the export segment that is being filled."""
 
 from __future__ import annotations
 
@@ -7,16 +7,29 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.archive.format import ExportedStream, Segment, encode_line, segment_name, sha256
+from mcs.adapters.archive.format import (
+    ExportedStream,
+    Segment,
+    compute_sha256,
+    encode_line,
+    format_segment_name,
+)
 from mcs.events.frames import digest, running_digest
 from mcs.ports import Stored, Stream
 
-LEVEL: Final = 3  # of gzip: frames are a fifth larger than with 6, in a third of the time
+# This gzip level compresses three times as fast as level 6, and its output is 20 % larger.
+LEVEL: Final = 3
 
 
-class OpenSegment(msgspec.Struct):
-    """A segment to which messages are added; ``previous`` are the segments before it. ``unsaved``:
-    it has messages that are in no file.
+class SegmentBuffer(msgspec.Struct):
+    """An export segment that is still being filled in memory.
+
+    Attributes:
+        previous: The stream's segments before this one.
+        messages: The messages of the segment.
+        lines: The encoded line of each message.
+        size: The total size of the lines in bytes.
+        unsaved: Whether some of the messages have not been written to a file yet.
     """
 
     previous: tuple[Segment, ...]
@@ -26,35 +39,40 @@ class OpenSegment(msgspec.Struct):
     unsaved: bool = False
 
     def add(self, stored: Stored) -> None:
-        """Add the next message."""
+        """Append a message to the segment."""
         self.messages.append(stored)
         self.lines.append(encode_line(stored))
         self.size += len(self.lines[-1])
         self.unsaved = True
 
     def encode(self, stream: Stream, exported: ExportedStream) -> tuple[Segment, bytes]:
-        """The segment's entry in the manifest, and the content of its file."""
+        """Return the segment's manifest entry and the compressed content of its file."""
         first, last = self.messages[0], self.messages[-1]
         before = self.previous[-1] if self.previous else None
-        next_one = before.last + 1 if before else exported.first
-        assert (first.sequence, last.sequence) == (next_one, next_one + len(self.messages) - 1)
+        expected_first = before.last + 1 if before else exported.first
+        assert (first.sequence, last.sequence) == (
+            expected_first,
+            expected_first + len(self.messages) - 1,
+        )
         running = before.running_digest if before else ""
-        # The running digest begins at sequence 1: a trimmed stream has none.
+        # The running digest covers all messages from sequence 1, so it cannot be computed for a
+        # trimmed stream.
         if stream is Stream.OBSERVATIONS and exported.first == 1:
-            for each in self.messages:
+            for message in self.messages:
                 running = running_digest(
-                    running, each.sequence, each.subject, each.time_ns, each.data
+                    running, message.sequence, message.subject, message.time_ns, message.data
                 )
+        # A fixed modification time makes the file and its digest reproducible.
         data = gzip.compress(b"".join(self.lines), LEVEL, mtime=0)
         segment = Segment(
-            file=segment_name(stream, first.sequence, last.sequence),
+            file=format_segment_name(stream, first.sequence, last.sequence),
             first=first.sequence,
             last=last.sequence,
             first_time_ns=first.time_ns,
             last_time_ns=last.time_ns,
             uncompressed_bytes=self.size,
             file_bytes=len(data),
-            sha256=sha256(data),
+            sha256=compute_sha256(data),
             last_digest=digest(last.subject, last.data),
             running_digest=running,
         )

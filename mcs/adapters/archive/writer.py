@@ -1,12 +1,12 @@
-"""Writes an exported log to a folder, so that it is complete after a crash at any moment.
+"""Crash-safe writing of an exported log to a folder.
 
-Each segment is written to a temporary file, synced and renamed, then the manifest likewise. So the
-manifest names only complete segments. Other segments are left from an interrupted run, or were
-replaced. A later run removes them, so that a reader with the previous manifest can still use them
-until then.
+Each segment is written to a temporary file, synced and renamed. Then the manifest is replaced in
+the same way, so it lists only complete segments. Unlisted segments were replaced, or are left over
+from an interrupted run. They are removed only by a later run, so that a reader with the previous
+manifest can keep using them.
 
-A run adds its messages to the last segment if that is small, by replacing the file. So many small
-exports do not leave many small files.
+If the last segment is small, a run replaces it with a longer one instead of starting a new segment.
+This keeps frequent small exports from creating many small files.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ import msgspec
 
 import mcs
 from mcs.adapters.archive.format import (
-    BAD_LINE,
+    MALFORMED_LINE_ERRORS,
     MANIFEST,
     ExportedStream,
     Manifest,
     decode_line,
+    format_utc,
     read_manifest,
-    utc,
 )
-from mcs.adapters.archive.reader import read_segment, segment_of
-from mcs.adapters.archive.segment import OpenSegment
+from mcs.adapters.archive.reader import find_segment, read_segment
+from mcs.adapters.archive.segment import SegmentBuffer
 from mcs.errors import BadSettings, LogLost
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.event import LogPosition
@@ -43,10 +43,10 @@ from mcs.ports import Archived, Clock, Mark, Stored, Stream, StreamInfo
 
 SEGMENT_BYTES: Final = 4 * 1024 * 1024
 SEGMENT_MESSAGES: Final = 20_000
-PART: Final = ".part"
-_SEGMENT: Final = re.compile(r"(observations|decisions)-\d{12,}-\d{12,}\.jsonl\.gz")
-_UNFINISHED: Final = re.compile(rf"({_SEGMENT.pattern}|base-\d{{12,}}\.gz)\.part")
-LOCK: Final = "lock"
+TEMPORARY_SUFFIX: Final = ".part"
+_SEGMENT_NAME: Final = re.compile(r"(observations|decisions)-\d{12,}-\d{12,}\.jsonl\.gz")
+_TEMPORARY_NAME: Final = re.compile(rf"({_SEGMENT_NAME.pattern}|base-\d{{12,}}\.gz)\.part")
+LOCK_FILE: Final = "lock"
 
 
 @contextlib.contextmanager
@@ -57,32 +57,37 @@ def open_archive(
     segment_bytes: int = SEGMENT_BYTES,
     segment_messages: int = SEGMENT_MESSAGES,
 ) -> Iterator[FolderArchive]:
-    """Open a folder for an export, and lock it; creates the folder if it is missing.
+    """Open and lock a folder for an export, creating the folder if necessary.
 
     Raises:
-        BadSettings: the folder cannot be written, has other files, or another export uses it.
-        LogLost: its manifest is damaged, or a segment is missing.
+        BadSettings: The folder is not writable, contains other files, or is in use by another
+            export.
+        LogLost: The manifest is damaged, or a segment is missing.
     """
     with contextlib.ExitStack() as stack:
-        with os_errors_reported(folder):
+        with translate_write_errors(folder):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             manifest = read_manifest(folder)
             names = {path.name for path in folder.iterdir()}
-            if manifest is None and (foreign := sorted(names - {LOCK, MANIFEST + PART})):
+            if manifest is None and (
+                foreign := sorted(names - {LOCK_FILE, MANIFEST + TEMPORARY_SUFFIX})
+            ):
                 raise BadSettings(
                     f"{folder} contains files ({', '.join(foreign[:3])}) but no {MANIFEST}: use an "
                     "empty folder"
                 )
-            stack.enter_context(locked(folder))
+            stack.enter_context(lock_folder(folder))
+            # Read the manifest again, because another export may have changed it before this
+            # process got the lock.
             manifest = read_manifest(folder) or Manifest()
             archive = FolderArchive(folder, clock, manifest, segment_bytes, segment_messages)
-            archive.check_files()
+            archive.check_segment_files()
             archive.remove_leftovers()
         yield archive
 
 
 class FolderArchive:
-    """``Archive`` of ``mcs.ports`` in a folder."""
+    """An implementation of `mcs.ports.Archive` that writes segments to a folder."""
 
     def __init__(
         self,
@@ -97,29 +102,32 @@ class FolderArchive:
         self._clock = clock
         self._segment_bytes = segment_bytes
         self._segment_messages = segment_messages
-        self._open: dict[Stream, OpenSegment] = {}
+        self._buffers: dict[Stream, SegmentBuffer] = {}
 
     @property
     def place(self) -> str:
-        """See ``mcs.ports.Archive.place``."""
+        """The path of the folder, for use in messages."""
         return str(self.folder)
 
     def archived(self, stream: Stream) -> Archived | None:
-        """See ``mcs.ports.Archive.archived``."""
+        """Return the part of a stream that was exported so far, or None before `begin`."""
         exported = self.manifest.streams.get(stream)
         if exported is None:
             return None
         info = StreamInfo(first=exported.first, last=exported.last, identity=exported.identity)
-        marks = (Mark(each.last, each.last_time_ns, each.last_digest) for each in exported.segments)
+        marks = (
+            Mark(segment.last, segment.last_time_ns, segment.last_digest)
+            for segment in exported.segments
+        )
         return Archived(info, tuple(marks))
 
     @property
     def base(self) -> str:
-        """See ``mcs.ports.Archive.base``."""
+        """The name of the snapshot from which the export starts, or an empty string."""
         return self.manifest.base
 
     async def begin(self, streams: Mapping[Stream, StreamInfo]) -> None:
-        """See ``mcs.ports.Archive.begin``."""
+        """Add new streams to the manifest, and record the sequences that this run must reach."""
         ends = {stream: info.last for stream, info in streams.items()}
         new = {
             stream: ExportedStream(identity=info.identity, first=info.first, last=info.first - 1)
@@ -128,20 +136,20 @@ class FolderArchive:
         }
         if new or ends != self.manifest.ends:
             self.manifest = msgspec.structs.replace(self.manifest, ends=ends)
-            with os_errors_reported(self.folder):
+            with translate_write_errors(self.folder):
                 self._write_manifest({**self.manifest.streams, **new})
 
     async def add_base(self, name: str, data: bytes) -> None:
-        """See ``mcs.ports.Archive.add_base``."""
+        """Write the snapshot from which the export of a trimmed log starts."""
         packed = await asyncio.to_thread(gzip.compress, data)
-        with os_errors_reported(self.folder):
+        with translate_write_errors(self.folder):
             self._write(f"{name}.gz", packed)
             self.manifest = msgspec.structs.replace(self.manifest, base=name)
             self._write_manifest(self.manifest.streams)
 
     async def add(self, stream: Stream, messages: Sequence[Stored]) -> None:
-        """See ``mcs.ports.Archive.add``."""
-        segment = self._open.get(stream) or self._open_segment(stream)
+        """Buffer the next messages of a stream, and write each segment that becomes full."""
+        segment = self._buffers.get(stream) or self._open_segment(stream)
         for stored in messages:
             segment.add(stored)
             if segment.size >= self._segment_bytes or len(segment.lines) >= self._segment_messages:
@@ -149,56 +157,61 @@ class FolderArchive:
                 segment = self._open_segment(stream)
 
     async def finish(self, stream: Stream) -> None:
-        """See ``mcs.ports.Archive.finish``."""
-        segment = self._open.pop(stream, None)
+        """Write the buffered messages of a stream to disk."""
+        segment = self._buffers.pop(stream, None)
         if segment is not None and segment.unsaved:
-            # In a thread, so that the event loop can serve the connection to NATS.
+            # Write in a thread, so that the event loop keeps the NATS connection alive.
             await asyncio.to_thread(self._save, stream, segment)
 
-    def check_files(self) -> None:
-        """Check that all segments exist and have their size.
+    def check_segment_files(self) -> None:
+        """Check that every segment file exists and has the size that the manifest records.
 
         Raises:
-            LogLost: one is missing or has another size, so nothing can be added to the export.
+            LogLost: A file is missing or has a different size, so the export cannot be continued.
         """
         for exported in self.manifest.streams.values():
             for segment in exported.segments:
                 path = self.folder / segment.file
                 size = path.stat().st_size if path.exists() else None
                 if size != segment.file_bytes:
-                    wrong = "is missing"
+                    problem = "is missing"
                     if size is not None:
-                        wrong = f"has {size} bytes of {segment.file_bytes}"
-                    raise LogLost(f"{path} {wrong}: restore the file, or export to another folder")
+                        problem = f"has {size} bytes instead of {segment.file_bytes}"
+                    raise LogLost(
+                        f"{path} {problem}: restore the file, or export to another folder"
+                    )
 
     def remove_leftovers(self) -> None:
-        """Remove segments that the manifest does not name, if the export has their messages: those
-        of another log stay.
+        """Remove temporary files, and unlisted segments whose messages are in the export.
+
+        Unlisted segments that belong to a different log are kept.
         """
         streams = self.manifest.streams.values()
-        named = {segment.file for exported in streams for segment in exported.segments}
+        listed = {segment.file for exported in streams for segment in exported.segments}
         for path in self.folder.iterdir():
-            segment = _SEGMENT.fullmatch(path.name)
-            is_replaced = segment and path.name not in named and self._has(path, segment[1])
-            if is_replaced or _UNFINISHED.fullmatch(path.name):
+            segment = _SEGMENT_NAME.fullmatch(path.name)
+            is_replaced = (
+                segment and path.name not in listed and self._contains_messages_of(path, segment[1])
+            )
+            if is_replaced or _TEMPORARY_NAME.fullmatch(path.name):
                 path.unlink()
 
-    def _has(self, path: Path, stream: str) -> bool:
-        """Whether the export has the first and the last message of this file."""
+    def _contains_messages_of(self, path: Path, stream: str) -> bool:
+        """Return whether the export contains the first and the last message of a segment file."""
         exported = self.manifest.streams.get(Stream(stream.upper()))
         try:
             lines = gzip.decompress(path.read_bytes()).splitlines()
             ends = [decode_line(line) for line in (lines[0], lines[-1])]
-        except (OSError, EOFError, zlib.error, IndexError, *BAD_LINE):
+        except (OSError, EOFError, zlib.error, IndexError, *MALFORMED_LINE_ERRORS):
             return False
         return exported is not None and all(
             exported.first <= end.sequence <= exported.last
-            and end in read_segment(self.folder, segment_of(exported, end.sequence))
+            and end in read_segment(self.folder, find_segment(exported, end.sequence))
             for end in ends
         )
 
-    def _open_segment(self, stream: Stream) -> OpenSegment:
-        """Open a new segment, or a copy of the last one if that is less than half full."""
+    def _open_segment(self, stream: Stream) -> SegmentBuffer:
+        """Start a new segment, or continue the last segment if it is less than half full."""
         exported = self.manifest.streams[stream]
         last = exported.segments[-1] if exported.segments else None
         if (
@@ -206,29 +219,29 @@ class FolderArchive:
             and last.uncompressed_bytes * 2 < self._segment_bytes
             and (last.last - last.first) * 2 < self._segment_messages
         ):
-            opened = OpenSegment(exported.segments[:-1])
+            buffer = SegmentBuffer(exported.segments[:-1])
             for stored in read_segment(self.folder, last):
-                opened.add(stored)
-            opened.unsaved = False
+                buffer.add(stored)
+            buffer.unsaved = False
         else:
-            opened = OpenSegment(exported.segments)
-        self._open[stream] = opened
-        return opened
+            buffer = SegmentBuffer(exported.segments)
+        self._buffers[stream] = buffer
+        return buffer
 
-    def _save(self, stream: Stream, opened: OpenSegment) -> None:
+    def _save(self, stream: Stream, buffer: SegmentBuffer) -> None:
         exported = self.manifest.streams[stream]
-        segment, data = opened.encode(stream, exported)
-        segments = (*opened.previous, segment)
+        segment, data = buffer.encode(stream, exported)
+        segments = (*buffer.previous, segment)
         grown = msgspec.structs.replace(exported, last=segment.last, segments=segments)
-        with os_errors_reported(self.folder):
+        with translate_write_errors(self.folder):
             self._write(segment.file, data)
             self._write_manifest({**self.manifest.streams, stream: grown})
 
     def _write_manifest(self, streams: dict[Stream, ExportedStream]) -> None:
         manifest = Manifest(
             mcs=mcs.__version__,
-            written=utc(int(self._clock.now())),
-            checkpoint=str(_checkpoint(streams)),
+            written=format_utc(int(self._clock.now())),
+            checkpoint=str(_build_checkpoint(streams)),
             streams=streams,
             base=self.manifest.base,
             ends=self.manifest.ends,
@@ -238,15 +251,17 @@ class FolderArchive:
         self.manifest = manifest
 
     def _write(self, name: str, data: bytes) -> None:
-        """Write a file atomically; it is durable, also after a power failure."""
+        """Write a file atomically, and sync it so that it survives a power failure."""
         path = self.folder / name
-        part = self.folder / f"{name}{PART}"
-        # For their owner alone: the log has names, messages and annotations of pods.
-        with open(part, "wb", opener=private) as file:
+        part = self.folder / f"{name}{TEMPORARY_SUFFIX}"
+        # Only the owner may read the file, because the log contains names, status messages and
+        # annotations of pods.
+        with open(part, "wb", opener=open_private) as file:
             file.write(data)
             file.flush()
             os.fsync(file.fileno())
         part.replace(path)
+        # The rename is durable only after the folder itself has been synced.
         descriptor = os.open(self.folder, os.O_RDONLY)
         try:
             os.fsync(descriptor)
@@ -254,12 +269,12 @@ class FolderArchive:
             os.close(descriptor)
 
 
-def private(path: str, flags: int) -> int:
-    """An ``opener`` of files that only their owner can read."""
+def open_private(path: str, flags: int) -> int:
+    """Open a file with mode 0600. Pass this function as the `opener` argument of `open`."""
     return os.open(path, flags, 0o600)
 
 
-def _checkpoint(streams: Mapping[Stream, ExportedStream]) -> Checkpoint:
+def _build_checkpoint(streams: Mapping[Stream, ExportedStream]) -> Checkpoint:
     observed = decided = LogPosition()
     for stream, exported in streams.items():
         if not exported.segments:
@@ -273,9 +288,13 @@ def _checkpoint(streams: Mapping[Stream, ExportedStream]) -> Checkpoint:
 
 
 @contextlib.contextmanager
-def locked(folder: Path) -> Iterator[None]:
-    """Lock a folder. Raises BadSettings if another export has."""
-    descriptor = os.open(folder / LOCK, os.O_CREAT | os.O_RDWR, 0o600)
+def lock_folder(folder: Path) -> Iterator[None]:
+    """Hold the export lock of a folder while the context is open.
+
+    Raises:
+        BadSettings: Another export holds the lock.
+    """
+    descriptor = os.open(folder / LOCK_FILE, os.O_CREAT | os.O_RDWR, 0o600)
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -289,8 +308,8 @@ def locked(folder: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def os_errors_reported(folder: Path) -> Iterator[None]:
-    """Raise BadSettings for what the system refuses to write."""
+def translate_write_errors(folder: Path) -> Iterator[None]:
+    """Convert an `OSError` in the context to a `BadSettings` error that names the folder."""
     try:
         yield
     except OSError as error:

@@ -1,4 +1,4 @@
-"""In-memory logs and their exports, for tests."""
+"""Test helpers that build in-memory logs and export them."""
 
 from mcs.adapters.archive.reader import open_folder
 from mcs.adapters.archive.writer import open_archive
@@ -11,25 +11,25 @@ OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
 
 
 def broker(observations=0, decisions=0, *, identity="test"):
-    """An in-memory log with this many messages in each stream."""
-    made = MemoryBroker(SystemClock(), identity=identity)
-    fill(made, observations, decisions)
-    return made
+    """Create an in-memory log with the given number of messages in each stream."""
+    memory_log = MemoryBroker(SystemClock(), identity=identity)
+    fill(memory_log, observations, decisions)
+    return memory_log
 
 
-def fill(made, observations=0, decisions=0):
-    """Add messages to the streams."""
+def fill(memory_log, observations=0, decisions=0):
+    """Append the given number of messages to each stream."""
     for _ in range(observations):
-        number = made.streams[OBS].last + 1
-        made.store([(f"mcs.obs.c{number % 3}.cluster", b'{"number":%d}' % number)])
+        number = memory_log.streams[OBS].last + 1
+        memory_log.store([(f"mcs.obs.c{number % 3}.cluster", b'{"number":%d}' % number)])
     for _ in range(decisions):
-        number = made.streams[DEC].last + 1
-        made.store([("mcs.dec._._", b"decision %d" % number)])
+        number = memory_log.streams[DEC].last + 1
+        memory_log.store([("mcs.dec._._", b"decision %d" % number)])
 
 
-async def export_of(made, folder, *, segment_messages=3, **limits):
-    """Export a log; returns what was copied."""
-    log = made.connect()
+async def export_of(memory_log, folder, *, segment_messages=3, **limits):
+    """Export an in-memory log to a folder, and return what was copied."""
+    log = memory_log.connect()
     try:
         with open_archive(
             folder, SystemClock(), segment_messages=segment_messages, **limits
@@ -40,7 +40,7 @@ async def export_of(made, folder, *, segment_messages=3, **limits):
 
 
 async def read_all(folder):
-    """All messages of an exported log, by stream."""
+    """Return all messages of an exported log, by stream."""
     log = open_folder(folder)
     try:
         return {stream: await all_of(log, stream) for stream in Stream}
@@ -51,11 +51,11 @@ async def read_all(folder):
 async def all_of(log, stream):
     info = await log.info(stream)
     reader = await log.read(stream, after=info.first - 1)
-    found = []
-    while len(found) < info.last - info.first + 1:
-        found += await reader.next(limit=7, timeout_s=1)
-    return found
+    messages = []
+    while len(messages) < info.last - info.first + 1:
+        messages += await reader.next(limit=7, timeout_s=1)
+    return messages
 
 
-def stored(made):
-    return {stream: list(made.streams[stream].messages) for stream in Stream}
+def stored(memory_log):
+    return {stream: list(memory_log.streams[stream].messages) for stream in Stream}

@@ -1,4 +1,4 @@
-"""Lines and manifests of an exported log are plain JSON, and keep each byte of a message."""
+"""Tests that segment lines and manifests are plain JSON, and preserve every byte of a message."""
 
 import json
 
@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from mcs.adapters.archive.format import (
-    BAD_LINE,
+    MALFORMED_LINE_ERRORS,
     MANIFEST,
     VERSION,
     ExportedStream,
@@ -85,7 +85,7 @@ def test_a_message_that_is_not_json_is_encoded_as_base64():
     ],
 )
 def test_a_malformed_line_is_rejected(line):
-    with pytest.raises(BAD_LINE):
+    with pytest.raises(MALFORMED_LINE_ERRORS):
         decode_line(line)
 
 
@@ -122,7 +122,7 @@ FIELDS = {
 }
 
 
-def test_a_manifest_with_other_fields_has_another_version():
+def test_changing_the_manifest_fields_requires_a_new_version():
     """Add the new version's fields here, and the version to docs/events.md."""
     assert max(FIELDS) == VERSION
     for kind, names in FIELDS[VERSION].items():
@@ -135,7 +135,7 @@ def test_unknown_fields_of_a_manifest_are_ignored(tmp_path):
     assert read_manifest(tmp_path) == Manifest(version=1)
 
 
-def test_a_folder_without_a_manifest_has_none(tmp_path):
+def test_a_missing_manifest_is_none_and_an_unreadable_one_is_an_error(tmp_path):
     assert read_manifest(tmp_path) is None
     (tmp_path / MANIFEST).mkdir()
     with pytest.raises(BadSettings, match="cannot read"):

@@ -1,4 +1,4 @@
-"""Reading an exported log, and detecting each kind of damage."""
+"""Tests for reading an exported log and detecting each kind of damage."""
 
 import asyncio
 import gzip
@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.adapters.archive import reader
-from mcs.adapters.archive.format import MANIFEST, sha256
+from mcs.adapters.archive.format import MANIFEST, compute_sha256
 from mcs.adapters.archive.reader import open_folder, read_segment
 from mcs.errors import BadSettings, LogLost, Unavailable
 from tests.adapters.archive.exports import DEC, OBS, all_of, broker, export_of, read_all, stored
@@ -27,7 +27,7 @@ async def test_a_reader_returns_what_was_exported(tmp_path):
     assert await read_all(tmp_path) == stored(made)
 
 
-async def test_without_an_export_the_error_names_the_command(tmp_path):
+async def test_the_error_for_a_missing_export_suggests_mcs_export(tmp_path):
     for folder in (tmp_path, tmp_path / "nowhere"):
         with pytest.raises(BadSettings, match=f"mcs export {folder}"):
             open_folder(folder)
@@ -70,10 +70,10 @@ async def test_only_a_few_segments_stay_in_memory(tmp_path):
 
     assert len(await all_of(log, OBS)) == 60
     cached = log.messages.cache_info().currsize
-    assert cached <= reader._CACHED < len(log.manifest.streams[OBS].segments)
+    assert cached <= reader._CACHED_SEGMENTS < len(log.manifest.streams[OBS].segments)
 
 
-async def test_a_second_search_by_time_reads_no_file_again(tmp_path):
+async def test_a_repeated_binary_search_is_served_from_the_segment_cache(tmp_path):
     await exported(tmp_path, observations=300)
     log = open_folder(tmp_path)
     halved = [300 // 2**step for step in range(1, 8)]
@@ -124,24 +124,24 @@ async def test_an_error_names_the_damaged_segment(tmp_path, damage):
 
 
 @pytest.fixture(scope="module")
-def whole(tmp_path_factory):
-    """An export of one segment."""
+def intact_export(tmp_path_factory):
+    """Return the folder of an export that has a single segment."""
     folder = tmp_path_factory.mktemp("export")
     asyncio.run(exported(folder, 3, 0))
     return folder
 
 
 @given(at=st.integers(0, 10_000), flip=st.integers(1, 255))
-def test_each_changed_byte_is_detected(whole, at, flip):
-    segment = open_folder(whole).manifest.streams[OBS].segments[0]
-    path = whole / segment.file
+def test_each_changed_byte_is_detected(intact_export, at, flip):
+    segment = open_folder(intact_export).manifest.streams[OBS].segments[0]
+    path = intact_export / segment.file
     content = path.read_bytes()
     changed = bytearray(content)
     changed[at % len(content)] ^= flip
     path.write_bytes(changed)
     try:
         with pytest.raises(LogLost, match=segment.file):
-            read_segment(whole, segment)
+            read_segment(intact_export, segment)
     finally:
         path.write_bytes(content)
 
@@ -159,7 +159,9 @@ async def test_a_malformed_segment_with_a_matching_digest_is_detected(tmp_path, 
     await exported(tmp_path)
     segment = open_folder(tmp_path).manifest.streams[DEC].segments[0]
     (tmp_path / segment.file).write_bytes(content)
-    forged = msgspec.structs.replace(segment, sha256=sha256(content), file_bytes=len(content))
+    forged = msgspec.structs.replace(
+        segment, sha256=compute_sha256(content), file_bytes=len(content)
+    )
 
     with pytest.raises(LogLost, match=segment.file):
         read_segment(tmp_path, forged)
@@ -176,7 +178,7 @@ async def test_swapped_segments_are_detected(tmp_path):
         read_segment(tmp_path, forged)
 
 
-async def test_a_manifest_without_a_stream_names_the_remedy(tmp_path):
+async def test_the_error_for_a_stream_missing_from_the_manifest_suggests_a_new_export(tmp_path):
     await exported(tmp_path)
     manifest = open_folder(tmp_path).manifest
     del manifest.streams[DEC]

@@ -1,4 +1,4 @@
-"""Exports that are repeated, killed or damaged keep each message once and in order."""
+"""Tests that repeated, killed or damaged exports keep each message once and in order."""
 
 import asyncio
 import json
@@ -104,7 +104,7 @@ async def test_an_empty_log_can_be_exported(tmp_path):
     assert await read_all(tmp_path) == {OBS: [], DEC: []}
 
 
-async def test_the_next_run_writes_only_new_messages(tmp_path):
+async def test_a_second_export_writes_only_new_messages(tmp_path):
     made = broker(9, 3)
     await export_of(made, tmp_path)
     before = {path.name: path.stat().st_mtime_ns for path in tmp_path.iterdir()}
@@ -129,7 +129,7 @@ async def test_many_small_exports_do_not_leave_many_files(tmp_path):
     assert len(named(tmp_path)) <= 4
 
 
-async def test_a_reader_of_the_previous_manifest_survives_one_more_run(tmp_path):
+async def test_a_reader_with_the_previous_manifest_still_works_after_the_next_export(tmp_path):
     made = broker(4, 1)
     await export_of(made, tmp_path, segment_messages=20)
     before, was = open_folder(tmp_path), stored(made)
@@ -159,12 +159,12 @@ async def test_segments_are_limited_in_bytes(tmp_path):
 
 
 class Killed(BaseException):
-    """Stands for the end of the process."""
+    """An exception that simulates the death of the process."""
 
 
 @pytest.mark.parametrize("half", [0.0, 0.5, 1.0])
 @pytest.mark.parametrize("at", range(14))
-def test_a_run_continues_after_one_that_was_killed_at_any_write(tmp_path, monkeypatch, at, half):
+def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch, at, half):
     """The interrupted write may leave a part of its data, or all, in the temporary file."""
     made = broker(8, 4)
     writes = iter(range(100))
@@ -184,7 +184,8 @@ def test_a_run_continues_after_one_that_was_killed_at_any_write(tmp_path, monkey
             died = True
         else:
             died = False
-    # One manifest at the beginning; five segments, and a manifest after each.
+    # A full run has 11 writes: an initial manifest, then five segments, each followed by a
+    # manifest.
     assert died == (at < 11)
     if (tmp_path / MANIFEST).exists():
         assert bool(open_folder(tmp_path).manifest.missing) == died
@@ -261,7 +262,7 @@ async def test_segments_without_a_manifest_are_rejected_and_unchanged(tmp_path):
     assert files_of(tmp_path) == before
 
 
-async def test_other_files_beside_an_export_stay(tmp_path):
+async def test_unrelated_files_in_an_export_folder_are_kept(tmp_path):
     made = broker(3)
     await export_of(made, tmp_path)
     (tmp_path / "README.part").write_text("mine")
@@ -271,7 +272,7 @@ async def test_other_files_beside_an_export_stay(tmp_path):
     assert (tmp_path / "README.part").read_text() == "mine"
 
 
-async def test_segments_of_another_log_stay(tmp_path):
+async def test_segments_of_another_log_are_kept(tmp_path):
     made = broker(3)
     await export_of(made, tmp_path / "mine")
     await export_of(broker(2, identity="other"), tmp_path / "other")
@@ -296,7 +297,7 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
     ("damage", "words"),
     [
         (lambda path: path.unlink(), "is missing"),
-        (lambda path: path.write_bytes(path.read_bytes()[:-5]), "bytes of"),
+        (lambda path: path.write_bytes(path.read_bytes()[:-5]), "bytes instead of"),
     ],
 )
 async def test_an_incomplete_export_is_not_continued(tmp_path, damage, words):

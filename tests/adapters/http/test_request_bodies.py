@@ -8,7 +8,7 @@ import pytest
 from mcs.adapters.http.request_bodies import RequestBodies
 from tests.adapters.http.test_webhook_server import material, post, serving, trusting
 
-PART = 100_000
+TEMPORARY_SUFFIX = 100_000
 
 
 @contextlib.asynccontextmanager
@@ -19,8 +19,8 @@ async def half_sent(url, tls, count):
         for _ in range(count):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=tls)
             opened.append((reader, writer))
-            head = f"POST /mutate HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * PART}\r\n\r\n"
-            writer.write(head.encode() + b"x" * PART)
+            head = f"POST /mutate HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * TEMPORARY_SUFFIX}\r\n\r\n"
+            writer.write(head.encode() + b"x" * TEMPORARY_SUFFIX)
             await writer.drain()
         yield [reader for reader, _ in opened]
     finally:
@@ -33,13 +33,16 @@ async def test_the_oldest_unfinished_requests_give_way_to_others():
     tls = trusting(data)
 
     async with (
-        serving(data, body_max=3 * PART, bodies_max=4 * PART) as (_, url),
+        serving(data, body_max=3 * TEMPORARY_SUFFIX, bodies_max=4 * TEMPORARY_SUFFIX) as (_, url),
         half_sent(url, tls, 12) as readers,
     ):
         for reader in readers[:8]:
             assert b" 408 " in await reader.readline()
             await reader.read()  # the connection is closed
-        assert await post(f"{url}/mutate", b"x" * PART, tls) == (200, b"x" * PART)
+        assert await post(f"{url}/mutate", b"x" * TEMPORARY_SUFFIX, tls) == (
+            200,
+            b"x" * TEMPORARY_SUFFIX,
+        )
 
 
 class SlowRequest:
