@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from prometheus_client import CollectorRegistry, disable_created_metrics
 
-from mcs.adapters.http.health_server import health_server
+from mcs.adapters.http.health_server import serve_health
 from mcs.adapters.process.lifecycle import configure_logging, run_until_signalled
 
 if TYPE_CHECKING:  # `mcs cert-controller` needs no NATS
@@ -60,13 +60,13 @@ async def serve_metrics(
 
     if process.metrics_port:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # no …_created beside counters
-        server = health_server(
+        server = serve_health(
             process.metrics_port,
             registry,
-            ready=ready,
-            lacks=lambda: lacking(connections),
-            broken=broken,
-            waiting=waiting,
+            unready_reason=ready,
+            degraded_reason=lambda: lacking(connections),
+            fatal_reason=broken,
+            describe_placements=waiting,
         )
         await stack.enter_async_context(server)
 

@@ -255,8 +255,8 @@ class FolderReader:
     async def _wait_at_end(self, exported: ExportedStream, timeout_s: float | None) -> list[Stored]:
         if timeout_s is None:
             raise LogLost(
-                f"{self._stream} in {self._log.folder} ends at {exported.last}; an exported log "
-                "gets no new messages"
+                f"{self._stream} in {self._log.folder} ends at {exported.last}, and an exported "
+                "log gets no new messages"
             )
         try:
             async with asyncio.timeout(timeout_s):

@@ -1,1 +1,1 @@
-"""HTTP servers: the webhook's with its certificates, and the one for health and metrics."""
+"""HTTP servers for admission webhooks, virtual nodes, the gateway, health probes and metrics."""

@@ -1,8 +1,8 @@
-"""The agent's own certificate authority and serving certificate, kept as a Secret's data.
+"""The self-signed CA and the serving certificate of the webhooks, stored as the data of a Secret.
 
-The authority is replaced in two steps, so that no API server meets a certificate that it does not
-trust yet. First the new authority is added to the CA bundle. The serving certificate is issued by
-it only after the registration had time to publish that bundle.
+The CA is rotated in two steps, so that an API server never receives a certificate that it does not
+trust yet. First, the new CA is added to the CA bundle. It signs a serving certificate only after
+the webhook configurations have had time to publish that bundle.
 """
 
 from __future__ import annotations
@@ -30,77 +30,85 @@ from mcs.adapters.certificates import (
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 
 CA_KEY: Final = "ca.key"
-AUTHORITY_LIFE: Final = dt.timedelta(days=3650)
-SERVING_LIFE: Final = dt.timedelta(days=90)
-SETTLING: Final = dt.timedelta(minutes=10)  # registrations are checked every minute
+CA_LIFETIME: Final = dt.timedelta(days=3650)
+SERVING_LIFETIME: Final = dt.timedelta(days=90)
+# This is the time that a new CA has to reach the API servers before it signs anything. The webhook
+# configurations are reconciled every minute.
+CA_PROPAGATION_DELAY: Final = dt.timedelta(minutes=10)
 _SUBJECT: Final = common_name("mcs webhook")
 
 
 class CertificateAuthority:
-    """Issues certificates for a webhook with these ``hosts`` (DNS names and IP addresses)."""
+    """An issuer of webhook serving certificates for a set of DNS names and IP addresses."""
 
     def __init__(self, hosts: Sequence[str]) -> None:
         self._hosts = tuple(hosts)
 
     def renewed(self, data: Mapping[str, bytes], now_s: float) -> dict[str, bytes] | None:
-        """The Secret's new data at ``now_s`` (Unix); None if nothing has to change.
+        """Return the new data for the certificate Secret, or None if nothing needs to change.
 
-        A certificate is replaced if it is missing, unreadable, due (after two thirds of its
-        lifetime) or issued for other hosts.
+        A certificate is replaced if it is missing, unreadable, issued for other hosts, or past two
+        thirds of its lifetime.
+
+        Args:
+            data: The current data of the Secret.
+            now_s: The current Unix time.
         """
         now = dt.datetime.fromtimestamp(now_s, dt.UTC)
-        signer, others = _authorities(data, now)
+        signer, older_cas = _read_cas(data, now)
         if signer is None or is_due_for_renewal(signer.certificate, now):
-            others = [signer.certificate] if signer else []
+            older_cas = [signer.certificate] if signer else []
             signer = new_authority(
-                f"mcs webhook authority {now:%Y-%m-%d %H:%M:%S}", now, AUTHORITY_LIFE
+                f"mcs webhook authority {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME
             )
-        authorities = [signer.certificate, *others]
-        serving = _read(data, CERTIFICATE, KEY)
-        if serving is None or not self._stays(serving.certificate, authorities, now):
+        ca_bundle = [signer.certificate, *older_cas]
+        serving = _read_key_pair(data, CERTIFICATE, KEY)
+        if serving is None or not self._should_keep(serving.certificate, ca_bundle, now):
             names = [host_name(host) for host in self._hosts]
-            serving = issue(signer, _SUBJECT, now, SERVING_LIFE, usages=[SERVER], names=names)
+            serving = issue(signer, _SUBJECT, now, SERVING_LIFETIME, usages=[SERVER], names=names)
         wanted = {
-            CA: b"".join(map(encode_certificate_pem, authorities)),
+            CA: b"".join(map(encode_certificate_pem, ca_bundle)),
             CA_KEY: signer.key_pem(),
             CERTIFICATE: serving.certificate_pem(),
             KEY: serving.key_pem(),
         }
         return None if wanted == dict(data) else wanted
 
-    def _stays(
+    def _should_keep(
         self,
         serving: x509.Certificate,
-        authorities: Sequence[x509.Certificate],
+        ca_bundle: Sequence[x509.Certificate],
         now: dt.datetime,
     ) -> bool:
-        """Whether to keep the serving certificate: it is valid, and not due, or a new one would
-        come from an authority that API servers may not trust yet.
+        """Return whether to keep the current serving certificate.
+
+        A valid certificate is kept until it is due for renewal or a newer CA exists. Even then, it
+        is kept for as long as API servers may not trust the newer CA yet.
         """
-        newest = authorities[0]
+        newest = ca_bundle[0]
         usable = (
             now < serving.not_valid_after_utc
             and list_hosts(serving) == sorted(self._hosts)
-            and any(issued_by(serving, authority) for authority in authorities)
+            and any(issued_by(serving, ca) for ca in ca_bundle)
         )
-        settling = len(authorities) > 1 and now < get_issue_time(newest) + SETTLING
+        is_propagating = len(ca_bundle) > 1 and now < get_issue_time(newest) + CA_PROPAGATION_DELAY
         return usable and (
-            settling or (issued_by(serving, newest) and not is_due_for_renewal(serving, now))
+            is_propagating or (issued_by(serving, newest) and not is_due_for_renewal(serving, now))
         )
 
 
-def _authorities(
+def _read_cas(
     data: Mapping[str, bytes], now: dt.datetime
 ) -> tuple[KeyPair | None, list[x509.Certificate]]:
-    """The newest authority, None if it is unusable; and older ones that are still valid."""
-    newest = _read(data, CA, CA_KEY)
+    """Return the newest CA, or None if it is unusable, and the unexpired older CA certificates."""
+    newest = _read_key_pair(data, CA, CA_KEY)
     if newest is None:
         return None, []
     older = x509.load_pem_x509_certificates(data[CA])[1:]
-    return newest, [each for each in older if each.not_valid_after_utc > now]
+    return newest, [ca for ca in older if ca.not_valid_after_utc > now]
 
 
-def _read(data: Mapping[str, bytes], certificate: str, key: str) -> KeyPair | None:
+def _read_key_pair(data: Mapping[str, bytes], certificate: str, key: str) -> KeyPair | None:
     try:
         return load_key_pair(data[certificate], data[key])
     except (KeyError, ValueError):

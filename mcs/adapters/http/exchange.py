@@ -1,7 +1,7 @@
-"""HTTP/1.1 over one connection, in either role, with upgrades to other protocols (h11).
+"""HTTP/1.1 client and server connections that support protocol upgrades, based on h11.
 
-kubectl's streams (exec, attach, port-forward) are HTTP requests that ask for an upgrade to SPDY or
-WebSocket. What follows the upgrade passes through as it is: mcs understands neither.
+kubectl's streams (exec, attach and port-forward) are HTTP requests that upgrade to SPDY or
+WebSocket. After the upgrade, this module passes the bytes through without parsing them.
 """
 
 from __future__ import annotations
@@ -16,25 +16,34 @@ from mcs.errors import Unavailable
 from mcs.ports import HttpRequest, HttpResponse
 
 READ_BYTES: Final = 256 * 1024
-_CLOSE_S: Final = 1.0  # for the other side to take what was written
+# When a connection is closed, the peer has this long to receive the buffered data.
+_CLOSE_S: Final = 1.0
 
 
 class TcpConnection:
-    """One end of a connection."""
+    """An implementation of `mcs.ports.Connection` on top of asyncio streams."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
 
     async def read(self) -> bytes:
-        """See ``mcs.ports.Connection.read``."""
+        """Return the next bytes, or empty bytes at the end of the stream.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
         try:
             return await self._reader.read(READ_BYTES)
-        except OSError as error:  # ssl.SSLError, too
+        except OSError as error:
             raise Unavailable(f"the connection broke: {error}") from error
 
     async def write(self, data: bytes) -> None:
-        """See ``mcs.ports.Connection.write``."""
+        """Send bytes, and wait until the write buffer can accept more.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
         try:
             self._writer.write(data)
             await self._writer.drain()
@@ -42,17 +51,22 @@ class TcpConnection:
             raise Unavailable(f"the connection broke: {error}") from error
 
     async def close(self) -> None:
-        """See ``mcs.ports.Connection.close``."""
+        """Close the connection, and abort it if the peer does not finish within a second."""
         self._writer.close()
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(_CLOSE_S):
-                await asyncio.shield(self._writer.wait_closed())  # others may wait for it, too
+                # All callers wait on one shared future, which this timeout must not cancel.
+                await asyncio.shield(self._writer.wait_closed())
                 return
         self._writer.transport.abort()
 
 
 class HttpConnection(TcpConnection):
-    """One end of a connection for HTTP. ``exchange.response`` is set once it is known."""
+    """The client or server end of a connection that carries a single HTTP request.
+
+    Attributes:
+        response: The status and headers of the response. It is set once they are sent or received.
+    """
 
     response: HttpResponse
 
@@ -64,86 +78,111 @@ class HttpConnection(TcpConnection):
     ) -> None:
         super().__init__(reader, writer)
         self._http = h11.Connection(role)
-        self._rest: bytes | None = None  # what came after the upgrade with its head
+        # These bytes of the upgraded protocol arrived together with the HTTP headers.
+        self._trailing_data: bytes | None = None
         self._upgraded = False
-        self._ended = False  # the body that the other side sends
+        self._body_ended = False
 
     async def read_request(self) -> HttpRequest | None:
-        """The head of the request that a client sends; None if it closes the connection.
+        """Read the request line and headers, or return None if the client disconnects first.
 
         Raises:
-            Unavailable: it sends something else.
+            Unavailable: The connection broke, or the client sent invalid HTTP.
         """
-        event = await self._next()
+        event = await self._read_event()
         if not isinstance(event, h11.Request):
             return None
         headers = tuple((key.decode(), value.decode("latin-1")) for key, value in event.headers)
         return HttpRequest(event.method.decode(), event.target.decode("latin-1"), headers)
 
     async def ask(self, request: HttpRequest) -> None:
-        """Send a request without a body, and read the head of its response. Raises Unavailable."""
+        """Send a request without a body, and read the status and headers of the response.
+
+        Raises:
+            Unavailable: The connection broke before the response arrived.
+        """
         head = h11.Request(
             method=request.method, target=request.target, headers=list(request.headers)
         )
         await self._send(head, h11.EndOfMessage())
-        event = await self._next()
+        event = await self._read_event()
+        # Skip interim responses, except for 101 (Switching Protocols), which is the final one for
+        # an upgrade.
         while isinstance(event, h11.InformationalResponse) and event.status_code != 101:
-            event = await self._next()
+            event = await self._read_event()
         if not isinstance(event, h11.InformationalResponse | h11.Response):
-            raise Unavailable("the server closed the connection before it answered")
+            raise Unavailable("the server closed the connection without sending a response")
         headers = tuple((key.decode(), value.decode("latin-1")) for key, value in event.headers)
-        self._begin(HttpResponse(event.status_code, headers))
+        self._set_response(HttpResponse(event.status_code, headers))
 
-    async def answer(self, response: HttpResponse) -> None:
-        """Send the head of a response. Raises Unavailable."""
-        kind = h11.InformationalResponse if response.upgraded else h11.Response
-        await self._send(kind(status_code=response.status, headers=list(response.headers)))
-        self._begin(response)
+    async def send_response(self, response: HttpResponse) -> None:
+        """Send the status and headers of a response.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
+        event_type = h11.InformationalResponse if response.upgraded else h11.Response
+        await self._send(event_type(status_code=response.status, headers=list(response.headers)))
+        self._set_response(response)
 
     async def read(self) -> bytes:
-        """See ``mcs.ports.Connection.read``."""
+        """Return the next bytes of the body or the upgraded stream, or empty bytes at the end.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
         if self._upgraded:
-            if self._rest:
-                found, self._rest = self._rest, None
-                return found
+            if self._trailing_data:
+                data, self._trailing_data = self._trailing_data, None
+                return data
             return await super().read()
         body = bytearray()
-        while not (body or self._ended):
-            event = await self._next()
-            # All that has arrived: a kubelet sends each line of a log as a chunk of its own.
-            with contextlib.suppress(h11.RemoteProtocolError):  # h11 raises it again next time
+        while not (body or self._body_ended):
+            event = await self._read_event()
+            # Collect all chunks that have already arrived, because a kubelet sends each log line as
+            # a separate chunk. A protocol error is suppressed so that the data before it is
+            # returned first. h11 raises the error again on the next read.
+            with contextlib.suppress(h11.RemoteProtocolError):
                 while isinstance(event, h11.Data):
                     body += event.data
                     event = self._http.next_event()
-                self._ended = event is not h11.NEED_DATA
+                self._body_ended = event is not h11.NEED_DATA
         return bytes(body)
 
     async def write(self, data: bytes) -> None:
-        """Send a part of the body, or bytes of the upgraded connection. Raises Unavailable."""
+        """Send a part of the body, or raw bytes if the connection was upgraded.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
         if self._upgraded:
             await super().write(data)
         else:
             await self._send(h11.Data(data=data))
 
-    async def end(self) -> None:
-        """Send the end of the body. Raises Unavailable."""
+    async def end_body(self) -> None:
+        """Send the end of the body, unless the connection was upgraded.
+
+        Raises:
+            Unavailable: The connection broke.
+        """
         if not self._upgraded:
             await self._send(h11.EndOfMessage())
 
-    async def closed(self) -> None:
-        """Wait until the other side has closed the connection, which sends nothing before."""
+    async def wait_for_disconnect(self) -> None:
+        """Wait until the peer closes the connection, discarding any data that it sends."""
         with contextlib.suppress(Unavailable):
             while await super().read():
                 pass
 
-    def _begin(self, response: HttpResponse) -> None:
+    def _set_response(self, response: HttpResponse) -> None:
         self.response = response
         self._upgraded = response.upgraded
         if self._upgraded:
-            self._rest = self._http.trailing_data[0]
+            self._trailing_data = self._http.trailing_data[0]
 
-    async def _next(self) -> object:
-        """The next event of the protocol."""
+    async def _read_event(self) -> object:
+        """Return the next h11 event, reading from the socket as needed."""
         try:
             while (event := self._http.next_event()) is h11.NEED_DATA:
                 self._http.receive_data(await super().read())

@@ -1,4 +1,4 @@
-"""Serves /metrics, /healthz, /readyz and /debug/placements, on a separate port without TLS."""
+"""Plain HTTP server for /metrics, /healthz, /readyz and /debug/placements."""
 
 from __future__ import annotations
 
@@ -15,24 +15,36 @@ from mcs.adapters.http.serving import served
 
 
 @contextlib.asynccontextmanager
-async def health_server(
+async def serve_health(
     port: int,
     registry: CollectorRegistry,
     *,
-    ready: Callable[[], str],
-    lacks: Callable[[], str] = str,
-    broken: Callable[[], str] = str,
-    waiting: Callable[[], Mapping[str, object]] | None = None,
+    unready_reason: Callable[[], str],
+    degraded_reason: Callable[[], str] = str,
+    fatal_reason: Callable[[], str] = str,
+    describe_placements: Callable[[], Mapping[str, object]] | None = None,
     host: str = "0.0.0.0",
 ) -> AsyncGenerator[int, None]:
-    """Serve; yields the port (``port`` 0 chooses a free one).
+    """Serve health probes and metrics while the context is open.
 
-    Each function returns a reason, or "": why the process is not ``ready``; what it ``lacks``
-    although it is; why it is ``broken``, so that only a restart helps. One that waits for NATS or
-    its API server is not broken. ``waiting``: what /debug/placements shows, if it is served.
+    The three `*_reason` callbacks return an empty string if there is no problem.
+
+    Args:
+        port: The port to listen on, or 0 to choose a free port.
+        registry: The metrics to serve at /metrics.
+        unready_reason: Returns why the process is not ready. A reason makes /readyz fail.
+        degraded_reason: Returns a problem that /readyz reports without failing.
+        fatal_reason: Returns why the process needs a restart. A reason makes /healthz fail. Waiting
+            for NATS or for the API server is not such a reason.
+        describe_placements: Returns the content of /debug/placements. If it is None, that path is
+            not served.
+        host: The address to listen on.
+
+    Yields:
+        The port that the server listens on.
 
     Raises:
-        BadSettings: the port cannot be used.
+        BadSettings: The server cannot listen on the port.
     """
 
     async def metrics(_request: web.Request) -> web.Response:
@@ -40,26 +52,30 @@ async def health_server(
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     async def healthz(_request: web.Request) -> web.Response:
-        reason = broken()
+        reason = fatal_reason()
         return web.Response(status=503 if reason else 200, text=f"{reason or 'ok'}\n")
 
     async def readyz(_request: web.Request) -> web.Response:
-        if reason := ready():
+        if reason := unready_reason():
             return web.Response(status=503, text=f"{reason}\n")
-        return web.Response(text=f"ok, but {reason}\n" if (reason := lacks()) else "ok\n")
+        return web.Response(text=f"ok, but {reason}\n" if (reason := degraded_reason()) else "ok\n")
 
     app = web.Application()
     for path, handler in (("/metrics", metrics), ("/healthz", healthz), ("/readyz", readyz)):
         app.router.add_get(path, handler)
-    if waiting is not None:
-        app.router.add_get("/debug/placements", functools.partial(_placements, waiting))
-    what, remedy = f"metrics on port {port}", "give another by --metrics-port"
+    if describe_placements is not None:
+        app.router.add_get(
+            "/debug/placements", functools.partial(_handle_placements, describe_placements)
+        )
+    what, remedy = f"metrics on port {port}", "choose another port with --metrics-port"
     async with served(app, host, port, what=what, remedy=remedy, ending_s=1.0) as bound:
         yield bound
 
 
-async def _placements(
-    waiting: Callable[[], Mapping[str, object]], _request: web.Request
+async def _handle_placements(
+    describe_placements: Callable[[], Mapping[str, object]], _request: web.Request
 ) -> web.Response:
-    text = json.dumps(waiting(), indent=2)  # in ASCII: no name can command a terminal
+    # The default ASCII encoding escapes control characters, so a name cannot send escape sequences
+    # to a terminal.
+    text = json.dumps(describe_placements(), indent=2)
     return web.json_response(text=f"{text}\n")

@@ -1,5 +1,7 @@
-"""The HTTPS servers of virtual nodes, each on a port of its own, as kubelets have one; and plain
-ones for the gateway, from the last port down.
+"""Servers for the kubelet API of virtual nodes, and plain TCP listeners for the gateway.
+
+Each virtual node has its own HTTPS port, like a kubelet. Virtual nodes take ports from the start of
+the port range, and the gateway takes them from its end.
 """
 
 from __future__ import annotations
@@ -20,28 +22,40 @@ from cryptography import x509
 
 from mcs.adapters.certificates import SERVER, common_name, issue, new_authority
 from mcs.adapters.http.exchange import READ_BYTES, HttpConnection, TcpConnection
-from mcs.adapters.http.server_tls import load_certificate, server_context
+from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings, Unavailable
 from mcs.kubernetes.nodes.remote_command import CommandStatus, has_status
 from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORTS
 from mcs.ports import Connection, Exchange, HttpRequest, HttpResponse
 
-NODE_PORTS: Final = 200  # of all, for virtual nodes only: users may create many Services
-HEAD_S: Final = 10.0  # for TLS, and again for the head of the request
-IDLE_S: Final = 60  # then a plain connection is probed
-GOODBYE_S: Final = 1.0  # for the last words of an agent that stops
-MAX_WAITING: Final = 512  # connections to one virtual node that were not answered yet
-_LIFE: Final = dt.timedelta(days=3650)
+# This many ports at the start of the range are reserved for virtual nodes, so that users cannot
+# exhaust them by creating many Services.
+RESERVED_NODE_PORTS: Final = 200
+# This timeout applies to the TLS handshake, and separately to the request headers.
+HEADER_TIMEOUT_S: Final = 10.0
+# TCP keepalive probes start after a gateway connection has been idle for this long.
+KEEPALIVE_IDLE_S: Final = 60
+# An agent that shuts down has this long to send an error to each connected client.
+SHUTDOWN_NOTICE_S: Final = 1.0
+# This limits the connections to one virtual node that have not received a response yet.
+MAX_PENDING_CONNECTIONS: Final = 512
+_CERTIFICATE_LIFETIME: Final = dt.timedelta(days=3650)
 
-Answer = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[Exchange]]
-"""Answers a request to a virtual node; the last argument is the client's certificate."""
+KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitable[Exchange]]
+"""A handler for kubelet API requests. It takes the node name, request and client certificate."""
 
 _logger = logging.getLogger(__name__)
 
 
 class NodeServers:
-    """Serves at ``address``; the first virtual node gets port ``first_port``, the next one the
-    port after it. Without a certificate of its own it issues one, as kubelets do.
+    """An implementation of `mcs.ports.NodeServers` that listens on a range of TCP ports.
+
+    Args:
+        address: The IP address to listen on.
+        first_port: The start of the port range. Each virtual node gets the lowest free port.
+        certificate: The path of the serving certificate. Without it, the server generates a
+            self-signed certificate, as a kubelet does.
+        key: The path of the certificate's private key.
     """
 
     def __init__(
@@ -50,20 +64,30 @@ class NodeServers:
         try:
             self.address = str(ipaddress.ip_address(address))
         except ValueError as error:
-            raise BadSettings(f"--node-address {address!r} is no IP address") from error
+            raise BadSettings(f"--node-address {address!r} is not an IP address") from error
         last_port = min(first_port + KUBELET_PORTS - 1, 65_535)
-        self._ports = dict.fromkeys(range(last_port, first_port - 1, -1))  # a closed one goes last
-        self._of_nodes = set(range(first_port, first_port + NODE_PORTS))
+        # The dict is an ordered set of the free ports, highest first. A released port goes to the
+        # end, so that the gateway does not immediately reuse it for another Service.
+        self._free_ports = dict.fromkeys(range(last_port, first_port - 1, -1))
+        self._node_ports = set(range(first_port, first_port + RESERVED_NODE_PORTS))
         self._certificate = certificate
         self._key = key
 
     @contextlib.asynccontextmanager
-    async def serve(self, node: str, answer: Answer, client_ca: str) -> AsyncIterator[int]:
-        """Serve the API of a virtual node; yields the port. ``client_ca``: the certificates (PEM)
-        that sign those of API servers.
+    async def serve(self, node: str, answer: KubeletHandler, client_ca: str) -> AsyncIterator[int]:
+        """Serve the kubelet API of a virtual node while the context is open.
+
+        Args:
+            node: The name of the virtual node.
+            answer: The handler for requests.
+            client_ca: The PEM certificates of the CAs that sign the client certificates of API
+                servers.
+
+        Yields:
+            The port that the server listens on.
 
         Raises:
-            BadSettings: no port can be used, or the certificate cannot.
+            BadSettings: No port is free, or a certificate is invalid.
         """
 
         async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -72,29 +96,37 @@ class NodeServers:
             assert task is not None
             connections.add(task)
             waiting[task] = None
-            if len(waiting) > MAX_WAITING:  # of idle clients, the oldest is cut
+            # Disconnect the client that has waited longest, so that idle clients cannot block the
+            # server.
+            if len(waiting) > MAX_PENDING_CONNECTIONS:
                 next(iter(waiting)).cancel()
             peer = writer.get_extra_info("ssl_object").getpeercert()
 
-            async def answered(request: HttpRequest) -> Exchange:
+            async def handle(request: HttpRequest) -> Exchange:
                 exchange = await answer(node, request, peer or None)
                 waiting.pop(task, None)
                 return exchange
 
             try:
-                await _serve(connection, answered)
+                await _handle_request(connection, handle)
             except (Unavailable, TimeoutError) as error:
-                _logger.debug("%s: %s", node, str(error) or "a client that sends nothing")
+                reason = str(error) or "the client sent no request in time"
+                _logger.debug("connection to virtual node %s ended: %s", node, reason)
             except asyncio.CancelledError:
-                pass  # it ends here; asyncio would log a cancelled handler as an error
+                # Swallow the cancellation, because asyncio logs a cancelled connection handler as
+                # an error.
+                pass
             finally:
                 connections.discard(task)
                 waiting.pop(task, None)
                 await connection.close()
 
         connections: set[asyncio.Task[Any]] = set()
-        waiting: dict[asyncio.Task[Any], None] = {}  # the oldest first
-        port, server = await self._listen(accept, sorted(self._ports), self._tls(client_ca))
+        # The dict is an ordered set of the connections without a response, oldest first.
+        waiting: dict[asyncio.Task[Any], None] = {}
+        port, server = await self._listen(
+            accept, sorted(self._free_ports), self._create_tls_context(client_ca)
+        )
         try:
             yield port
         finally:
@@ -107,28 +139,45 @@ class NodeServers:
         *,
         avoid: AbstractSet[int] = frozenset(),
     ) -> AsyncIterator[int]:
-        """See ``mcs.ports.NodeServers.listen``."""
+        """Accept plain TCP connections for the gateway while the context is open.
 
-        async def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        Args:
+            accept: The handler for a connection, which also receives the client's IP address. The
+                connection is closed when the handler returns.
+            avoid: Ports to use only if no other port is free.
+
+        Yields:
+            The port that the server listens on.
+
+        Raises:
+            BadSettings: No port is free.
+        """
+
+        async def handle_connection(
+            reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        ) -> None:
             connection = TcpConnection(reader, writer)
-            writer.transport.set_write_buffer_limits(0)  # what is written is sent, however slowly
-            _notice_end(writer.get_extra_info("socket"))
+            # Without a write buffer, a write returns only when the kernel has all the data. Closing
+            # the connection then cannot truncate the stream for a slow client.
+            writer.transport.set_write_buffer_limits(0)
+            _enable_keepalive(writer.get_extra_info("socket"))
             task = asyncio.current_task()
             assert task is not None
             connections.add(task)
             try:
                 await accept(connection, writer.get_extra_info("peername")[0])
             except Unavailable as error:
-                _logger.debug("a connection through the gateway ends: %s", error)
+                _logger.debug("gateway connection ended: %s", error)
             except asyncio.CancelledError:
-                pass  # as in ``serve``
+                # Swallow the cancellation, which asyncio would log as an error.
+                pass
             finally:
                 connections.discard(task)
                 await connection.close()
 
         connections: set[asyncio.Task[Any]] = set()
-        free = [port for port in self._ports if port not in self._of_nodes]
-        port, server = await self._listen(accepted, sorted(free, key=avoid.__contains__))
+        free = [port for port in self._free_ports if port not in self._node_ports]
+        port, server = await self._listen(handle_connection, sorted(free, key=avoid.__contains__))
         try:
             yield port
         finally:
@@ -141,7 +190,7 @@ class NodeServers:
         for task in connections:
             task.cancel()
         await asyncio.gather(*connections, return_exceptions=True)
-        self._ports[port] = None
+        self._free_ports[port] = None
 
     async def _listen(
         self,
@@ -149,7 +198,7 @@ class NodeServers:
         ports: Sequence[int],
         tls: ssl.SSLContext | None = None,
     ) -> tuple[int, asyncio.Server]:
-        """Listen on the first of these ports that is free."""
+        """Start a server on the first available port, and return the port and the server."""
         for port in ports:
             try:
                 server = await asyncio.start_server(
@@ -158,111 +207,144 @@ class NodeServers:
                     port,
                     ssl=tls,
                     limit=READ_BYTES,
-                    ssl_handshake_timeout=HEAD_S if tls else None,
+                    ssl_handshake_timeout=HEADER_TIMEOUT_S if tls else None,
                 )
-            except OSError:  # of another program
+            except OSError:
+                # Another program is using this port.
                 continue
-            self._ports.pop(port, None)
+            self._free_ports.pop(port, None)
             return port, server
-        raise BadSettings("no port is free for virtual nodes and Services; see --node-port")
+        raise BadSettings(
+            "no port is free for virtual nodes and Services: choose another port range with "
+            "--node-port"
+        )
 
-    def _tls(self, client_ca: str) -> ssl.SSLContext:
-        context = server_context()
+    def _create_tls_context(self, client_ca: str) -> ssl.SSLContext:
+        context = create_server_context()
         try:
             if client_ca:
                 context.load_verify_locations(cadata=client_ca)
-                context.verify_mode = ssl.CERT_OPTIONAL  # others come with a token
+                # A client certificate is optional, because clients can also authenticate with a
+                # bearer token.
+                context.verify_mode = ssl.CERT_OPTIONAL
             if self._certificate:
                 context.load_cert_chain(self._certificate, self._key)
             else:
-                _issue(context, self.address)
-        except (OSError, ValueError) as error:  # ssl.SSLError, too
-            raise BadSettings(f"the certificate of virtual nodes is invalid: {error}") from error
+                _load_self_signed_certificate(context, self.address)
+        except (OSError, ValueError) as error:
+            raise BadSettings(
+                f"cannot load the TLS certificates for virtual nodes: {error}"
+            ) from error
         return context
 
 
-def _notice_end(client: socket.socket) -> None:
-    """Let a connection end some minutes after its client vanished. One that reads nothing may."""
+def _enable_keepalive(client: socket.socket) -> None:
+    """Enable TCP keepalive, so that a connection closes a few minutes after its client vanishes.
+
+    A client that is alive but does not read stays connected.
+    """
     client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    if option := getattr(socket, "TCP_KEEPIDLE", 0):  # not every system has it
-        client.setsockopt(socket.IPPROTO_TCP, option, IDLE_S)
+    # Not every operating system supports this option.
+    if option := getattr(socket, "TCP_KEEPIDLE", 0):
+        client.setsockopt(socket.IPPROTO_TCP, option, KEEPALIVE_IDLE_S)
 
 
-async def _serve(
+async def _handle_request(
     client: HttpConnection, answer: Callable[[HttpRequest], Awaitable[Exchange]]
 ) -> None:
-    """Answer one request, and pass on what follows."""
-    async with asyncio.timeout(HEAD_S):
+    """Handle one request, then relay data between the client and the upstream connection."""
+    async with asyncio.timeout(HEADER_TIMEOUT_S):
         request = await client.read_request()
     if request is None:
         return
     upstream = await answer(request)
     try:
-        await client.answer(_head(upstream.response))
-        downwards = asyncio.create_task(_pass_down(upstream, client))
-        upwards = asyncio.create_task(
-            _pass_on(client, upstream) if upstream.response.upgraded else client.closed()
+        await client.send_response(_filter_headers(upstream.response))
+        to_client = asyncio.create_task(_relay_response(upstream, client))
+        # Without an upgrade, the client sends nothing more. Watch for its disconnect instead, so
+        # that a followed log stops when the client leaves.
+        from_client = asyncio.create_task(
+            _copy_bytes(client, upstream)
+            if upstream.response.upgraded
+            else client.wait_for_disconnect()
         )
         try:
-            await asyncio.wait({downwards, upwards}, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait({to_client, from_client}, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for task in (downwards, upwards):
+            for task in (to_client, from_client):
                 task.cancel()
-            await asyncio.gather(downwards, upwards, return_exceptions=True)
+            await asyncio.gather(to_client, from_client, return_exceptions=True)
     finally:
-        await client.close()  # first: upstream may be silent
+        # Close the client first, because closing an unresponsive upstream can take a while.
+        await client.close()
         await upstream.close()
 
 
-async def _pass_down(upstream: Exchange, client: HttpConnection) -> None:
-    """Copy what upstream sends. If it breaks, clients and people are told."""
+async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
+    """Copy the upstream response to the client, and report an error if it is interrupted."""
     status = CommandStatus() if has_status(client.response.headers) else None
     try:
         while data := await upstream.read():
             await client.write(status.whole(data) if status else data)
-        broken = "the connection to the container broke" if status else ""
+        failure = "the connection to the container broke" if status else ""
     except Unavailable as error:
-        broken = str(error)
+        failure = str(error)
     except asyncio.CancelledError:
-        async with asyncio.timeout(GOODBYE_S):
-            await _end(client, status, "the agent that served it has stopped")
+        async with asyncio.timeout(SHUTDOWN_NOTICE_S):
+            await _end_response(client, status, "the agent that served it has stopped")
         raise
-    await _end(client, status, broken)
+    await _end_response(client, status, failure)
 
 
-async def _end(client: HttpConnection, status: CommandStatus | None, broken: str) -> None:
-    """End the answer; ``broken``: why it is not whole, if so."""
+async def _end_response(client: HttpConnection, status: CommandStatus | None, failure: str) -> None:
+    """End the response, including an error message if it is incomplete.
+
+    Args:
+        client: The connection to the client.
+        status: The tracker of the exit status, if the stream belongs to a command.
+        failure: Why the response is incomplete, or an empty string if it is complete.
+    """
     if status:
-        await client.write(status.failure(f"the command's connection ended: {broken}"))
-    elif broken and not client.response.upgraded:
-        await client.write(f"\nmcs: the stream ends here: {broken}\n".encode())
-    await client.end()
+        await client.write(status.failure(f"the command's connection ended: {failure}"))
+    elif failure and not client.response.upgraded:
+        await client.write(f"\nmcs: the stream ends here: {failure}\n".encode())
+    await client.end_body()
 
 
-async def _pass_on(origin: Exchange, sink: Exchange) -> None:
-    """Copy bytes until the origin ends. Raises Unavailable."""
+async def _copy_bytes(origin: Exchange, sink: Exchange) -> None:
+    """Copy bytes from one connection to another until the origin reaches its end.
+
+    Raises:
+        Unavailable: One of the connections broke.
+    """
     while data := await origin.read():
         await sink.write(data)
 
 
-def _head(response: HttpResponse) -> HttpResponse:
-    """The head for the client. The length of the body is not known, and the connection ends with
-    it.
+def _filter_headers(response: HttpResponse) -> HttpResponse:
+    """Return the response status and headers to send to the client.
+
+    Unless the connection is upgraded, only the content type is forwarded. The length of the body is
+    unknown, and the connection closes after it.
     """
     if response.upgraded:
         return response
-    kept = tuple(each for each in response.headers if each[0].lower() == "content-type")
+    kept = tuple(header for header in response.headers if header[0].lower() == "content-type")
     return HttpResponse(response.status, (*kept, ("connection", "close")))
 
 
-def _issue(context: ssl.SSLContext, address: str) -> None:
-    """Use a new certificate. API servers check those of kubelets only if they are configured to."""
+def _load_self_signed_certificate(context: ssl.SSLContext, address: str) -> None:
+    """Generate a self-signed serving certificate, and load it into a TLS context.
+
+    This is sufficient by default, because API servers verify kubelet certificates only if they are
+    configured to.
+    """
     now = dt.datetime.now(dt.UTC)
     pair = issue(
-        new_authority(f"mcs virtual nodes {now:%Y-%m-%d %H:%M:%S}", now, _LIFE),
+        new_authority(f"mcs virtual nodes {now:%Y-%m-%d %H:%M:%S}", now, _CERTIFICATE_LIFETIME),
         common_name("mcs virtual node"),
         now,
-        _LIFE,
+        _CERTIFICATE_LIFETIME,
         usages=[SERVER],
         names=[x509.IPAddress(ipaddress.ip_address(address))],
     )

@@ -1,7 +1,8 @@
-"""Reads the bodies of requests within a limit for all of them together.
+"""Reading of request bodies under a shared memory limit.
 
-Any client that reaches the port may start requests and never finish them. So when the limit is
-reached, the oldest unfinished request is given up: those of API servers take milliseconds.
+Any client that can reach the port can start requests and never finish them. When the limit is
+reached, the oldest unfinished request is therefore aborted. Requests from API servers are not
+affected in practice, because they arrive within milliseconds.
 """
 
 from __future__ import annotations
@@ -11,24 +12,34 @@ from typing import Final
 
 from aiohttp import web
 
-READ_S: Final = 10.0  # an API server gives up then, too (``admission_registration.TIMEOUT_S``)
+# This matches the timeout of the webhook configurations, after which the API server gives up.
+READ_S: Final = 10.0
 
 
 class RequestBodies:
-    """``body_max``: bytes of one body; ``total_max``: of all that are being read."""
+    """A reader of request bodies that limits their size, individually and in total.
+
+    Args:
+        body_max: The maximum size of one body, in bytes.
+        total_max: The maximum total size of all bodies that are being read, in bytes.
+        read_s: The timeout for reading one body, in seconds.
+    """
 
     def __init__(self, body_max: int, total_max: int, *, read_s: float = READ_S) -> None:
         self._body_max = body_max
         self._total_max = total_max
         self._read_s = read_s
-        self._sizes: dict[asyncio.Timeout, int] = {}  # the oldest first
+        # This maps the timeout of each unfinished request to its bytes so far, oldest request
+        # first.
+        self._sizes: dict[asyncio.Timeout, int] = {}
 
     async def read(self, request: web.Request) -> bytes:
-        """The request's body.
+        """Read and return the body of a request.
 
         Raises:
-            HTTPRequestEntityTooLarge: it is larger than ``body_max``.
-            HTTPRequestTimeout: it did not arrive, or not in time, or others needed its place.
+            HTTPRequestEntityTooLarge: The body is larger than `body_max`.
+            HTTPRequestTimeout: The body did not arrive in time, the client disconnected, or the
+                request was aborted to free memory for newer requests.
         """
         body = bytearray()
         try:
@@ -39,18 +50,19 @@ class RequestBodies:
                         if len(body) > self._body_max:
                             raise web.HTTPRequestEntityTooLarge(self._body_max, len(body))
                         self._sizes[timeout] = len(body)
-                        self._make_room()
+                        self._abort_oldest_over_limit()
                 finally:
                     self._sizes.pop(timeout, None)
         except (TimeoutError, ConnectionError):
             raise web.HTTPRequestTimeout from None
         return bytes(body)
 
-    def _make_room(self) -> None:
+    def _abort_oldest_over_limit(self) -> None:
         excess = sum(self._sizes.values()) - self._total_max
         for timeout, size in list(self._sizes.items()):
             if excess <= 0:
                 return
             excess -= size
             del self._sizes[timeout]
+            # Expire the request's timeout immediately, which aborts its `read` call.
             timeout.reschedule(asyncio.get_running_loop().time())

@@ -1,4 +1,4 @@
-"""Limits how many requests of one kind a server handles at once, and how long clients may stall."""
+"""Limits on the number of concurrent requests, and on how long a client may stall a response."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ RETRY_AFTER_S: Final = 5
 def limit_concurrency(
     handler: Handler, slots: int, *, what: str, headers: Mapping[str, str]
 ) -> Handler:
-    """Return a handler that responds with 429 while all slots are taken.
+    """Wrap a handler so that it responds with 429 while all slots are taken.
 
-    A request takes its slot before its body is read, and keeps it until ``handler`` returns.
+    A request takes its slot before its body is read, and keeps it until `handler` returns.
 
     Args:
-        handler: Handles the admitted requests.
+        handler: The handler for admitted requests.
         slots: How many requests may run or wait at once.
         what: A plural noun for these requests, for the error message.
-        headers: Further headers of the 429 response.
+        headers: Additional headers for the 429 response.
     """
     taken = 0
 
@@ -47,7 +47,7 @@ async def write_in_time(request: web.Request, write: Awaitable[None]) -> None:
     """Await a write to the client, and disconnect a client that has stopped reading.
 
     Raises:
-        ConnectionResetError: The client is gone, or did not accept the data within ``WRITE_S``.
+        ConnectionResetError: The client is gone, or did not accept the data within `WRITE_S`.
     """
     try:
         async with asyncio.timeout(WRITE_S):
@@ -55,4 +55,4 @@ async def write_in_time(request: web.Request, write: Awaitable[None]) -> None:
     except TimeoutError:
         if request.transport is not None:
             request.transport.abort()
-        raise ConnectionResetError("the client does not read the response") from None
+        raise ConnectionResetError("the client stopped reading the response") from None

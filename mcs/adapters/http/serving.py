@@ -1,4 +1,4 @@
-"""Runs an application of aiohttp on a port, until its context ends."""
+"""Context manager that runs an aiohttp application on a port."""
 
 from __future__ import annotations
 
@@ -21,12 +21,22 @@ async def served(
     ending_s: float,
     cancel_on_disconnect: bool = False,
 ) -> AsyncGenerator[int, None]:
-    """Serve ``app``; yields the port (``port`` 0 chooses a free one). Requests that are still open
-    at the end get ``ending_s`` seconds. With ``cancel_on_disconnect``, a handler is cancelled when
-    its client closes the connection.
+    """Serve an aiohttp application while the context is open.
+
+    Args:
+        app: The application to serve.
+        host: The address to listen on.
+        port: The port to listen on, or 0 to choose a free port.
+        what: A description of the server, for the error message.
+        remedy: What the user can do if the port is unavailable, for the error message.
+        ending_s: The seconds that open requests have to finish when the context exits.
+        cancel_on_disconnect: Whether to cancel a handler when its client closes the connection.
+
+    Yields:
+        The port that the server listens on.
 
     Raises:
-        BadSettings: the port cannot be used; the message has ``what`` is served, and the remedy.
+        BadSettings: The server cannot listen on the port.
     """
     runner = web.AppRunner(
         app,

@@ -1,9 +1,10 @@
-"""The HTTPS server of the webhooks: each path has a function from bytes to bytes.
+"""HTTPS server for the admission webhooks.
 
-A path may end in a word that only API servers know (``/evict/3f9c…``).
+Each path has a handler that maps the request body to a status and a response body. A path can end
+in a secret token that only API servers know, such as `/evict/3f9c…`.
 
-The certificate can be replaced while the server runs: a chain that is loaded into the TLS context
-in use applies to every later handshake; open connections keep the old one.
+The certificate can be replaced while the server runs. A chain that is loaded into the active TLS
+context applies to all later handshakes, and open connections keep the old certificate.
 """
 
 from __future__ import annotations
@@ -16,40 +17,57 @@ from typing import Final, Self
 from aiohttp import web
 
 from mcs.adapters.http.request_bodies import RequestBodies
-from mcs.adapters.http.server_tls import load_certificate, server_context
+from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings
 
-MAX_BODY: Final = 8 * 1024 * 1024  # an API server takes objects of 3 MB at most
-MAX_BODIES: Final = 4 * MAX_BODY  # of all requests together; pods mostly have a few kB
-MAX_CONNECTIONS: Final = 512  # each costs 270 kB; API servers use one for each open request
-HEALTH: Final = "/healthz"
-_SHUTDOWN_S: Final = 2.0  # for requests in progress; the API server retries at another replica
+# An API server accepts objects of up to 3 MB, and a review can contain the old and the new object.
+MAX_BODY_BYTES: Final = 8 * 1024 * 1024
+# This limits the bodies of all concurrent requests together. Most pods take only a few kB.
+MAX_TOTAL_BODY_BYTES: Final = 4 * MAX_BODY_BYTES
+# Each connection takes 270 kB of memory. An API server uses one connection per open request.
+MAX_CONNECTIONS: Final = 512
+HEALTH_PATH: Final = "/healthz"
+# Requests in progress have this long to finish at shutdown. The API server retries on another
+# replica.
+_SHUTDOWN_S: Final = 2.0
 _HANDSHAKE_S: Final = 5.0
-_GOODBYE_S: Final = 1.0  # for a client's close_notify, which some never send
-Answer = Callable[[bytes], Awaitable[tuple[int, bytes]]]
-Known = Callable[[str], Awaitable[bool]]
+# This limits the wait for a client's TLS close_notify alert, which some clients never send.
+_TLS_SHUTDOWN_S: Final = 1.0
+ReviewHandler = Callable[[bytes], Awaitable[tuple[int, bytes]]]
+PathPredicate = Callable[[str], Awaitable[bool]]
 
 
 class WebhookServer:
-    """Serves ``answers``, by path, over TLS; an async context manager. ``is_registered``: whether
-    API servers call a path; nobody else gets an answer.
+    """An HTTPS server for admission webhooks, used as an async context manager.
 
-    ``port`` 0 chooses a free port; ``url_port`` is the one in use. The server starts to listen with
-    the first certificate (``use``).
+    The server starts listening when `use` provides the first certificate.
+
+    Args:
+        handlers: The handler for each path.
+        is_registered: Returns whether a full request path is registered with the API server.
+            Requests for other paths get a 404 response.
+        host: The address to listen on.
+        port: The port to listen on, or 0 to choose a free port.
+        body_max: The maximum size of one request body, in bytes.
+        bodies_max: The maximum total size of all bodies that are being read, in bytes.
+        connections_max: The maximum number of open connections.
+
+    Attributes:
+        url_port: The port that the server listens on.
     """
 
     def __init__(
         self,
-        answers: Mapping[str, Answer],
-        is_registered: Known,
+        handlers: Mapping[str, ReviewHandler],
+        is_registered: PathPredicate,
         *,
         host: str = "0.0.0.0",
         port: int = 9443,
-        body_max: int = MAX_BODY,
-        bodies_max: int = MAX_BODIES,
+        body_max: int = MAX_BODY_BYTES,
+        bodies_max: int = MAX_TOTAL_BODY_BYTES,
         connections_max: int = MAX_CONNECTIONS,
     ) -> None:
-        self._answers = answers
+        self._handlers = handlers
         self._is_registered = is_registered
         self._host = host
         self.url_port = port
@@ -58,17 +76,19 @@ class WebhookServer:
         self._connections_max = connections_max
         self._bodies = RequestBodies(body_max, bodies_max)
         self._app = web.Application()
-        for path in answers:
-            for served in (path, path + "/{word}"):
-                self._app.router.add_post(served, self._review)
-        self._app.router.add_get(HEALTH, self._health)
+        for path in handlers:
+            for route in (path, path + "/{word}"):
+                self._app.router.add_post(route, self._handle_review)
+        self._app.router.add_get(HEALTH_PATH, self._handle_health)
         self._runner = web.AppRunner(
             self._app,
             access_log=None,
             shutdown_timeout=_SHUTDOWN_S,
             handle_signals=False,
-            auto_decompress=False,  # a small body must not become a large one
-            lingering_time=0,  # a refused body is not read to its end
+            # Do not decompress, because a small body could expand beyond the size limit.
+            auto_decompress=False,
+            # Close the connection instead of reading the rest of a rejected body.
+            lingering_time=0,
             read_bufsize=64 * 1024,
         )
 
@@ -80,21 +100,28 @@ class WebhookServer:
         if self._listener is not None:
             self._listener.close()
         server = self._runner.server
-        opened = [] if server is None else [each.transport for each in server.connections]
-        sockets = [each.get_extra_info("socket") for each in opened if each is not None]
+        transports = [] if server is None else [conn.transport for conn in server.connections]
+        sockets = [
+            transport.get_extra_info("socket") for transport in transports if transport is not None
+        ]
         await self._runner.cleanup()
-        while any(each.fileno() >= 0 for each in sockets):  # noqa: ASYNC110 (no event for it)
+        # aiohttp returns before the TLS shutdown of its connections has finished, so poll until
+        # their sockets are closed.
+        while any(sock.fileno() >= 0 for sock in sockets):  # noqa: ASYNC110 (no event exists)
             await asyncio.sleep(0.01)
 
     async def use(self, certificate: bytes, key: bytes) -> None:
-        """Serve with this PEM chain and key from now on.
+        """Use a PEM certificate chain and key for new connections, and start listening if needed.
 
         Raises:
-            BadSettings: they are invalid or do not match; the old ones stay in use.
+            BadSettings: The certificate or the key is invalid, or they do not match. The previous
+                certificate stays in use.
         """
-        tls = server_context()
+        # Validate the certificate in a new context first, because a failed load could leave the
+        # active context unusable.
+        tls = create_server_context()
         await asyncio.to_thread(_load, tls, certificate, key)
-        if self._tls is not None:  # a failure has not affected it
+        if self._tls is not None:
             await asyncio.to_thread(_load, self._tls, certificate, key)
             return
         self._listener = await asyncio.get_running_loop().create_server(
@@ -103,28 +130,28 @@ class WebhookServer:
             self.url_port,
             ssl=tls,
             ssl_handshake_timeout=_HANDSHAKE_S,
-            ssl_shutdown_timeout=_GOODBYE_S,
+            ssl_shutdown_timeout=_TLS_SHUTDOWN_S,
         )
         self._tls = tls
         self.url_port = self._listener.sockets[0].getsockname()[1]
 
     def _accept(self) -> asyncio.Protocol:
-        """The protocol of a new connection; of too many the oldest is cut."""
+        """Return the protocol for a new connection, and abort the oldest one if at the limit."""
         server = self._runner.server
-        assert server is not None, "it is created before the server listens"
-        transports = [each.transport for each in server.connections if each.transport]
+        assert server is not None, "the runner is set up before the server listens"
+        transports = [conn.transport for conn in server.connections if conn.transport]
         if len(transports) >= self._connections_max:
             transports[0].abort()
         return server()
 
-    async def _review(self, request: web.Request) -> web.Response:
+    async def _handle_review(self, request: web.Request) -> web.Response:
         if not await self._is_registered(request.path):
             raise web.HTTPNotFound
-        answer = self._answers["/" + request.path.split("/")[1]]
-        status, body = await answer(await self._bodies.read(request))
+        handler = self._handlers["/" + request.path.split("/")[1]]
+        status, body = await handler(await self._bodies.read(request))
         return web.Response(status=status, body=body, content_type="application/json")
 
-    async def _health(self, _request: web.Request) -> web.Response:
+    async def _handle_health(self, _request: web.Request) -> web.Response:
         return web.Response(text="ok")
 
 

@@ -60,7 +60,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import cluster_name
 
-AUTHORITY_LIFE: Final = dt.timedelta(days=3650)  # both as kubeadm's
+CA_LIFETIME: Final = dt.timedelta(days=3650)  # both as kubeadm's
 LIFE: Final = dt.timedelta(days=365)
 PORT: Final = 4222
 _AUTHORITY: Final = "mcs NATS authority"
@@ -282,7 +282,7 @@ class CredentialsFolder:
     def _authority(self, now: dt.datetime) -> KeyPair:
         certificate, key = self.path / CA, self.path / _CA_KEY
         if not certificate.exists() and not key.exists():
-            made = new_authority(f"{_AUTHORITY} {now:%Y-%m-%d %H:%M:%S}", now, AUTHORITY_LIFE)
+            made = new_authority(f"{_AUTHORITY} {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
             _write(key, made.key_pem(), durable=True)
             _write(certificate, made.certificate_pem(), durable=True)
             return made

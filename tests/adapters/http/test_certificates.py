@@ -1,13 +1,15 @@
+"""Tests for the renewal of the webhook's CA and serving certificate."""
+
 import datetime as dt
 
 import pytest
 from cryptography import x509
 
 from mcs.adapters.http.certificates import (
-    AUTHORITY_LIFE,
     CA_KEY,
-    SERVING_LIFE,
-    SETTLING,
+    CA_LIFETIME,
+    CA_PROPAGATION_DELAY,
+    SERVING_LIFETIME,
     CertificateAuthority,
 )
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
@@ -32,35 +34,35 @@ def authorities(data):
 FRESH = renewed({})
 
 
-def test_without_data_an_authority_and_a_certificate_are_created():
+def test_an_empty_secret_gets_a_ca_and_a_serving_certificate():
     assert set(FRESH) == {CA, CA_KEY, CERTIFICATE, KEY}
     [authority] = authorities(FRESH)
     serving(FRESH).verify_directly_issued_by(authority)
 
 
-def test_the_certificate_is_for_names_and_addresses():
+def test_the_certificate_covers_dns_names_and_ip_addresses():
     names = serving(FRESH).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
 
     assert names.get_values_for_type(x509.DNSName) == ["agent.mcs-system.svc"]
     assert [str(ip) for ip in names.get_values_for_type(x509.IPAddress)] == ["10.0.0.1"]
 
 
-def test_what_is_not_due_stays():
+def test_certificates_are_kept_until_they_are_due_for_renewal():
     assert renewed(FRESH) is None
-    assert renewed(FRESH, SERVING_LIFE / 2) is None
+    assert renewed(FRESH, SERVING_LIFETIME / 2) is None
 
 
-def test_a_certificate_is_renewed_after_two_thirds_of_its_life_by_the_same_authority():
-    made = renewed(FRESH, SERVING_LIFE * 0.67)
+def test_the_same_ca_renews_a_certificate_after_two_thirds_of_its_lifetime():
+    made = renewed(FRESH, SERVING_LIFETIME * 0.67)
 
     assert made[CA] == FRESH[CA]
     assert made[CA_KEY] == FRESH[CA_KEY]
     assert made[CERTIFICATE] != FRESH[CERTIFICATE]
     serving(made).verify_directly_issued_by(authorities(made)[0])
-    assert renewed(made, SERVING_LIFE * 0.67) is None
+    assert renewed(made, SERVING_LIFETIME * 0.67) is None
 
 
-def test_other_hosts_need_another_certificate():
+def test_the_certificate_is_reissued_when_the_hosts_change():
     made = renewed(FRESH, issuer=CertificateAuthority(["other"]))
 
     assert made[CA] == FRESH[CA]
@@ -68,8 +70,8 @@ def test_other_hosts_need_another_certificate():
     assert renewed(FRESH, issuer=CertificateAuthority(HOSTS[::-1])) is None
 
 
-def test_a_new_authority_is_trusted_before_it_signs_what_is_served():
-    due = AUTHORITY_LIFE * 0.67
+def test_a_new_ca_is_published_before_it_signs_the_serving_certificate():
+    due = CA_LIFETIME * 0.67
     before = renewed(FRESH, due - dt.timedelta(days=40))
 
     announced = renewed(before, due)
@@ -77,27 +79,27 @@ def test_a_new_authority_is_trusted_before_it_signs_what_is_served():
     new, old = authorities(announced)
     assert old == authorities(before)[0]
     assert announced[CERTIFICATE] == before[CERTIFICATE]
-    assert renewed(announced, due + SETTLING / 2) is None
+    assert renewed(announced, due + CA_PROPAGATION_DELAY / 2) is None
 
-    switched = renewed(announced, due + SETTLING)
+    switched = renewed(announced, due + CA_PROPAGATION_DELAY)
 
     assert switched[CA] == announced[CA]
     serving(switched).verify_directly_issued_by(new)
-    assert renewed(switched, due + SETTLING) is None
+    assert renewed(switched, due + CA_PROPAGATION_DELAY) is None
 
 
-def test_a_certificate_that_is_due_waits_for_a_new_authority_to_be_trusted():
-    due = AUTHORITY_LIFE * 0.67
-    before = renewed(FRESH, due - SERVING_LIFE * 0.7)
+def test_renewal_is_delayed_until_api_servers_trust_the_new_ca():
+    due = CA_LIFETIME * 0.67
+    before = renewed(FRESH, due - SERVING_LIFETIME * 0.7)
 
     assert renewed(before, due)[CERTIFICATE] == before[CERTIFICATE]
 
 
-def test_an_expired_authority_leaves_the_bundle():
-    due = AUTHORITY_LIFE * 0.67
+def test_an_expired_ca_is_removed_from_the_bundle():
+    due = CA_LIFETIME * 0.67
     both = renewed(FRESH, due)
 
-    made = renewed(both, AUTHORITY_LIFE + dt.timedelta(days=1))
+    made = renewed(both, CA_LIFETIME + dt.timedelta(days=1))
 
     assert len(authorities(both)) == 2
     assert len(authorities(made)) == 1

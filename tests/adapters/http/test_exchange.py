@@ -1,4 +1,4 @@
-"""The body of a response, as it is read from a connection."""
+"""Tests for reading a chunked response body from an `HttpConnection`."""
 
 import asyncio
 import socket
@@ -38,7 +38,7 @@ async def test_all_chunks_that_have_arrived_are_read_at_once(sockets):
 
 
 @pytest.mark.parametrize("end", [b"", b"no chunk\r\n"])
-async def test_a_body_that_breaks_off_fails_after_what_came_before(sockets, end):
+async def test_a_truncated_body_returns_the_received_data_before_failing(sockets, end):
     connection = await answered_with(*sockets, CHUNKS + end)
     sockets[0].shutdown(socket.SHUT_WR)
     assert await connection.read() == b"".join(LINES)

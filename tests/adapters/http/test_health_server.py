@@ -1,4 +1,4 @@
-"""/metrics, /healthz and /readyz."""
+"""Tests for /metrics, /healthz, /readyz and /debug/placements."""
 
 import json
 
@@ -6,7 +6,7 @@ import aiohttp
 import pytest
 from prometheus_client import CollectorRegistry, Counter
 
-from mcs.adapters.http.health_server import health_server
+from mcs.adapters.http.health_server import serve_health
 from mcs.errors import BadSettings
 
 
@@ -21,8 +21,8 @@ async def get(port, path):
 async def test_health_readiness_and_metrics_are_served():
     registry, reasons = CollectorRegistry(), ["not yet"]
     Counter("things", "Things", registry=registry).inc(3)
-    server = health_server(
-        0, registry, ready=lambda: reasons[0] if reasons else "", host="127.0.0.1"
+    server = serve_health(
+        0, registry, unready_reason=lambda: reasons[0] if reasons else "", host="127.0.0.1"
     )
     async with server as port:
         assert await get(port, "/healthz") == (200, "ok\n")
@@ -35,14 +35,14 @@ async def test_health_readiness_and_metrics_are_served():
     assert "things_total 3.0" in text
 
 
-async def test_a_broken_process_is_not_alive_and_a_ready_one_names_what_it_lacks():
+async def test_a_fatal_problem_fails_healthz_and_a_degraded_process_stays_ready():
     reasons = {"lacks": "", "broken": ""}
-    server = health_server(
+    server = serve_health(
         0,
         CollectorRegistry(),
-        ready=str,
-        lacks=lambda: reasons["lacks"],
-        broken=lambda: reasons["broken"],
+        unready_reason=str,
+        degraded_reason=lambda: reasons["lacks"],
+        fatal_reason=lambda: reasons["broken"],
         host="127.0.0.1",
     )
     async with server as port:
@@ -51,10 +51,14 @@ async def test_a_broken_process_is_not_alive_and_a_ready_one_names_what_it_lacks
         assert await get(port, "/healthz") == (503, "nobody looks for it\n")
 
 
-async def test_what_waits_is_served_as_text_that_commands_neither_browser_nor_terminal():
+async def test_debug_placements_is_json_without_control_characters():
     waits = {"pod": "\x1b[2J\x9b2J<script>"}
-    server = health_server(
-        0, CollectorRegistry(), ready=str, waiting=lambda: waits, host="127.0.0.1"
+    server = serve_health(
+        0,
+        CollectorRegistry(),
+        unready_reason=str,
+        describe_placements=lambda: waits,
+        host="127.0.0.1",
     )
     async with server as port, aiohttp.ClientSession() as session:
         url = f"http://127.0.0.1:{port}/debug/placements"
@@ -67,14 +71,14 @@ async def test_what_waits_is_served_as_text_that_commands_neither_browser_nor_te
     assert text.replace("\n", "").isprintable()
 
 
-async def test_a_process_without_placements_serves_none():
-    async with health_server(0, CollectorRegistry(), ready=str, host="127.0.0.1") as port:
+async def test_debug_placements_is_not_found_without_a_callback():
+    async with serve_health(0, CollectorRegistry(), unready_reason=str, host="127.0.0.1") as port:
         assert (await get(port, "/debug/placements"))[0] == 404
 
 
-async def test_a_taken_port_is_named():
+async def test_the_error_for_a_port_in_use_names_the_port_and_the_option():
     registry = CollectorRegistry()
-    async with health_server(0, registry, ready=str, host="127.0.0.1") as port:
+    async with serve_health(0, registry, unready_reason=str, host="127.0.0.1") as port:
         with pytest.raises(BadSettings, match=f"port {port}.*--metrics-port"):
-            async with health_server(port, registry, ready=str, host="127.0.0.1"):
+            async with serve_health(port, registry, unready_reason=str, host="127.0.0.1"):
                 pass

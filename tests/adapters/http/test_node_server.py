@@ -1,4 +1,4 @@
-"""Virtual nodes answer as kubelets do: long bodies, upgrades, certificates or tokens."""
+"""Tests for the kubelet API servers of virtual nodes and the TCP listeners of the gateway."""
 
 import asyncio
 import contextlib
@@ -21,7 +21,7 @@ SPDY = "Upgrade: SPDY/3.1\r\nContent-Length: 0\r\n\r\n"
 
 
 class Body:
-    """An answer of some parts; an exception breaks it."""
+    """A fake upstream response that returns the given parts, or raises them if they are errors."""
 
     def __init__(self, status, *parts):
         self.response = HttpResponse(status, (("content-type", "text/plain"), ("x", "secret")))
@@ -41,7 +41,7 @@ class Body:
 
 
 class Echo(Body):
-    """An upgraded connection that answers in capitals."""
+    """A fake upgraded connection that echoes its input in upper case."""
 
     def __init__(self):
         super().__init__(101)
@@ -63,7 +63,7 @@ class Echo(Body):
 
 
 class Node:
-    """A served virtual node; ``ask`` sends a request and gives the connection."""
+    """A running virtual node server. `ask` sends a request and returns the connection."""
 
     def __init__(self, answer, authority=None):
         self.answer = answer
@@ -103,7 +103,7 @@ async def answered(node, text, **options):
     return found
 
 
-async def test_a_body_is_passed_on_without_the_headers_of_its_origin():
+async def test_a_body_is_forwarded_without_the_upstream_headers():
     async with Node(Body(200, b"one\n", b"two\n")) as node:
         found = await answered(node, "GET /containerLogs/default/p/c HTTP/1.1\r\nHost: n\r\n\r\n")
 
@@ -115,7 +115,7 @@ async def test_a_body_is_passed_on_without_the_headers_of_its_origin():
     assert (node.seen[0][0], node.seen[0][2]) == ("mcs-c2", None)
 
 
-async def test_a_log_that_breaks_ends_with_a_sentence():
+async def test_an_interrupted_log_stream_ends_with_an_error_message():
     async with Node(Body(200, b"one\n", Unavailable("cluster c2 does not answer"))) as node:
         found = await answered(node, "GET /containerLogs/default/p/c HTTP/1.1\r\nHost: n\r\n\r\n")
 
@@ -138,7 +138,7 @@ async def test_an_upgraded_connection_passes_bytes_both_ways():
 
 
 class Command(Body):
-    """A command over SPDY, with these parts."""
+    """A fake SPDY stream of a command that returns the given parts."""
 
     def __init__(self, *parts):
         super().__init__(101, *parts)
@@ -158,7 +158,7 @@ SUCCESS = b"\x00\x00\x00\x01\x00\x00\x00\x02{}"
         ([SUCCESS], ""),
     ],
 )
-async def test_a_command_that_is_cut_off_fails(end, why):
+async def test_an_interrupted_command_reports_a_failure_status(end, why):
     async with Node(Command(OUTPUT, *end)) as node:
         reader, writer = await node.ask(UPGRADE + SPDY)
         _, _, frames = (await reader.read(-1)).partition(b"\r\n\r\n")
@@ -183,20 +183,23 @@ async def test_an_agent_that_stops_ends_commands_with_an_error():
     assert b"the agent that served it has stopped" in frames
 
 
-async def test_a_client_that_sends_nothing_is_no_error(monkeypatch, caplog):
-    monkeypatch.setattr(node_server, "HEAD_S", 0.5)
+async def test_a_client_that_sends_nothing_is_disconnected_without_logging_an_error(
+    monkeypatch, caplog
+):
+    monkeypatch.setattr(node_server, "HEADER_TIMEOUT_S", 0.5)
     async with Node(Body(200, b"ok")) as node:
         reader, writer = await node.ask("")
         assert await reader.read(-1) == b""
         writer.close()
-        monkeypatch.setattr(node_server, "HEAD_S", 60.0)
-        assert "200" in await answered(node, HEALTH)  # by now the first connection is gone
+        monkeypatch.setattr(node_server, "HEADER_TIMEOUT_S", 60.0)
+        # Once this request is handled, the handler of the first connection has finished.
+        assert "200" in await answered(node, HEALTH)
 
     assert not caplog.records
 
 
-async def test_idle_clients_keep_no_other_out(monkeypatch):
-    monkeypatch.setattr(node_server, "MAX_WAITING", 3)
+async def test_idle_clients_do_not_block_other_clients(monkeypatch):
+    monkeypatch.setattr(node_server, "MAX_PENDING_CONNECTIONS", 3)
     async with Node(Body(200, b"ok")) as node:
         idle = [await node.ask("") for _ in range(5)]
 
@@ -206,7 +209,7 @@ async def test_idle_clients_keep_no_other_out(monkeypatch):
             writer.close()
 
 
-async def test_a_client_that_leaves_ends_what_it_followed():
+async def test_a_client_disconnect_closes_the_upstream_log_stream():
     class Endless(Body):
         async def read(self):
             return await asyncio.get_running_loop().create_future()
@@ -241,12 +244,12 @@ async def test_the_certificate_of_a_client_is_verified(tmp_path):
     ]
 
 
-def test_an_address_must_be_one():
+def test_the_node_address_must_be_an_ip_address():
     with pytest.raises(BadSettings, match="--node-address"):
         NodeServers("node.example", 10250)
 
 
-async def test_plain_connections_have_a_port_of_their_own():
+async def test_the_gateway_accepts_plain_connections_on_its_own_port():
     async def accept(client, address):
         await client.write(address.encode() + await client.read())
 
@@ -261,7 +264,7 @@ async def test_plain_connections_have_a_port_of_their_own():
             await asyncio.open_connection("127.0.0.1", port)
 
 
-async def test_a_port_is_not_given_to_another_service_at_once():
+async def test_a_released_port_is_not_immediately_reused_for_another_service():
     async with Node(Echo()) as node:
         async with node.servers.listen(None) as first:
             pass
@@ -269,12 +272,12 @@ async def test_a_port_is_not_given_to_another_service_at_once():
             assert first not in {second, third}
 
 
-async def test_the_last_port_is_one():
+async def test_the_port_range_is_capped_at_the_highest_valid_port():
     async with NodeServers("127.0.0.1", 65_000).listen(None) as port:
         assert port > 65_000
 
 
-async def test_services_leave_ports_to_virtual_nodes(monkeypatch):
+async def test_services_cannot_use_the_ports_reserved_for_virtual_nodes(monkeypatch):
     monkeypatch.setattr(node_server, "KUBELET_PORTS", 200)
 
     async with Node(Echo()) as node:
@@ -283,7 +286,7 @@ async def test_services_leave_ports_to_virtual_nodes(monkeypatch):
                 pass
 
 
-async def test_a_slow_client_gets_the_end_of_what_was_written(monkeypatch):
+async def test_a_slow_client_receives_all_data_before_the_connection_closes(monkeypatch):
     monkeypatch.setattr(exchange, "_CLOSE_S", 0.0)
     size = 8_000_000
 

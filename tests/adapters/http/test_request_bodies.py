@@ -1,4 +1,4 @@
-"""Half-sent requests cost a bounded amount of memory, and delay no other."""
+"""Tests that half-sent requests use a bounded amount of memory and do not delay other requests."""
 
 import asyncio
 import contextlib
@@ -8,19 +8,19 @@ import pytest
 from mcs.adapters.http.request_bodies import RequestBodies
 from tests.adapters.http.test_webhook_server import material, post, serving, trusting
 
-TEMPORARY_SUFFIX = 100_000
+PART = 100_000
 
 
 @contextlib.asynccontextmanager
 async def half_sent(url, tls, count):
-    """Requests that send half of their bodies; yields their readers."""
+    """Start requests that send only half of their bodies, and yield their stream readers."""
     port, opened = int(url.rpartition(":")[2]), []
     try:
         for _ in range(count):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=tls)
             opened.append((reader, writer))
-            head = f"POST /mutate HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * TEMPORARY_SUFFIX}\r\n\r\n"
-            writer.write(head.encode() + b"x" * TEMPORARY_SUFFIX)
+            head = f"POST /mutate HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * PART}\r\n\r\n"
+            writer.write(head.encode() + b"x" * PART)
             await writer.drain()
         yield [reader for reader, _ in opened]
     finally:
@@ -33,20 +33,18 @@ async def test_the_oldest_unfinished_requests_give_way_to_others():
     tls = trusting(data)
 
     async with (
-        serving(data, body_max=3 * TEMPORARY_SUFFIX, bodies_max=4 * TEMPORARY_SUFFIX) as (_, url),
+        serving(data, body_max=3 * PART, bodies_max=4 * PART) as (_, url),
         half_sent(url, tls, 12) as readers,
     ):
         for reader in readers[:8]:
             assert b" 408 " in await reader.readline()
-            await reader.read()  # the connection is closed
-        assert await post(f"{url}/mutate", b"x" * TEMPORARY_SUFFIX, tls) == (
-            200,
-            b"x" * TEMPORARY_SUFFIX,
-        )
+            # This read returns only when the server closes the connection.
+            await reader.read()
+        assert await post(f"{url}/mutate", b"x" * PART, tls) == (200, b"x" * PART)
 
 
 class SlowRequest:
-    """Its body never ends."""
+    """A fake request whose body never ends."""
 
     @property
     def content(self):
@@ -57,7 +55,7 @@ class SlowRequest:
         await asyncio.Event().wait()
 
 
-async def test_a_body_that_does_not_arrive_in_time_is_given_up():
+async def test_reading_a_body_that_never_ends_times_out():
     bodies = RequestBodies(10, 10, read_s=0.01)
 
     with pytest.raises(Exception, match="Request Timeout"):

@@ -1,3 +1,5 @@
+"""Tests for the HTTPS server of the admission webhooks."""
+
 import asyncio
 import contextlib
 import os
@@ -46,7 +48,7 @@ async def post(url, body, tls):
         return answer.status, await answer.read()
 
 
-async def test_it_answers_over_tls_that_its_authority_vouches_for():
+async def test_the_server_presents_a_certificate_signed_by_its_ca():
     data = material()
 
     async with serving(data) as (_, url):
@@ -80,7 +82,7 @@ async def test_health_is_served():
             assert answer.status == 405
 
 
-async def test_a_certificate_is_exchanged_while_it_runs():
+async def test_the_certificate_can_be_replaced_while_the_server_runs():
     old, new = material(), material()
 
     async with serving(old) as (server, url):
@@ -114,7 +116,7 @@ async def test_a_body_beyond_the_limit_is_refused():
         assert (await post(f"{url}/mutate", b"x" * 1001, trusting(data)))[0] == 413
 
 
-async def test_of_too_many_connections_the_oldest_are_closed():
+async def test_the_oldest_connections_are_closed_when_the_limit_is_reached():
     data = material()
     tls = trusting(data)
 
@@ -130,7 +132,7 @@ async def test_of_too_many_connections_the_oldest_are_closed():
             writer.close()
 
 
-async def test_bad_bytes_are_a_bad_request_and_the_next_one_is_served():
+async def test_malformed_json_gets_a_400_and_the_server_keeps_working():
     data = material()
 
     async with serving(data, lambda body: review(body, Keys())) as (_, url):
@@ -139,7 +141,7 @@ async def test_bad_bytes_are_a_bad_request_and_the_next_one_is_served():
         assert (await post(f"{url}/mutate", good, trusting(data)))[0] == 200
 
 
-async def test_a_bug_in_an_answer_is_an_error_and_the_next_one_is_served():
+async def test_an_exception_in_a_handler_gets_a_500_and_the_server_keeps_working():
     data = material()
 
     def answer(body):
@@ -152,7 +154,7 @@ async def test_a_bug_in_an_answer_is_an_error_and_the_next_one_is_served():
         assert (await post(f"{url}/mutate", b"x", trusting(data)))[0] == 200
 
 
-async def test_many_are_answered_at_once():
+async def test_concurrent_requests_each_get_their_own_response():
     data = material()
 
     async with serving(data) as (_, url):
@@ -163,8 +165,8 @@ async def test_many_are_answered_at_once():
     assert answers == [(200, b"%d" % number) for number in range(50)]
 
 
-def ask_and_stay(port, tls):
-    """Send a request as a client that then neither reads nor closes; returns its socket."""
+def request_without_closing(port, tls):
+    """Send a request, and return the socket without closing the TLS session."""
     with tls.wrap_socket(
         socket.create_connection(("127.0.0.1", port)), server_hostname="localhost"
     ) as made:
@@ -173,7 +175,7 @@ def ask_and_stay(port, tls):
         return socket.socket(fileno=os.dup(made.fileno()))
 
 
-def listen_to_the_end(bare):
+def read_until_closed(bare):
     with bare:
         bare.settimeout(10.0)
         while bare.recv(1000):
@@ -184,12 +186,12 @@ async def test_a_connection_without_close_notify_is_aborted():
     data = material()
 
     async with serving(data) as (server, _):
-        bare = await asyncio.to_thread(ask_and_stay, server.url_port, trusting(data))
+        bare = await asyncio.to_thread(request_without_closing, server.url_port, trusting(data))
 
-    await asyncio.to_thread(listen_to_the_end, bare)
+    await asyncio.to_thread(read_until_closed, bare)
 
 
-async def test_idle_connections_are_closed_at_the_end():
+async def test_idle_connections_are_closed_at_shutdown():
     data = material()
 
     async with aiohttp.ClientSession() as session:
