@@ -1,11 +1,15 @@
-"""One cluster's API server: credentials, HTTP, answers decoded into the few fields that we read.
+"""Client for a Kubernetes API server, which decodes only the fields that mcs reads.
 
-cluster          the ``Cluster`` port: paths, pages, patches, watches
-transport        requests; time limits, refused credentials, silent connections
-configuration    kubernetes_asyncio's client, from a kubeconfig or the service account
-kubeconfig       the files, merged by kubernetes_asyncio
-login            its ways to log in, and tokens that stay valid; exec_plugin and oidc give them
-proxies          ``proxy-url`` and ``HTTPS_PROXY``
-decoding watch   bytes to structs; a stream of bytes to events
-errors           HTTP errors and broken connections as errors of mcs
+Modules:
+    cluster: The `Cluster` port, with paths, pagination, patches and watches.
+    transport: HTTP requests, with timeouts and recovery from rejected credentials and dead
+        connections.
+    configuration: The kubernetes_asyncio client, set up from a kubeconfig or a service account.
+    kubeconfig: Parsing and merging of kubeconfig files.
+    login: Authentication and token renewal, using `exec_plugin` and `oidc`.
+    proxies: Support for `proxy-url` and `HTTPS_PROXY`.
+    tcp_keepalive: Socket options that detect dead connections.
+    exchange, port_forward: Long-lived connections for logs, exec and port forwarding.
+    decoding, watch: Decoding of responses into structs, and of watch streams into events.
+    errors: Translation of HTTP and connection errors into the exceptions of mcs.
 """

@@ -1,7 +1,7 @@
-"""Address and credentials of an API server, from a kubeconfig or the pod's service account.
+"""Creation of an API server client from a kubeconfig or from the pod's service account.
 
-kubernetes_asyncio reads both, sets up TLS and makes the client. All is as for kubectl, so that
-whatever works for it works for mcs.
+kubernetes_asyncio reads the configuration, sets up TLS and creates the client. The behavior follows
+kubectl, so that any setup that works for kubectl also works for mcs.
 """
 
 from __future__ import annotations
@@ -23,48 +23,71 @@ from yarl import URL
 
 import mcs
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig
-from mcs.adapters.kubernetes.login import Headers, Login
-from mcs.adapters.kubernetes.proxies import Proxy, Route, find_proxy
+from mcs.adapters.kubernetes.login import Headers, KubeconfigAuthenticator
+from mcs.adapters.kubernetes.proxies import ConnectionRoute, NetworkProxy, find_proxy
 from mcs.errors import BadSettings
 
 JSON: Final = "application/json"
-_BUFFER: Final = 2**16  # bytes; aiohttp's own limit is for reading whole lines
-_LARGE: Final = 2**20  # aiohttp warns of larger bodies that it must send in one piece
-_CLOSED: Final = "the connections were just closed"
+# This is the size of the read buffer in bytes. aiohttp's default is meant for reading whole lines.
+_READ_BUFFER_BYTES: Final = 2**16
+# Bodies above this size are sent as a stream, because aiohttp warns about large byte strings.
+_LARGE_BODY_BYTES: Final = 2**20
+_CLOSED: Final = "the client closed its connections to the API server"
 
 
-class Client(ApiClient):
-    """kubernetes_asyncio's client, over connections that go through the user's proxy and notice
-    when the other side vanishes. ``acting``: headers by which the user acts as another one.
+class ApiServerClient(ApiClient):
+    """A kubernetes_asyncio client whose connections use the configured proxy and TCP keepalive.
+
+    Attributes:
+        url: The URL of the API server.
+        route: The TLS and proxy settings for connections to the API server.
     """
 
     def __init__(
-        self, configuration: Configuration, proxy: Proxy | None = None, acting: Headers = ()
+        self,
+        configuration: Configuration,
+        proxy: NetworkProxy | None = None,
+        impersonation: Headers = (),
     ) -> None:
-        """Raises OSError, ValueError: the certificates are unusable."""
+        """Create the client.
+
+        Args:
+            configuration: The address and the credentials of the API server.
+            proxy: The network proxy to connect through, if any.
+            impersonation: The `Impersonate-*` headers to send with each request.
+
+        Raises:
+            OSError, ValueError: A certificate or a key cannot be loaded.
+        """
         key = configuration.key_file or configuration.cert_file
-        if key and b"ENCRYPTED" in Path(key).read_bytes():  # else OpenSSL would ask for a password
-            raise ValueError("the client's key is encrypted: give it without a password")
+        # Reject an encrypted key here, because OpenSSL would prompt for its passphrase.
+        if key and b"ENCRYPTED" in Path(key).read_bytes():
+            raise ValueError("the client key is encrypted: remove its passphrase")
         super().__init__(configuration)
         self.url = str(configuration.host)
+        # Keep the TLS context that the library built, but replace its session.
         session = self.rest_client.pool_manager
         tls = session.connector._ssl if self.url.startswith("https") else None  # type: ignore[union-attr] # noqa: SLF001 - no public way
-        session.detach()  # it has no connections yet
-        self.route = Route(tls, configuration.tls_server_name, proxy)
-        self._acting = acting
+        # The session has no connections yet, so it does not need to be closed.
+        session.detach()
+        self.route = ConnectionRoute(tls, configuration.tls_server_name, proxy)
+        self._impersonation = impersonation
         self._connect()
 
     @property
     def session(self) -> aiohttp.ClientSession:
-        """The library's own request functions would decode whole objects."""
+        """The underlying aiohttp session.
+
+        mcs uses it directly, because the library's request functions would decode entire objects.
+        """
         return self.rest_client.pool_manager
 
-    def reconnected(self) -> Client:
-        """The same login over new connections."""
-        made = copy.copy(self)
-        made.rest_client = copy.copy(self.rest_client)
-        made._connect()  # noqa: SLF001 - it is another of us
-        return made
+    def clone_with_new_connections(self) -> ApiServerClient:
+        """Return a client with the same credentials and a new connection pool."""
+        client = copy.copy(self)
+        client.rest_client = copy.copy(self.rest_client)
+        client._connect()  # noqa: SLF001 - an instance of this class
+        return client
 
     async def open(
         self,
@@ -76,24 +99,27 @@ class Client(ApiClient):
         content: str = JSON,
         accept: str = JSON,
     ) -> aiohttp.ClientResponse:
-        """Send a request; returns the response's status and headers, with the body to be read."""
+        """Send a request, and return the response before its body is read."""
         if self.session.closed:
             raise aiohttp.ClientConnectionError(_CLOSED)
         response = await self.session.request(
             method,
             URL(f"{self.url}{path}", encoded=True),
-            data=io.BytesIO(body) if body is not None and len(body) > _LARGE else body,
-            headers=_headers(await self.headers(), content, accept),
+            data=io.BytesIO(body) if body is not None and len(body) > _LARGE_BODY_BYTES else body,
+            headers=_build_headers(await self.get_auth_headers(), content, accept),
             timeout=timeout,
             allow_redirects=False,
-            read_bufsize=_BUFFER,
+            read_bufsize=_READ_BUFFER_BYTES,
             server_hostname=self.route.name,
         )
         self._responses.add(response)
         return response
 
     async def close(self) -> None:
-        """Close all connections. aiohttp would leave those waiting who read from one of them."""
+        """Close all connections, and make pending reads fail.
+
+        aiohttp alone would leave a task that reads from a closed connection waiting forever.
+        """
         for response in self._responses:
             response.content.set_exception(aiohttp.ClientConnectionError(_CLOSED))
         await super().close()
@@ -101,81 +127,98 @@ class Client(ApiClient):
     def _connect(self) -> None:
         self._responses: WeakSet[aiohttp.ClientResponse] = WeakSet()
         self.rest_client.pool_manager = aiohttp.ClientSession(
-            connector=self.route.connector(), cookie_jar=aiohttp.DummyCookieJar()
+            connector=self.route.create_connector(), cookie_jar=aiohttp.DummyCookieJar()
         )
 
-    async def headers(self) -> Headers:
-        """Those that say who we are, as of now. A client certificate needs none."""
-        with contextlib.suppress(ConfigException, OSError):  # the old token may still hold
+    async def get_auth_headers(self) -> Headers:
+        """Return the current authentication and impersonation headers, renewing the token if due.
+
+        There is no Authorization header if the user authenticates only with a client certificate.
+        """
+        # If the renewal fails, continue with the old token, which may still be valid.
+        with contextlib.suppress(ConfigException, OSError):
             await self.configuration.get_api_key_with_prefix("BearerToken")
         token = self.configuration.api_key.get("BearerToken", "").strip()
-        return (("Authorization", token), *self._acting) if token else self._acting
+        return (("Authorization", token), *self._impersonation) if token else self._impersonation
 
 
-async def open_client(kubeconfig: str | None, context: str | None) -> Client:
-    """A client by the given kubeconfig. Without one, it looks where kubectl does: in
-    ``KUBECONFIG``, else in ``~/.kube/config``; inside a pod that has neither, it takes the service
-    account. This sends no request to the API server. Close it.
+async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerClient:
+    """Create an API server client from a kubeconfig or from the pod's service account.
+
+    Without an explicit kubeconfig, this uses `KUBECONFIG` or else `~/.kube/config`, like kubectl.
+    In a pod that has neither, it uses the service account. No request is sent to the API server.
+    The caller must close the client.
 
     Raises:
-        BadSettings: no such file or context, or unusable credentials; the message names the remedy.
+        BadSettings: The kubeconfig or the context does not exist, or the credentials are invalid.
     """
-    files = Kubeconfig(_paths(kubeconfig))
+    files = Kubeconfig(_resolve_paths(kubeconfig))
     in_pod = not kubeconfig and not context and os.environ.get("KUBERNETES_SERVICE_HOST")
     configuration = Configuration()
-    configuration.disable_strict_ssl_verification = True  # as for all: see ``client_tls``
-    if in_pod and not files.names("contexts"):
-        return _of_pod(configuration)
+    # Accept certificates without key identifiers, for the reason given in
+    # `mcs.adapters.client_tls`.
+    configuration.disable_strict_ssl_verification = True
+    if in_pod and not files.list_names("contexts"):
+        return _create_in_cluster_client(configuration)
     if not files.paths:
         raise BadSettings(
-            f"there is no kubeconfig {_paths(kubeconfig)}; pass --kubeconfig FILE (and --context "
-            "NAME), or set KUBECONFIG"
+            f"no kubeconfig found at {_resolve_paths(kubeconfig)}; pass --kubeconfig FILE (and "
+            "--context NAME), or set KUBECONFIG"
         )
-    login = Login(files, context)
+    login = KubeconfigAuthenticator(files, context)
     try:
         await login.load_and_set(configuration)
         proxy = find_proxy(str(configuration.host), configuration.proxy)
-        return Client(configuration, proxy, login.acting)
-    except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
+        return ApiServerClient(configuration, proxy, login.impersonation)
+    except (OSError, ValueError) as error:
         source = f"kubeconfig {os.pathsep.join(files.paths)}"
-        raise BadSettings(f"certificates of {configuration.host} ({source}): {error}") from error
+        raise BadSettings(
+            f"cannot load the certificates for {configuration.host} from {source}: {error}"
+        ) from error
     finally:
-        kube_config._cleanup_temp_files()  # noqa: SLF001 - no key stays in /tmp, and no cleaner of /tmp breaks a later renewal
+        # The library writes inline keys to temporary files and remembers their names. Remove them,
+        # so that no key stays on disk and a later renewal does not depend on files that a cleanup
+        # job may have deleted.
+        kube_config._cleanup_temp_files()  # noqa: SLF001 - no public way
 
 
 def context_names(kubeconfig: str | None) -> tuple[str, ...]:
-    """The contexts of a kubeconfig, where kubectl looks for it; none without one.
+    """Return the context names in a kubeconfig, or an empty tuple if the file does not exist.
+
+    The path defaults to the one that kubectl uses.
 
     Raises:
-        BadSettings: it cannot be read.
+        BadSettings: The kubeconfig cannot be read.
     """
-    return Kubeconfig(_paths(kubeconfig)).names("contexts")
+    return Kubeconfig(_resolve_paths(kubeconfig)).list_names("contexts")
 
 
 @lru_cache(maxsize=16)
-def _headers(identity: Headers, content: str, accept: str) -> CIMultiDict[str]:
+def _build_headers(auth_headers: Headers, content: str, accept: str) -> CIMultiDict[str]:
     return CIMultiDict(
         (
             ("Accept", accept),
-            ("Accept-Encoding", "identity"),  # compressing costs more than sending it near by
+            # The API server is usually nearby, so compression would cost more than it saves.
+            ("Accept-Encoding", "identity"),
             ("Content-Type", content),
             ("User-Agent", f"mcs/{mcs.__version__}"),
-            *identity,
+            *auth_headers,
         )
     )
 
 
-def _paths(kubeconfig: str | None) -> str:
+def _resolve_paths(kubeconfig: str | None) -> str:
     return kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
-def _of_pod(configuration: Configuration) -> Client:
+def _create_in_cluster_client(configuration: Configuration) -> ApiServerClient:
     try:
         incluster_config.load_incluster_config(configuration)
-        # No proxy: some platforms set one in each pod, which does not lead to the cluster's own API
-        return Client(configuration)
+        # Ignore proxy variables. Some platforms set them in every pod, although their proxy cannot
+        # reach the cluster's own API server.
+        return ApiServerClient(configuration)
     except (ConfigException, OSError) as error:
         raise BadSettings(
-            f"this looks like a pod, but its service account cannot be used: {error} Set "
+            f"mcs seems to run in a pod, but its service account cannot be used: {error} Set "
             "automountServiceAccountToken, or pass --kubeconfig"
         ) from error

@@ -1,7 +1,7 @@
-"""Bytes from an API server to the structs of ``mcs.kubernetes.kinds``.
+"""Decoding of API server responses into the structs of `mcs.kubernetes.kinds`.
 
-``msgspec.Raw`` fields of a decoded object point into the bytes they were decoded from, so one pod
-would keep the page of 500 that it came in. They are copied, so that an object owns what it holds.
+A `msgspec.Raw` field points into the buffer that it was decoded from, so a single pod would keep
+its whole page of 500 pods in memory. Raw fields are therefore copied after decoding.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, TypeVar, cast
 import msgspec
 from msgspec.structs import fields, force_setattr
 
-from mcs.adapters.kubernetes.errors import Status
+from mcs.adapters.kubernetes.errors import ApiStatus
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NOTHING, Kind, Object, Pod
 from mcs.kubernetes.pods.origin import needs_origin, with_origin
@@ -27,8 +27,8 @@ class _ListMeta(msgspec.Struct, rename="camel"):
     continue_: str = msgspec.field(name="continue", default="")
 
 
-class Page(msgspec.Struct, Generic[T]):
-    """A part of a list."""
+class ListPage(msgspec.Struct, Generic[T]):
+    """One page of a list response."""
 
     metadata: _ListMeta
     items: list[T] | None = None
@@ -39,74 +39,79 @@ class _Event(msgspec.Struct, Generic[T]):
     object: T
 
 
-class _Other(msgspec.Struct):
-    """An event that is no object's: a bookmark, whose object is hollow, or an error."""
+class _RawEvent(msgspec.Struct):
+    """A watch event without a regular object: a bookmark or an error."""
 
     type: str
     object: msgspec.Raw
 
 
-class _Items(msgspec.Struct):
-    """A part of a list, each object as JSON."""
+class _RawPage(msgspec.Struct):
+    """One page of a list response, with each object left as raw JSON."""
 
     items: list[msgspec.Raw]
 
 
-_objects: Final = msgspec.json.Decoder(Object)
-_others: Final = msgspec.json.Decoder(_Other)
-_items: Final = msgspec.json.Decoder(_Items)
-_statuses: Final = msgspec.json.Decoder(Status)
+_object_decoder: Final = msgspec.json.Decoder(Object)
+_raw_event_decoder: Final = msgspec.json.Decoder(_RawEvent)
+_raw_page_decoder: Final = msgspec.json.Decoder(_RawPage)
+_status_decoder: Final = msgspec.json.Decoder(ApiStatus)
 
 
-class Decoding(Generic[T]):
-    """Decoders of one kind. They raise ClusterError for what is not of that kind: a sign that our
-    structs do not follow Kubernetes' types.
+class KindDecoder(Generic[T]):
+    """A decoder for the objects, list pages and watch events of one Kubernetes kind.
+
+    Its methods raise `ClusterError` for data that does not match the kind's struct. Such an error
+    suggests that the struct does not follow the Kubernetes API types.
     """
 
     def __init__(self, type: type[T]) -> None:
         self._type = type
         self._object: msgspec.json.Decoder[T] = msgspec.json.Decoder(type)
-        self._page: msgspec.json.Decoder[Page[T]] = msgspec.json.Decoder(Page[type])  # type: ignore[valid-type] # the type is known at run time only
+        self._page: msgspec.json.Decoder[ListPage[T]] = msgspec.json.Decoder(ListPage[type])  # type: ignore[valid-type] # the type is known only at run time
         self._event: msgspec.json.Decoder[_Event[T]] = msgspec.json.Decoder(_Event[type])  # type: ignore[valid-type] # as above
-        self._raws = _raw_fields(type)
+        self._raw_fields = _find_raw_fields(type)
 
     def object(self, data: bytes) -> T:
-        """One object."""
-        item: Any = self._own(_decoded(self._object, data))
+        """Decode a single object."""
+        item: Any = self._copy_raw_fields(_decode(self._object, data))
         if self._type is Pod:
             item = with_origin(item, data)
         return cast(T, item)
 
-    def page(self, data: bytes) -> Page[T]:
-        """A page of a list."""
-        page = _decoded(self._page, data)
+    def decode_page(self, data: bytes) -> ListPage[T]:
+        """Decode one page of a list response."""
+        page = _decode(self._page, data)
         for item in page.items or ():
-            self._own(item)
+            self._copy_raw_fields(item)
         if self._type is Pod:
             page.items = _with_origins(page.items or [], data)
         return page
 
-    def event(self, line: bytes | bytearray) -> Watched[T] | Status:
-        """One line of a watch; a Status when the server ends it by an error."""
+    def decode_event(self, line: bytes | bytearray) -> Watched[T] | ApiStatus:
+        """Decode one line of a watch into an event, or into a status if it reports an error."""
         try:
             event = self._event.decode(line)
         except msgspec.ValidationError as error:
-            other = _decoded(_others, line)
-            if other.type == Change.BOOKMARK:
-                mark = _decoded(_objects, other.object)
-                return Watched(Change.BOOKMARK, self._type(metadata=mark.metadata))
-            if other.type == "ERROR":
-                return _decoded(_statuses, other.object)
-            raise _unreadable(error) from error
+            # Bookmarks and errors do not match the kind's struct. They are rare, so they take the
+            # slow path.
+            raw_event = _decode(_raw_event_decoder, line)
+            if raw_event.type == Change.BOOKMARK:
+                bookmark = _decode(_object_decoder, raw_event.object)
+                return Watched(Change.BOOKMARK, self._type(metadata=bookmark.metadata))
+            if raw_event.type == "ERROR":
+                return _decode(_status_decoder, raw_event.object)
+            raise _to_cluster_error(error) from error
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise _unreadable(error) from error
-        item: Any = self._own(event.object)
+            raise _to_cluster_error(error) from error
+        item: Any = self._copy_raw_fields(event.object)
         if self._type is Pod and needs_origin(item):
-            item = with_origin(item, _decoded(_others, line).object)
+            item = with_origin(item, _decode(_raw_event_decoder, line).object)
         return Watched(event.type, item)
 
-    def _own(self, item: T) -> T:
-        for path, name in self._raws:
+    def _copy_raw_fields(self, item: T) -> T:
+        """Copy the raw fields of an object, so that it does not keep the response buffer alive."""
+        for path, name in self._raw_fields:
             holder = reduce(getattr, path, item)
             raw: msgspec.Raw = getattr(holder, name)
             if raw is not NOTHING:
@@ -117,36 +122,37 @@ class Decoding(Generic[T]):
 def _with_origins(items: list[Any], data: bytes) -> list[Any]:
     if not any(map(needs_origin, items)):
         return items
-    return list(map(with_origin, items, _decoded(_items, data).items))
+    return list(map(with_origin, items, _decode(_raw_page_decoder, data).items))
 
 
-def decoding(kind: Kind[T]) -> Decoding[T]:
-    """The decoders of a kind, made once."""
-    made: Decoding[T] | None = _made.get(kind.type)
-    if made is None:
-        made = _made[kind.type] = Decoding(kind.type)
-    return made
+def decoding(kind: Kind[T]) -> KindDecoder[T]:
+    """Return the cached decoder for a Kubernetes kind."""
+    kind_decoder: KindDecoder[T] | None = _decoders.get(kind.type)
+    if kind_decoder is None:
+        kind_decoder = _decoders[kind.type] = KindDecoder(kind.type)
+    return kind_decoder
 
 
-_made: dict[type, Decoding[Any]] = {}
+_decoders: dict[type, KindDecoder[Any]] = {}
 
 
-def _decoded(decoder: msgspec.json.Decoder[V], data: bytes | bytearray | msgspec.Raw) -> V:
+def _decode(decoder: msgspec.json.Decoder[V], data: bytes | bytearray | msgspec.Raw) -> V:
     try:
         return decoder.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise _unreadable(error) from error
+        raise _to_cluster_error(error) from error
 
 
-def _unreadable(error: Exception) -> ClusterError:
-    return ClusterError(f"unreadable answer: {error}", reason="Unreadable")
+def _to_cluster_error(error: Exception) -> ClusterError:
+    return ClusterError(f"unreadable response from the API server: {error}", reason="Unreadable")
 
 
-def _raw_fields(type: Any, path: tuple[str, ...] = ()) -> list[tuple[tuple[str, ...], str]]:
-    found: list[tuple[tuple[str, ...], str]] = []
+def _find_raw_fields(type: Any, path: tuple[str, ...] = ()) -> list[tuple[tuple[str, ...], str]]:
+    """Return the attribute path and the name of every `msgspec.Raw` field in a struct type."""
+    paths: list[tuple[tuple[str, ...], str]] = []
     for field in fields(type):
         if field.type is msgspec.Raw:
-            found.append((path, field.name))
+            paths.append((path, field.name))
         elif isinstance(field.type, msgspec.StructMeta):
-            found += _raw_fields(field.type, (*path, field.name))
-    return found
+            paths += _find_raw_fields(field.type, (*path, field.name))
+    return paths

@@ -1,7 +1,8 @@
-"""Translates errors of an API server and of its connection into errors of mcs.
+"""Translation of API server errors and connection errors into the exceptions of mcs.
 
-An API server describes an error in a ``Status`` object. Its code and reason select the class, never
-its text. See https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/status/
+An API server describes an error in a `Status` object. The exception class depends only on its code
+and reason, and never on its text. See
+https://kubernetes.io/docs/reference/kubernetes-api/common-definitions/status/
 """
 
 from __future__ import annotations
@@ -23,81 +24,93 @@ from mcs.errors import (
     Unreachable,
 )
 
-BODY_SHOWN: Final = 300  # bytes of an answer that is no Status, in an error's message
+# If an error response is not a Status object, the error message quotes this many bytes of it.
+MAX_QUOTED_BYTES: Final = 300
 RETRY_AFTER_S: Final = 1.0
-_INVALID: Final = frozenset({400, 405, 406, 413, 415, 422})
+_INVALID_CODES: Final = frozenset({400, 405, 406, 413, 415, 422})
 
 
-class Cause(msgspec.Struct):
-    """One reason of a refusal, and the field that it concerns."""
+class StatusCause(msgspec.Struct):
+    """One cause of a failed request (`v1.StatusCause`), reduced to the field that it refers to."""
 
     field: str = ""
 
 
-class Details(msgspec.Struct, rename="camel"):
-    """What a Status adds for programs."""
+class StatusDetails(msgspec.Struct, rename="camel"):
+    """The machine-readable details of an error (`v1.StatusDetails`)."""
 
     retry_after_seconds: float = 0
-    causes: tuple[Cause, ...] | None = None
+    causes: tuple[StatusCause, ...] | None = None
 
 
-class Status(msgspec.Struct):
-    """``v1.Status``, as far as we read it."""
+class ApiStatus(msgspec.Struct):
+    """The fields of a Kubernetes `v1.Status` object that mcs reads."""
 
     message: str = ""
     reason: str = ""
     code: int = 0
-    details: Details | None = None
+    details: StatusDetails | None = None
 
 
-_UID: Final = Cause(field="metadata.uid")
-_status: Final = msgspec.json.Decoder(Status)
+_UID_CAUSE: Final = StatusCause(field="metadata.uid")
+_status_decoder: Final = msgspec.json.Decoder(ApiStatus)
 
 
-def translated(code: int, headers: Mapping[str, str], body: bytes, where: str) -> ClusterError:
-    """The error that an HTTP answer of ``code`` means."""
+def from_response(code: int, headers: Mapping[str, str], body: bytes, where: str) -> ClusterError:
+    """Return the exception that corresponds to an HTTP error response."""
     try:
-        status = _status.decode(body)
-    except (msgspec.DecodeError, UnicodeDecodeError):  # a proxy's page, or nothing
-        status = Status(message=body[:BODY_SHOWN].decode(errors="replace").strip())
+        status = _status_decoder.decode(body)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        # The body may be empty, or be the error page of a load balancer or a network proxy.
+        status = ApiStatus(message=body[:MAX_QUOTED_BYTES].decode(errors="replace").strip())
     return from_status(status, where, code=code, retry_after=headers.get("Retry-After", ""))
 
 
 def from_status(
-    status: Status, where: str, *, code: int = 0, retry_after: str = ""
+    status: ApiStatus, where: str, *, code: int = 0, retry_after: str = ""
 ) -> ClusterError:
-    """The error that a Status means; ``code`` is HTTP's, for a Status that has none."""
+    """Return the exception that corresponds to a Kubernetes `Status` object.
+
+    Args:
+        status: The decoded status.
+        where: A description of the request, for the message.
+        code: The HTTP status code, which is used if the status has no code.
+        retry_after: The value of the Retry-After header, if any.
+    """
     code = status.code or code
     message = status.message or f"HTTP {code}"
-    waits = [float(retry_after)] if retry_after.isdigit() else []
+    delays_s = [float(retry_after)] if retry_after.isdigit() else []
     details = status.details
     if details is not None and details.retry_after_seconds:
-        waits.append(details.retry_after_seconds)
-    if code == 429 or (code == 503 and waits):
-        wait_s = waits[0] if waits else RETRY_AFTER_S
+        delays_s.append(details.retry_after_seconds)
+    if code == 429 or (code == 503 and delays_s):
+        wait_s = delays_s[0] if delays_s else RETRY_AFTER_S
         return Busy(message, code=code, retry_after_s=wait_s, where=where)
-    kind = _class(code, status.reason)
-    if kind is Invalid and details is not None and _UID in (details.causes or ()):
-        kind = Conflict  # a patch's uid precondition failed; the API server calls it immutable
+    error_type = _choose_error_type(code, status.reason)
+    if error_type is Invalid and details is not None and _UID_CAUSE in (details.causes or ()):
+        # The API server reports a failed UID precondition of a patch as a change to an immutable
+        # field. For the caller, it is a conflict.
+        error_type = Conflict
     if code == 401:
-        message += " (the credentials are not accepted; are they expired?)"
-    return kind(message, code=code, reason=status.reason, where=where)
+        message += " (the credentials are not accepted; check whether they have expired)"
+    return error_type(message, code=code, reason=status.reason, where=where)
 
 
-def _class(code: int, reason: str) -> type[ClusterError]:
+def _choose_error_type(code: int, reason: str) -> type[ClusterError]:
     if code == 409:
         return AlreadyExists if reason == "AlreadyExists" else Conflict
-    if code in _INVALID:
+    if code in _INVALID_CODES:
         return Invalid
     if code >= 500 or code in {401, 408}:
-        # 401 too: an expired token must not pass for a refusal of the object, it will be renewed
+        # A 401 counts as a temporary failure. An expired token will be renewed, and must not be
+        # mistaken for a rejection of the object.
         return Unreachable
     return {403: Forbidden, 404: NotFound, 410: Expired}.get(code, ClusterError)
 
 
-def unreachable(error: Exception, where: str) -> Unreachable:
-    """A failure of the connection."""
+def from_connection_error(error: Exception, where: str) -> Unreachable:
+    """Convert a connection error or a timeout to an `Unreachable` exception."""
     text = str(error) or type(error).__name__
     if isinstance(error, TimeoutError):
-        text = "no answer in time"
+        text = "the request timed out"
     return Unreachable(text, where=where)

@@ -1,8 +1,8 @@
-"""Runs the credential plugins that kubeconfigs name under ``exec``.
+"""Execution of the credential plugins that a kubeconfig names under `exec`.
 
-kubernetes_asyncio reads their arguments and variables. Its own ``run`` hides what a plugin tells
-the user, gives it nothing of the cluster, and waits forever. See client-go's
-``plugin/pkg/client/auth/exec`` and
+kubernetes_asyncio parses a plugin's arguments and environment. Its `run` method is replaced here,
+because it hides the plugin's prompts from the user, passes no cluster information and has no
+timeout. See client-go's `plugin/pkg/client/auth/exec` and
 https://kubernetes.io/docs/reference/access-authn-authz/authentication/#client-go-credential-plugins
 """
 
@@ -23,12 +23,14 @@ from kubernetes_asyncio.config.kube_config import ConfigNode
 
 from mcs.errors import BadSettings
 
-ANSWER_S: Final = 60.0  # unless it asks the user
-_SHOWN: Final = 1000  # bytes of its errors
+# This timeout does not apply to interactive plugins, which may wait for the user.
+TIMEOUT_S: Final = 60.0
+# An error message quotes at most this many bytes from the end of the plugin's standard error.
+_MAX_QUOTED_BYTES: Final = 1000
 
 
-class Credential(msgspec.Struct, rename="camel", kw_only=True):
-    """A token or a client certificate (PEM), and when it ends."""
+class ExecCredentialStatus(msgspec.Struct, rename="camel", kw_only=True):
+    """The token or PEM client certificate that a plugin returns, with its expiry time."""
 
     token: str | None = None
     client_certificate_data: str | None = None
@@ -36,13 +38,19 @@ class Credential(msgspec.Struct, rename="camel", kw_only=True):
     expiration_timestamp: datetime | None = None
 
 
-class _Answer(msgspec.Struct, rename="camel", kw_only=True):
+class _ExecCredential(msgspec.Struct, rename="camel", kw_only=True):
     api_version: str
-    status: Credential | None = None
+    status: ExecCredentialStatus | None = None
 
 
-class Plugin(ExecProvider):
-    """A plugin. ``cluster``: what it may learn of the API server if it wants to."""
+class CredentialPlugin(ExecProvider):
+    """A client-go credential plugin from a kubeconfig.
+
+    Args:
+        config: The `exec` section of the kubeconfig user.
+        cluster: Information about the API server. The plugin receives it only if
+            `provideClusterInfo` is set.
+    """
 
     def __init__(self, config: ConfigNode, cluster: Mapping[str, Any]) -> None:
         super().__init__(config)
@@ -51,39 +59,47 @@ class Plugin(ExecProvider):
         self._mode = config.safe_get("interactiveMode")
         self._hint = config.safe_get("installHint") or "install it, or correct PATH"
 
-    async def run(self, _previous: str | None = None) -> Credential:
-        """Ask it.
+    async def run(self, _previous: str | None = None) -> ExecCredentialStatus:
+        """Run the plugin, and return the credential that it prints.
 
         Raises:
-            BadSettings: it is missing, fails, or gives nothing.
+            BadSettings: The plugin is missing, fails, times out, or prints no valid credential.
         """
         terminal = sys.stdin is not None and sys.stdin.isatty()
         if self._mode == "Always" and not terminal:
             raise BadSettings(
-                f"{self._name} asks the user, and there is no terminal: run the command in one, or "
-                "use credentials that need no user"
+                f"{self._name} is interactive, but there is no terminal: run the command in a "
+                "terminal, or use non-interactive credentials"
             )
         interactive = terminal and self._mode != "Never"
         spec = {"interactive": interactive, **({"cluster": self._cluster} if self._cluster else {})}
-        asked = {"kind": "ExecCredential", "apiVersion": self.api_version, "spec": spec}
-        self.env["KUBERNETES_EXEC_INFO"] = msgspec.json.encode(asked).decode()
+        exec_info = {"kind": "ExecCredential", "apiVersion": self.api_version, "spec": spec}
+        self.env["KUBERNETES_EXEC_INFO"] = msgspec.json.encode(exec_info).decode()
         try:
-            answer = msgspec.json.decode(await self._output(interactive=interactive), type=_Answer)
-        except (msgspec.DecodeError, UnicodeDecodeError):  # the output may have a token
-            raise BadSettings(
-                f"{self._name} does not print an ExecCredential; run it by hand"
-            ) from None
-        if answer.api_version != self.api_version:
-            raise BadSettings(
-                f"{self._name} gives {answer.api_version}, the kubeconfig asks for "
-                f"{self.api_version}: change apiVersion there"
+            response = msgspec.json.decode(
+                await self._run_process(interactive=interactive), type=_ExecCredential
             )
-        found = answer.status or Credential()
-        if not found.token and not (found.client_certificate_data and found.client_key_data):
-            raise BadSettings(f"{self._name} gives neither a token nor a certificate with its key")
-        return found
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            # Do not quote the output or chain the error, because they may contain a token.
+            raise BadSettings(
+                f"{self._name} did not print a valid ExecCredential: run it manually to see its "
+                "output"
+            ) from None
+        if response.api_version != self.api_version:
+            raise BadSettings(
+                f"{self._name} returned apiVersion {response.api_version}, but the kubeconfig "
+                f"expects {self.api_version}: change apiVersion in the kubeconfig"
+            )
+        credential = response.status or ExecCredentialStatus()
+        if not credential.token and not (
+            credential.client_certificate_data and credential.client_key_data
+        ):
+            raise BadSettings(
+                f"{self._name} returned neither a token nor a client certificate with its key"
+            )
+        return credential
 
-    async def _output(self, *, interactive: bool) -> bytes:
+    async def _run_process(self, *, interactive: bool) -> bytes:
         try:
             process = await asyncio.create_subprocess_exec(
                 *self.args,
@@ -91,7 +107,8 @@ class Plugin(ExecProvider):
                 stdin=None if interactive else asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=None if interactive else asyncio.subprocess.PIPE,
-                start_new_session=not interactive,  # so that what it started ends with it
+                # A separate session allows killing the plugin together with its child processes.
+                start_new_session=not interactive,
             )
         except OSError as error:
             raise BadSettings(
@@ -99,7 +116,7 @@ class Plugin(ExecProvider):
                 f"{' '.join(str(self._hint).split())}"
             ) from error
         try:
-            async with asyncio.timeout(None if interactive else ANSWER_S):
+            async with asyncio.timeout(None if interactive else TIMEOUT_S):
                 output, errors = await process.communicate()
         except BaseException as error:
             with contextlib.suppress(ProcessLookupError):
@@ -109,11 +126,14 @@ class Plugin(ExecProvider):
                     os.killpg(process.pid, signal.SIGKILL)
             await process.communicate()
             if isinstance(error, TimeoutError):
-                raise BadSettings(f"{self._name} gives no answer within {ANSWER_S:g} s") from error
+                raise BadSettings(f"{self._name} did not finish within {TIMEOUT_S:g} s") from error
             raise
         if process.returncode:
-            said = " ".join((errors or b"")[-_SHOWN:].decode(errors="replace").split())
+            error_text = " ".join(
+                (errors or b"")[-_MAX_QUOTED_BYTES:].decode(errors="replace").split()
+            )
             raise BadSettings(
-                f"{self._name} ended with {process.returncode}: {said or 'see above'}"
+                f"{self._name} failed with exit code {process.returncode}: "
+                f"{error_text or 'see its output above'}"
             )
         return output

@@ -1,10 +1,12 @@
-"""Kubeconfigs as people have them, merged by kubernetes_asyncio.
+"""Parsing and merging of kubeconfig files, on top of kubernetes_asyncio.
 
-Added here is what kubectl reads and the library does not: UTF-16, as PowerShell writes it, byte
-order marks, empty files, pipes, and names and passwords that look like numbers. The first
-current-context counts, and a path is relative to its own file. No error repeats what is in a file,
-since that may be secret. The fields are described at
-https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/
+This module adds support for input that kubectl accepts but the library does not: UTF-16 as written
+by PowerShell, byte order marks, empty files, pipes, and names and passwords that look like numbers.
+As in kubectl, the first `current-context` wins, and a relative path is resolved against the file
+that contains it.
+
+Error messages never quote the content of a file, because it may contain secrets. The fields are
+described at https://kubernetes.io/docs/reference/config-api/kubeconfig.v1/
 """
 
 from __future__ import annotations
@@ -23,10 +25,15 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigMerger
 from mcs.errors import BadManifest, BadSettings
 from mcs.kubernetes.yaml_loading import Loader, load_documents
 
-_KINDS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
-_FILES: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
-_TYPED: Final = {"tag:yaml.org,2002:null", "tag:yaml.org,2002:bool", "tag:yaml.org,2002:merge"}
-# Our error says more.
+_SECTIONS: Final = {"contexts": "context", "clusters": "cluster", "users": "user"}
+_PATH_FIELDS: Final = {"certificate-authority", "client-certificate", "client-key", "tokenFile"}
+_RESOLVED_TAGS: Final = {
+    "tag:yaml.org,2002:null",
+    "tag:yaml.org,2002:bool",
+    "tag:yaml.org,2002:merge",
+}
+# Suppress the library's warning about a missing file, because `open_client` raises a more helpful
+# error.
 kube_config.logger.addFilter(lambda record: "Config not found" not in record.msg)
 
 
@@ -78,95 +85,108 @@ class _Config(msgspec.Struct, rename="kebab"):
 
 
 class Kubeconfig(KubeConfigMerger):
-    """The merged content of the files at ``paths``, which are separated as in ``KUBECONFIG``."""
+    """The merged content of one or more kubeconfig files."""
 
     def __init__(self, paths: str) -> None:
-        """Raises BadSettings: a file cannot be read."""
+        """Load and merge the files in `paths`, which are separated as in `KUBECONFIG`.
+
+        Raises:
+            BadSettings: A file cannot be read or is not a valid kubeconfig.
+        """
         self._current = ""
-        whole = os.path.expanduser(paths)  # noqa: PTH111 - unlike Path, it bears users without a home
-        has_colon = os.pathsep in paths and Path(whole).is_file()
+        expanded = os.path.expanduser(paths)  # noqa: PTH111 - Path fails without a home folder
+        # A single file may have the list separator in its name. The library would split it.
+        has_colon = os.pathsep in paths and Path(expanded).is_file()
         super().__init__("" if has_colon else paths)
         if has_colon:
-            self.paths.append(whole)
-            self.load_config(whole)
+            self.paths.append(expanded)
+            self.load_config(expanded)
 
     def load_config(self, path: str) -> None:
-        """Add a file. The library calls this for each."""
+        """Merge one file into the configuration. The library calls this once per file."""
         try:
-            config = msgspec.convert(_content(Path(path)), _Config)
-        except msgspec.ValidationError as error:  # it names types and fields, no values
+            config = msgspec.convert(_read_yaml(Path(path)), _Config)
+        except msgspec.ValidationError as error:
+            # The error is safe to quote, because it names only types and fields, and no values.
             raise BadSettings(f"kubeconfig {path}: {error}") from error
         self._current = self._current or config.current_context or ""
         if self.config_merged is None:
-            self.config_merged = ConfigNode("kubeconfig", {kind: [] for kind in _KINDS})
-        for kind, word in _KINDS.items():
+            self.config_merged = ConfigNode("kubeconfig", {kind: [] for kind in _SECTIONS})
+        for kind, entry_key in _SECTIONS.items():
             entries = getattr(config, kind) or ()
-            plain = [
-                {"name": each.name, word: _plain(getattr(each, word), path)} for each in entries
+            converted = [
+                {"name": entry.name, entry_key: _to_library_dict(getattr(entry, entry_key), path)}
+                for entry in entries
             ]
-            self._merge(kind, plain, path)
-            for node in self.config_merged.value[kind]:  # else errors would name it by its content
-                node.name = f"{word} {node['name']!r}"
+            self._merge(kind, converted, path)
+            # Name each node explicitly. The library's default name includes the node's content,
+            # which would leak into error messages.
+            for node in self.config_merged.value[kind]:
+                node.name = f"{entry_key} {node['name']!r}"
 
-    def names(self, kind: str) -> tuple[str, ...]:
-        """Those of all ``contexts`` or ``clusters``."""
+    def list_names(self, kind: str) -> tuple[str, ...]:
+        """Return the names of all entries in a section, such as `contexts` or `clusters`."""
         merged = self.config_merged
-        return tuple(each["name"] for each in merged.value[kind]) if merged else ()
+        return tuple(entry["name"] for entry in merged.value[kind]) if merged else ()
 
-    def chosen(self, context: str | None) -> str:
-        """The name of a context; without one, that of the current context.
+    def resolve_context(self, context: str | None) -> str:
+        """Validate a context name and return it. The default is the current context.
 
         Raises:
-            BadSettings: it is missing, or its cluster is.
+            BadSettings: The context or its cluster is not defined.
         """
-        name, known = context or self._current, self.names("contexts")
+        name, known = context or self._current, self.list_names("contexts")
         source = f"kubeconfig {os.pathsep.join(self.paths)}"
         if name not in known:
-            lacks = f"has no context {name!r}" if name else "has no current context"
-            raise BadSettings(f"{source} {lacks}; it has: {', '.join(known) or 'none'}")
+            problem = f"has no context {name!r}" if name else "has no current context"
+            raise BadSettings(
+                f"{source} {problem}; available contexts: {', '.join(known) or 'none'}"
+            )
         merged: Any = self.config_merged
         cluster = merged["contexts"].get_with_name(name)["context"].safe_get("cluster")
-        if cluster not in self.names("clusters"):
+        if cluster not in self.list_names("clusters"):
             raise BadSettings(
-                f"{source}: context {name!r} names the cluster {cluster!r}, which is missing"
+                f"{source}: context {name!r} refers to cluster {cluster!r}, which is not defined"
             )
         return name
 
 
 def save_tokens(path: str, user: str, tokens: Mapping[str, str]) -> None:
-    """Keep a user's renewed tokens in the kubeconfig at ``path``, which others read meanwhile.
+    """Write a user's renewed OIDC tokens to a kubeconfig file.
+
+    The file is replaced atomically, because other programs may read it at the same time.
 
     Raises:
-        OSError: it cannot be written.
+        OSError: The file cannot be written.
     """
     file = Path(path).resolve()
     (content,) = load_documents(file.read_bytes())
-    for each in content["users"]:
-        if str(each["name"]) == user:
-            each["user"]["auth-provider"]["config"].update(tokens)
+    for entry in content["users"]:
+        if str(entry["name"]) == user:
+            entry["user"]["auth-provider"]["config"].update(tokens)
             break
-    made = file.with_name(f".{file.name}.{os.getpid()}")
-    made.touch(mode=0o600)
+    temporary = file.with_name(f".{file.name}.{os.getpid()}")
+    temporary.touch(mode=0o600)
     try:
-        made.write_text(yaml.safe_dump(content, sort_keys=False), encoding="utf-8")
-        made.chmod(file.stat().st_mode & 0o777)
-        made.replace(file)
+        temporary.write_text(yaml.safe_dump(content, sort_keys=False), encoding="utf-8")
+        temporary.chmod(file.stat().st_mode & 0o777)
+        temporary.replace(file)
     finally:
-        made.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
 
 
 class _Loader(Loader):
-    """Leaves numbers and dates as text: a name or a password may look like one."""
+    """A YAML loader that keeps numbers and dates as strings, for names and passwords."""
 
     yaml_implicit_resolvers = {
-        first: [each for each in resolvers if each[0] in _TYPED]
+        first: [resolver for resolver in resolvers if resolver[0] in _RESOLVED_TAGS]
         for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
     }
 
 
-def _content(file: Path) -> dict[str, Any]:
+def _read_yaml(file: Path) -> dict[str, Any]:
     try:
-        data = _piped(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
+        data = _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
         content = next(iter(load_documents(data, loader=_Loader, first_only=True)), None)
     except BadManifest as error:
         raise BadSettings(f"kubeconfig {file}: {error}") from None
@@ -174,31 +194,33 @@ def _content(file: Path) -> dict[str, Any]:
         raise BadSettings(f"kubeconfig {file} cannot be read: {error.strerror}") from error
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise BadSettings(
-            f"kubeconfig {file} is no valid YAML: correct it at line {line}"
-        ) from None
+        raise BadSettings(f"kubeconfig {file} is not valid YAML: check line {line}") from None
     except (yaml.YAMLError, ValueError):
-        raise BadSettings(f"kubeconfig {file} is no text: save it in UTF-8") from None
+        raise BadSettings(f"kubeconfig {file} is not a valid text file: save it as UTF-8") from None
     if not isinstance(content, dict | None):
-        raise BadSettings(f"kubeconfig {file} has no contexts: it is another file")
+        raise BadSettings(f"kubeconfig {file} has the wrong format: expected a YAML mapping")
     return content or {}
 
 
 @functools.cache
-def _piped(file: Path, _inode: int) -> bytes:
-    """What came through a pipe, such as that of ``<(kind get kubeconfig)``, which is read once."""
+def _read_pipe(file: Path, _inode: int) -> bytes:
+    """Read a pipe, such as `<(kind get kubeconfig)`, and cache the content.
+
+    A pipe can be read only once, but mcs may load its kubeconfig several times.
+    """
     return file.read_bytes()
 
 
-def _plain(value: msgspec.Struct | None, path: str) -> dict[str, Any]:
-    """What an entry of the file at ``path`` has, as the library takes it."""
-    found = {key: each for key, each in msgspec.to_builtins(value or {}).items() if each}
-    for key in _FILES & found.keys():
-        found[key] = _beside(path, found[key])
-    if os.sep in (command := found.get("exec", {}).get("command") or ""):  # others are in PATH
-        found["exec"]["command"] = _beside(path, command)
-    return found
+def _to_library_dict(value: msgspec.Struct | None, path: str) -> dict[str, Any]:
+    """Convert a kubeconfig entry to a dict for the library, with absolute file paths."""
+    fields = {key: item for key, item in msgspec.to_builtins(value or {}).items() if item}
+    for key in _PATH_FIELDS & fields.keys():
+        fields[key] = _resolve_path(path, fields[key])
+    # A command without a directory is looked up in PATH, and must stay as it is.
+    if os.sep in (command := fields.get("exec", {}).get("command") or ""):
+        fields["exec"]["command"] = _resolve_path(path, command)
+    return fields
 
 
-def _beside(path: str, named: str) -> str:
-    return os.path.normpath(Path(path).absolute().parent / named)
+def _resolve_path(path: str, relative: str) -> str:
+    return os.path.normpath(Path(path).absolute().parent / relative)

@@ -1,5 +1,6 @@
-"""ID tokens of kubeconfigs with ``auth-provider: oidc``, renewed at their issuer as client-go does
-(``plugin/pkg/client/auth/oidc``).
+"""Renewal of ID tokens for kubeconfig users with `auth-provider: oidc`.
+
+The behavior follows client-go's `plugin/pkg/client/auth/oidc`.
 """
 
 from __future__ import annotations
@@ -14,11 +15,13 @@ import aiohttp
 import msgspec
 
 from mcs.adapters.client_tls import create_client_context
-from mcs.adapters.kubernetes.proxies import Route, find_proxy
+from mcs.adapters.kubernetes.proxies import ConnectionRoute, find_proxy
 from mcs.errors import BadSettings
 
-MARGIN_S: Final = 120.0  # renew so long before a token ends; it is looked at every minute
-TIMEOUT_S: Final = 10.0  # of each request
+# A token is renewed this long before it expires. The margin must exceed the one-minute interval at
+# which the token is checked.
+RENEWAL_MARGIN_S: Final = 120.0
+REQUEST_TIMEOUT_S: Final = 10.0
 
 
 class _Claims(msgspec.Struct):
@@ -35,27 +38,33 @@ class _Tokens(msgspec.Struct):
 
 
 async def renew(provider: dict[str, str]) -> bool:
-    """Renew the tokens in an auth provider's ``config``, if its ID token ends soon; whether it did.
+    """Renew the tokens in an auth provider's `config` in place, if the ID token expires soon.
+
+    Returns:
+        Whether the tokens were renewed.
 
     Raises:
-        BadSettings: the settings are incomplete, or the issuer gives no new token.
-        aiohttp.ClientError, OSError: the issuer cannot be reached.
+        BadSettings: The configuration is incomplete, or the issuer rejected the renewal.
+        aiohttp.ClientError, OSError: The issuer cannot be reached.
     """
-    if (token := provider.get("id-token")) and end(token) - MARGIN_S > time.time():
+    if (token := provider.get("id-token")) and read_expiry(token) - RENEWAL_MARGIN_S > time.time():
         return False
     if missing := {"idp-issuer-url", "client-id", "refresh-token"} - provider.keys():
-        raise BadSettings(f"oidc: there is no valid id-token, and no {min(missing)} to get one")
-    tokens = await _ask(provider)
+        raise BadSettings(
+            f"the OIDC user in the kubeconfig has no valid id-token, and no {min(missing)} to "
+            "renew it: log in again"
+        )
+    tokens = await _request_tokens(provider)
     provider["id-token"] = tokens.id_token
     provider["refresh-token"] = tokens.refresh_token or provider["refresh-token"]
     return True
 
 
-async def _ask(provider: dict[str, str]) -> _Tokens:
+async def _request_tokens(provider: dict[str, str]) -> _Tokens:
     issuer = provider["idp-issuer-url"].rstrip("/")
-    tls = _trust(provider)
+    tls = _create_tls_context(provider)
     async with (
-        _session(issuer, tls) as session,
+        _create_session(issuer, tls) as session,
         session.get(f"{issuer}/.well-known/openid-configuration") as response,
     ):
         response.raise_for_status()
@@ -66,36 +75,42 @@ async def _ask(provider: dict[str, str]) -> _Tokens:
     in_form = {"client_id": client, **({"client_secret": secret} if secret else {})}
     form = {"grant_type": "refresh_token", "refresh_token": provider["refresh-token"]}
     status = 0
-    for headers, more in ((in_header, {}), ({}, in_form)):  # an issuer may take only one of them
+    # Issuers accept the client credentials either in a header or in the form, so try both.
+    for headers, extra_fields in ((in_header, {}), ({}, in_form)):
         async with (
-            _session(endpoint, tls) as session,
-            session.post(endpoint, headers=headers, data={**form, **more}) as response,
+            _create_session(endpoint, tls) as session,
+            session.post(endpoint, headers=headers, data={**form, **extra_fields}) as response,
         ):
             if response.ok:
                 return msgspec.json.decode(await response.read(), type=_Tokens)
             status = response.status
-    raise BadSettings(f"oidc: {issuer} does not renew the token (HTTP {status}); log in again")
-
-
-def _session(url: str, tls: ssl.SSLContext) -> aiohttp.ClientSession:
-    """A session with the server of ``url``, through its proxy, if any."""
-    return aiohttp.ClientSession(
-        connector=Route(tls, proxy=find_proxy(url)).connector(),
-        timeout=aiohttp.ClientTimeout(total=TIMEOUT_S),
+    raise BadSettings(
+        f"the OIDC issuer {issuer} refused to renew the token (HTTP {status}); log in again"
     )
 
 
-def end(token: str) -> float:
-    """When a JSON Web Token ends, in Unix seconds."""
+def _create_session(url: str, tls: ssl.SSLContext) -> aiohttp.ClientSession:
+    """Create an HTTP session for a URL, using the network proxy from the environment if any."""
+    return aiohttp.ClientSession(
+        connector=ConnectionRoute(tls, proxy=find_proxy(url)).create_connector(),
+        timeout=aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S),
+    )
+
+
+def read_expiry(token: str) -> float:
+    """Return the expiry of a JSON Web Token as a Unix time, without verifying the signature."""
     try:
         claims = token.split(".")[1]
         data = base64.urlsafe_b64decode(claims + "=" * (-len(claims) % 4))
         return msgspec.json.decode(data, type=_Claims).exp
     except (IndexError, ValueError) as error:
-        raise BadSettings("oidc: the id-token is no JSON Web Token with an end") from error
+        raise BadSettings(
+            "the OIDC id-token in the kubeconfig is not a JSON Web Token with an expiry: log in "
+            "again"
+        ) from error
 
 
-def _trust(provider: dict[str, str]) -> ssl.SSLContext:
+def _create_tls_context(provider: dict[str, str]) -> ssl.SSLContext:
     data = provider.get("idp-certificate-authority-data") or None
     return create_client_context(
         cafile=provider.get("idp-certificate-authority") if data is None else None,

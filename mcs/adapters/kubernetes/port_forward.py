@@ -1,8 +1,8 @@
-"""Forwards connections on this machine to a port of a pod, through the API server.
+"""Forwarding of local TCP connections to a pod's port through the API server.
 
-As `kubectl port-forward`, over WebSockets: each message begins with a byte for its channel, 0 for
-data and 1 for errors. The first message on each channel has the port's number. See
-https://github.com/kubernetes/kubelet/blob/master/pkg/cri/streaming/portforward/websocket.go
+This works like `kubectl port-forward`, over WebSockets. The first byte of each message is its
+channel: 0 for data and 1 for errors. The first message on each channel contains the port number.
+See https://github.com/kubernetes/kubelet/blob/master/pkg/cri/streaming/portforward/websocket.go
 """
 
 from __future__ import annotations
@@ -21,38 +21,44 @@ from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.errors import BadSettings, ClusterError
 
 _PROTOCOL: Final = "v4.channel.k8s.io"
-_DATA: Final = b"\0"
-_HEAD: Final = 3  # bytes of the first message on a channel: the channel, and the port's number
+_DATA_CHANNEL: Final = b"\0"
+# The first message on a channel starts with one byte for the channel and two for the port number.
+_FIRST_PREFIX_BYTES: Final = 3
 _READ_BYTES: Final = 64 * 1024
 
 _logger = logging.getLogger(__name__)
 
 
 def forward_url(context: str, namespace: str, pod: str, port: int) -> str:
-    """The URL that ``forwarded`` reads."""
+    """Return the `kubernetes://` URL that identifies a pod's port for `open_port_forward`."""
     return f"kubernetes://{quote(context, safe='')}/{namespace}/{pod}/{port}"
 
 
 @contextlib.asynccontextmanager
 async def forwarded(url: str) -> AsyncGenerator[str, None]:
-    """An address of this machine that leads to the NATS server of a URL from ``forward_url``, while
-    the context is open.
+    """Forward a local port to the NATS server at a `kubernetes://` URL while the context is open.
+
+    Yields:
+        The `tls://` URL of the local port.
 
     Raises:
-        BadSettings: not such a URL, or the kubeconfig lacks its context.
-        Unreachable: the API server does not answer, or the pod does not run.
+        BadSettings: The URL is malformed, or its context is not in the kubeconfig.
+        Unreachable: The API server does not respond, or the pod is not running.
     """
-    place = urlsplit(url)
+    parts = urlsplit(url)
     try:
-        namespace, pod, port = place.path.strip("/").split("/")
+        namespace, pod, port = parts.path.strip("/").split("/")
     except ValueError:
-        raise BadSettings(f"{url} is not kubernetes://CONTEXT/NAMESPACE/POD/PORT") from None
-    cluster = await connect(context=unquote(place.netloc))
+        raise BadSettings(
+            f"{url} does not have the form kubernetes://CONTEXT/NAMESPACE/POD/PORT"
+        ) from None
+    cluster = await connect(context=unquote(parts.netloc))
     path = f"/api/v1/namespaces/{namespace}/pods/{pod}/portforward?ports={port}"
     forward = functools.partial(_forward, cluster, path)
     try:
-        async with cluster.websocket(path, _PROTOCOL):
-            pass  # the caller gets the error, if any
+        # Connect once in advance, so that a failure is raised to the caller and not only logged.
+        async with cluster.open_websocket(path, _PROTOCOL):
+            pass
         async with await asyncio.start_server(forward, "127.0.0.1", 0) as server:
             yield f"tls://127.0.0.1:{server.sockets[0].getsockname()[1]}"
     finally:
@@ -67,7 +73,7 @@ async def _forward(
 ) -> None:
     """Forward one connection until either side closes it."""
     try:
-        async with cluster.websocket(path, _PROTOCOL) as socket:
+        async with cluster.open_websocket(path, _PROTOCOL) as socket:
             sending = asyncio.create_task(_send(reader, socket))
             try:
                 await _receive(socket, writer)
@@ -75,27 +81,27 @@ async def _forward(
                 sending.cancel()
                 await asyncio.gather(sending, return_exceptions=True)
     except (ClusterError, OSError) as error:
-        _logger.warning("port-forward: %s", error)
+        _logger.warning("port forwarding to NATS failed: %s", error)
     finally:
         writer.close()
 
 
 async def _send(reader: asyncio.StreamReader, socket: aiohttp.ClientWebSocketResponse) -> None:
     while data := await reader.read(_READ_BYTES):
-        await socket.send_bytes(_DATA + data)
+        await socket.send_bytes(_DATA_CHANNEL + data)
     await socket.close()
 
 
 async def _receive(socket: aiohttp.ClientWebSocketResponse, writer: asyncio.StreamWriter) -> None:
-    begun = set[bytes]()
+    started_channels = set[bytes]()
     async for message in socket:
         if message.type is not aiohttp.WSMsgType.BINARY:
             continue
         channel = message.data[:1]
-        data = message.data[1 if channel in begun else _HEAD :]
-        begun.add(channel)
-        if data and channel != _DATA:
-            _logger.warning("port-forward: %s", data.decode(errors="replace"))
+        data = message.data[1 if channel in started_channels else _FIRST_PREFIX_BYTES :]
+        started_channels.add(channel)
+        if data and channel != _DATA_CHANNEL:
+            _logger.warning("port forwarding to NATS failed: %s", data.decode(errors="replace"))
         elif data:
             writer.write(data)
             await writer.drain()

@@ -1,8 +1,8 @@
-"""Connections through the proxies that a user set for kubectl.
+"""Connections through the HTTP or SOCKS5 proxy that the user configured for kubectl.
 
-``proxy-url`` of a kubeconfig counts, else ``HTTPS_PROXY``, ``HTTP_PROXY`` and ``NO_PROXY``, which
-are read as Go reads them (golang.org/x/net/http/httpproxy). A proxy connects to an API server by
-CONNECT or SOCKS5, and looks up its name.
+The `proxy-url` in a kubeconfig takes precedence over `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+These variables are interpreted as in Go (golang.org/x/net/http/httpproxy). The connection is
+tunneled with CONNECT or SOCKS5, and the proxy resolves the server's name.
 """
 
 from __future__ import annotations
@@ -22,53 +22,75 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.client_proto import ResponseHandler
 
 from mcs.adapters.client_tls import create_client_context
-from mcs.adapters.kubernetes.tcp_keepalive import keep_alive, keep_open
+from mcs.adapters.kubernetes.tcp_keepalive import create_keepalive_socket, enable_keepalive
 from mcs.errors import BadSettings
 
 CONNECT_S: Final = 5.0
-_PORTS: Final = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
+_DEFAULT_PORTS: Final = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
 
 
-class Proxy(msgspec.Struct, frozen=True):
-    """``origin``: where the user set it."""
+class NetworkProxy(msgspec.Struct, frozen=True):
+    """An HTTP or SOCKS5 proxy server.
+
+    Attributes:
+        url: The URL of the proxy, which may include credentials.
+        origin: The environment variable or kubeconfig field that set the URL, for error messages.
+    """
 
     url: str
     origin: str
 
     def __str__(self) -> str:
-        place = urlsplit(self.url)  # without the password
-        return f"the proxy {place.scheme}://{place.netloc.rpartition('@')[2]} ({self.origin})"
+        # Leave out the credentials, because this text appears in error messages.
+        parts = urlsplit(self.url)
+        return f"the proxy {parts.scheme}://{parts.netloc.rpartition('@')[2]} ({self.origin})"
 
 
-def find_proxy(url: str, proxy_url: str | None = None) -> Proxy | None:
-    """The proxy for connections to ``url``; ``proxy_url``: that of the kubeconfig.
+def find_proxy(url: str, proxy_url: str | None = None) -> NetworkProxy | None:
+    """Return the network proxy to use for a URL, or None for a direct connection.
+
+    Args:
+        url: The URL of the server to connect to.
+        proxy_url: The `proxy-url` from the kubeconfig, which overrides the environment.
 
     Raises:
-        BadSettings: it is no proxy that can be used.
+        BadSettings: The proxy URL is malformed or has an unsupported scheme.
     """
     if proxy_url:
-        return _checked(Proxy(proxy_url, "proxy-url of the kubeconfig"))
-    place = urlsplit(url)
-    name = f"{place.scheme.upper()}_PROXY"
-    found = _variable(name)
-    if not found or _is_direct(place, _variable("NO_PROXY")):
+        return _validate(NetworkProxy(proxy_url, "proxy-url of the kubeconfig"))
+    parts = urlsplit(url)
+    name = f"{parts.scheme.upper()}_PROXY"
+    configured = _get_variable(name)
+    if not configured or _is_direct(parts, _get_variable("NO_PROXY")):
         return None
-    return _checked(Proxy(found if "://" in found else f"http://{found}", name))
+    return _validate(
+        NetworkProxy(configured if "://" in configured else f"http://{configured}", name)
+    )
 
 
-class Route(msgspec.Struct, frozen=True):
-    """How to connect to one server. ``name``: in its certificate, if not that of its address."""
+class ConnectionRoute(msgspec.Struct, frozen=True):
+    """The TLS and proxy settings for connections to one server.
+
+    Attributes:
+        tls: The TLS context, or None for plain connections.
+        name: The name to expect in the server's certificate, if it differs from the host name.
+        proxy: The network proxy to connect through, if any.
+    """
 
     tls: ssl.SSLContext | None = None
     name: str | None = None
-    proxy: Proxy | None = None
+    proxy: NetworkProxy | None = None
 
     async def connect(
         self, host: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """A connection that notices when the other side vanishes. Raises OSError."""
+        """Open a connection to the server, with TCP keepalive enabled.
+
+        Raises:
+            OSError: The connection failed or timed out.
+        """
         name = (self.name or host) if self.tls else None
-        tunnel = await _tunnel(self.proxy, host, port, self.tls) if self.proxy else None
+        tunnel = await _open_tunnel(self.proxy, host, port, self.tls) if self.proxy else None
         async with asyncio.timeout(CONNECT_S):
             if tunnel is None:
                 reader, writer = await asyncio.open_connection(
@@ -78,44 +100,45 @@ class Route(msgspec.Struct, frozen=True):
                 reader, writer = tunnel
                 if self.tls is not None:
                     await writer.start_tls(self.tls, server_hostname=name)
-        keep_open(writer.get_extra_info("socket"))
+        enable_keepalive(writer.get_extra_info("socket"))
         return reader, writer
 
-    def connector(self) -> aiohttp.TCPConnector:
-        """The same for aiohttp, without a limit of connections."""
+    def create_connector(self) -> aiohttp.TCPConnector:
+        """Create an aiohttp connector that uses these settings and has no connection limit."""
         tls = self.tls or True
         if self.proxy is None:
-            return aiohttp.TCPConnector(ssl=tls, limit=0, socket_factory=keep_alive)
+            return aiohttp.TCPConnector(ssl=tls, limit=0, socket_factory=create_keepalive_socket)
         return _ProxyConnector(self)
 
 
-async def _tunnel(
-    proxy: Proxy, host: str, port: int, tls: ssl.SSLContext | None
+async def _open_tunnel(
+    proxy: NetworkProxy, host: str, port: int, tls: ssl.SSLContext | None
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    from python_socks import ProxyError, ProxyType  # few need it
-    from python_socks.async_.asyncio.v2 import Proxy as Client
+    # Import the library lazily, because few users have a proxy.
+    from python_socks import ProxyError, ProxyType
+    from python_socks.async_.asyncio.v2 import Proxy as ProxyClient
 
-    place = urlsplit(proxy.url)
+    parts = urlsplit(proxy.url)
     try:
-        stream = await Client(
-            ProxyType.SOCKS5 if place.scheme.startswith("socks") else ProxyType.HTTP,
-            place.hostname or "",
-            place.port or _PORTS[place.scheme],
-            username=unquote(place.username or "") or None,
-            password=unquote(place.password or ""),
+        stream = await ProxyClient(
+            ProxyType.SOCKS5 if parts.scheme.startswith("socks") else ProxyType.HTTP,
+            parts.hostname or "",
+            parts.port or _DEFAULT_PORTS[parts.scheme],
+            username=unquote(parts.username or "") or None,
+            password=unquote(parts.password or ""),
             rdns=True,
-            proxy_ssl=(tls or create_client_context()) if place.scheme == "https" else None,
+            proxy_ssl=(tls or create_client_context()) if parts.scheme == "https" else None,
         ).connect(host, port, timeout=CONNECT_S)
     except (ProxyError, OSError) as error:
-        raise ConnectionError(f"{proxy} does not connect to {host}:{port}: {error}") from error
+        raise ConnectionError(f"{proxy} cannot connect to {host}:{port}: {error}") from error
     return stream.reader, stream.writer
 
 
 class _ProxyConnector(aiohttp.TCPConnector):
-    """Opens each connection by a ``Route``. aiohttp itself knows no SOCKS."""
+    """An aiohttp connector that tunnels through a proxy, because aiohttp lacks SOCKS support."""
 
-    def __init__(self, route: Route) -> None:
-        super().__init__(ssl=route.tls or True, limit=0, resolver=_Unresolved())
+    def __init__(self, route: ConnectionRoute) -> None:
+        super().__init__(ssl=route.tls or True, limit=0, resolver=_PassThroughResolver())
         self._route = route
 
     async def _wrap_create_connection(
@@ -124,57 +147,62 @@ class _ProxyConnector(aiohttp.TCPConnector):
         host, port = addr_infos[0][4][:2]
         _, writer = await self._route.connect(str(host), int(port))
         protocol = ResponseHandler(asyncio.get_running_loop())
-        vars(protocol)["writer"] = writer  # which would close the connection when it is collected
+        # Keep a reference to the writer, which closes the connection when it is garbage collected.
+        vars(protocol)["writer"] = writer
         writer.transport.set_protocol(protocol)
         protocol.connection_made(writer.transport)
-        return writer.transport, protocol  # type: ignore[return-value] # it is one
+        return writer.transport, protocol  # type: ignore[return-value] # a full Transport at run time
 
 
-class _Unresolved(AbstractResolver):
-    """Leaves names to the proxy."""
+class _PassThroughResolver(AbstractResolver):
+    """An aiohttp resolver that leaves name resolution to the proxy."""
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """The name itself."""
+        """Return the host name unchanged, in place of an address."""
         return [ResolveResult(hostname=host, host=host, port=port, family=family, proto=0, flags=0)]
 
     async def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, because the resolver holds no resources."""
 
 
-def _variable(name: str) -> str:
+def _get_variable(name: str) -> str:
     return os.environ.get(name) or os.environ.get(name.lower()) or ""
 
 
-def is_address(url: str, schemes: Container[str]) -> bool:
-    """Whether a URL has one of these schemes, a host, and no impossible port."""
+def is_valid_url(url: str, schemes: Container[str]) -> bool:
+    """Return whether a URL has one of the given schemes, a host, and a valid port if any."""
     try:
-        place = urlsplit(url)
-        known = place.scheme in schemes and place.hostname and (place.port or True)
-    except ValueError:  # no such port
+        parts = urlsplit(url)
+        # Reading `port` raises ValueError if the port is invalid.
+        is_valid = parts.scheme in schemes and parts.hostname and (parts.port or True)
+    except ValueError:
         return False
-    return bool(known)
+    return bool(is_valid)
 
 
-def _checked(proxy: Proxy) -> Proxy:
-    if not is_address(proxy.url, _PORTS):
-        raise BadSettings(f"{proxy} is none that mcs knows: use http, https or socks5://HOST:PORT")
+def _validate(proxy: NetworkProxy) -> NetworkProxy:
+    if not is_valid_url(proxy.url, _DEFAULT_PORTS):
+        raise BadSettings(
+            f"{proxy} is not a supported proxy URL: use http://, https:// or socks5://HOST:PORT"
+        )
     return proxy
 
 
-def _is_direct(place: SplitResult, exceptions: str) -> bool:
-    """Whether a list such as ``10.0.0.0/8,.example.com,db:6443`` exempts a server, as all on this
-    machine are.
+def _is_direct(parts: SplitResult, no_proxy: str) -> bool:
+    """Return whether a server bypasses the proxy, because it is local or matches `NO_PROXY`.
+
+    An example value of `no_proxy` is `10.0.0.0/8,.example.com,db:6443`.
     """
-    host, port = (place.hostname or "").lower(), place.port or _PORTS[place.scheme]
-    address = _address(host)
+    host, port = (parts.hostname or "").lower(), parts.port or _DEFAULT_PORTS[parts.scheme]
+    address = _parse_address(host)
     if host == "localhost" or (address is not None and address.is_loopback):
         return True
     return any(
-        _matches(each.strip().lower(), host, port, address)
-        for each in exceptions.split(",")
-        if each.strip()
+        _matches(entry.strip().lower(), host, port, address)
+        for entry in no_proxy.split(",")
+        if entry.strip()
     )
 
 
@@ -188,18 +216,19 @@ def _matches(
             return address is not None and address in ipaddress.ip_network(entry, strict=False)
         except ValueError:
             return False
-    name, colon, end = entry.rpartition(":")
+    name, colon, entry_port = entry.rpartition(":")
     if not colon or (":" in name and not name.endswith("]")):
-        name, end = entry, ""  # without a port; an IPv6 address has colons of its own
-    if end and end != str(port):
+        # The entry has no port. Any colons in it are part of an IPv6 address.
+        name, entry_port = entry, ""
+    if entry_port and entry_port != str(port):
         return False
     if address is not None:
-        return _address(name.strip("[]")) == address
+        return _parse_address(name.strip("[]")) == address
     name = name[1:] if name.startswith("*.") else name
     return host.endswith(name if name.startswith(".") else f".{name}") or host == name
 
 
-def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Sockets that notice within seconds that their peer vanished, where TCP would wait for hours."""
+"""Socket options that detect a dead peer within seconds, instead of the default of hours."""
 
 from __future__ import annotations
 
@@ -7,25 +7,28 @@ from typing import Final
 
 from aiohttp import AddrInfoType
 
-_KEEPALIVE: Final = {  # some 15 s, whether something is being sent or not
+# These options close a dead connection after about 15 s, whether it is idle or sending.
+# TCP_USER_TIMEOUT is in milliseconds, and the other times are in seconds.
+_KEEPALIVE: Final = {
     "TCP_KEEPIDLE": 6,
     "TCP_KEEPINTVL": 3,
     "TCP_KEEPCNT": 3,
-    "TCP_USER_TIMEOUT": 15_000,  # milliseconds
+    "TCP_USER_TIMEOUT": 15_000,
 }
 
 
-def keep_alive(address: AddrInfoType) -> socket.socket:
-    """A socket for aiohttp to connect to this address."""
+def create_keepalive_socket(address: AddrInfoType) -> socket.socket:
+    """Create a socket with TCP keepalive. Pass this function to aiohttp as its `socket_factory`."""
     family, type, protocol, _, _ = address
-    made = socket.socket(family=family, type=type, proto=protocol)
-    keep_open(made)
-    return made
+    new_socket = socket.socket(family=family, type=type, proto=protocol)
+    enable_keepalive(new_socket)
+    return new_socket
 
 
-def keep_open(connection: socket.socket) -> None:
-    """Set the options of a socket."""
+def enable_keepalive(connection: socket.socket) -> None:
+    """Enable TCP keepalive with short timeouts on a socket."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE.items():
-        if option := getattr(socket, name, 0):  # not every system has all of them
+        # Not every operating system supports all of these options.
+        if option := getattr(socket, name, 0):
             connection.setsockopt(socket.IPPROTO_TCP, option, value)

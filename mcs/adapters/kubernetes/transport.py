@@ -1,16 +1,18 @@
-"""HTTP requests to one API server through kubernetes_asyncio's client, each with a timeout.
+"""HTTP requests to one API server, with timeouts and recovery from connection problems.
 
-Bodies are bytes in both directions: the library would decode whole objects, of which mcs reads a
-few fields. An agent sends thousands of requests in a burst, so each must be cheap. Watches do not
-count towards the limit of concurrent requests. The timeout of a request starts when it is sent.
+Bodies are bytes in both directions, because kubernetes_asyncio would decode entire objects although
+mcs reads only a few fields. An agent sends thousands of requests in a burst, so each one must be
+cheap. Watches do not count towards the limit on concurrent requests, and waiting for that limit
+does not count towards a request's timeout.
 
-After a 401, the transport reads the credentials again and connects anew, so that a renewed client
-certificate is used, too. Requests in flight finish on the old connections.
+After a 401 response, the transport reloads the credentials and opens new connections, so that a
+renewed client certificate also takes effect. Requests in flight finish on the old connections.
 
-A load balancer or a firewall may forget connections without a word. A read that is not answered is
-therefore sent again over a new connection, and so is a patch of one resourceVersion, which cannot
-take effect twice. If that connection answers soon, the old ones are closed: their watches and
-requests end by an error, and are repeated in seconds, not minutes.
+A load balancer or a firewall may drop connections silently. If a read gets no response, it is
+therefore resent over a new connection. The same applies to a patch with a resourceVersion
+precondition, which cannot take effect twice. If the new connection responds promptly, the old
+connections are closed. Their watches and requests then fail, and are retried within seconds instead
+of minutes.
 """
 
 from __future__ import annotations
@@ -27,45 +29,61 @@ import aiohttp
 from multidict import CIMultiDict
 
 from mcs.adapters.http.exchange import HttpConnection
-from mcs.adapters.kubernetes.configuration import JSON, Client
-from mcs.adapters.kubernetes.errors import translated, unreachable
+from mcs.adapters.kubernetes.configuration import JSON, ApiServerClient
+from mcs.adapters.kubernetes.errors import from_connection_error, from_response
 from mcs.adapters.kubernetes.exchange import open_exchange
 from mcs.adapters.kubernetes.proxies import CONNECT_S
 from mcs.errors import BadSettings
 from mcs.ports import HttpRequest
 
-CONNECTIONS: Final = 64  # concurrent requests; watches come on top
-REQUEST_TIMEOUT_S: Final = 35.0  # more than the 30 s that an admission webhook may take
-SILENT_S: Final = 4.0  # a read without an answer is sent again; a Lease has to be renewed in 10 s
-RENEW_S: Final = 5.0  # credentials that stay refused are not read again more often than this
+# This is the default limit on concurrent requests, not counting watches.
+CONNECTIONS: Final = 64
+# The timeout exceeds the 30 s that an admission webhook may take.
+REQUEST_TIMEOUT_S: Final = 35.0
+# A read is resent if it gets no response for this long. The value leaves time to renew a Lease
+# within 10 s.
+RESEND_AFTER_S: Final = 4.0
+# This is the minimum interval between reloads of credentials that keep being rejected.
+RELOAD_INTERVAL_S: Final = 5.0
 
 _logger = logging.getLogger(__name__)
 
 
 class Transport:
-    """Connections to one API server."""
+    """A pool of connections to one API server."""
 
     def __init__(
-        self, client: Client, open_client: Callable[[], Awaitable[Client]], connections: int
+        self,
+        client: ApiServerClient,
+        open_client: Callable[[], Awaitable[ApiServerClient]],
+        connections: int,
     ) -> None:
-        """``open_client`` reads the credentials again, and gives a client that has them."""
+        """Create the transport.
+
+        Args:
+            client: The client to use initially.
+            open_client: A function that reloads the credentials and returns a new client.
+            connections: The maximum number of concurrent requests.
+        """
         self.requests: Counter[str] = Counter()
-        """How many were sent, by verb and resource (``create pods/binding``)."""
+        """The number of requests sent, by verb and resource, such as `create pods/binding`."""
         self._client = client
-        self._retired: Client | None = None
-        self._doubted: Client | None = None  # a read had no answer there, nor had others since
+        self._retired: ApiServerClient | None = None
+        # This client's connections may be dead: a read timed out on them, and no request has
+        # succeeded on them since.
+        self._suspect: ApiServerClient | None = None
         self._open_client = open_client
         self._renewing = asyncio.Lock()
         self._next_renewal = 0.0
-        self._gate = asyncio.Semaphore(connections)
+        self._request_slots = asyncio.Semaphore(connections)
 
     @property
     def url(self) -> str:
-        """The API server's."""
+        """The URL of the API server."""
         return self._client.url
 
     async def close(self) -> None:
-        """Close all connections; open watches end by ``Unreachable``."""
+        """Close all connections. Open watches fail with `Unreachable`."""
         for client in filter(None, (self._client, self._retired)):
             await client.close()
 
@@ -80,152 +98,184 @@ class Transport:
         accept: str = JSON,
         repeatable: bool = False,
     ) -> bytes:
-        """The response's body. ``repeatable``: this may be sent twice, as each read may.
+        """Send a request, and return the body of the response.
+
+        Args:
+            method: The HTTP method.
+            path: The path, including the query.
+            where: A description of the request for error messages. It must start with the verb and
+                the resource, by which requests are counted.
+            body: The body of the request.
+            content: The content type of the body.
+            accept: The value of the Accept header.
+            repeatable: Whether the request is safe to send twice. GET requests always are.
 
         Raises:
-            ClusterError: the error in the response, or Unreachable; the message names ``where``.
+            ClusterError: The API server returned an error, or could not be reached (`Unreachable`).
         """
         self._count(where)
-        limit = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S, sock_connect=CONNECT_S)
+        timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S, sock_connect=CONNECT_S)
         try:
-            async with self._gate:
+            async with self._request_slots:
                 response = await self._open(
                     method,
                     path,
                     repeatable=repeatable or method == "GET",
-                    timeout=limit,
+                    timeout=timeout,
                     body=body,
                     content=content,
                     accept=accept,
                 )
                 data = await response.read()
-        except (aiohttp.ClientError, OSError, BadSettings) as error:  # TimeoutError is an OSError
-            raise unreachable(error, where) from error
+        except (aiohttp.ClientError, OSError, BadSettings) as error:
+            raise from_connection_error(error, where) from error
         if response.status >= 300:
-            raise translated(response.status, response.headers, data, where)
+            raise from_response(response.status, response.headers, data, where)
         return data
 
     @asynccontextmanager
     async def stream(
         self, path: str, where: str, silence_s: float
     ) -> AsyncIterator[aiohttp.StreamReader]:
-        """Stream the body of a long GET, such as a watch; leaving the context closes the
-        connection, and so does a silence of ``silence_s``.
+        """Stream the body of a long-running GET request, such as a watch.
+
+        The connection is closed when the context exits, or after `silence_s` seconds without data.
 
         Raises:
-            ClusterError: like ``send``, for the status and headers only.
+            ClusterError: The request failed before the body started.
         """
         self._count(where)
-        limit = aiohttp.ClientTimeout(sock_connect=CONNECT_S, sock_read=silence_s)
+        timeout = aiohttp.ClientTimeout(sock_connect=CONNECT_S, sock_read=silence_s)
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                response = await self._open("GET", path, repeatable=True, timeout=limit)
-                failed = b"" if response.status == 200 else await response.read()
+                response = await self._open("GET", path, repeatable=True, timeout=timeout)
+                error_body = b"" if response.status == 200 else await response.read()
         except (aiohttp.ClientError, OSError, BadSettings) as error:
-            raise unreachable(error, where) from error
+            raise from_connection_error(error, where) from error
         try:
             if response.status != 200:
-                raise translated(response.status, response.headers, failed, where)
+                raise from_response(response.status, response.headers, error_body, where)
             yield response.content
         finally:
-            _cut(response)
+            _abort_connection(response)
 
     async def exchange(self, request: HttpRequest) -> HttpConnection:
-        """Send a request whose connection is taken over. Raises Unreachable."""
+        """Send a request over a dedicated connection, and return that connection.
+
+        Raises:
+            Unreachable: The connection failed, or the API server did not respond in time.
+        """
         client = self._client
         exchange = await open_exchange(client, request)
         if exchange.response.status != 401:
             return exchange
         await exchange.close()
-        await self._renew(client)
+        await self._reload_credentials(client)
         return await open_exchange(self._client, request)
 
     @asynccontextmanager
-    async def websocket(
+    async def open_websocket(
         self, path: str, protocol: str
     ) -> AsyncIterator[aiohttp.ClientWebSocketResponse]:
-        """A WebSocket with this subprotocol. Raises Unreachable."""
+        """Open a WebSocket to the API server with the given subprotocol.
+
+        Raises:
+            Unreachable: The connection or the handshake failed.
+        """
         client = self._client
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 socket = await client.session.ws_connect(
                     f"{client.url}{path}",
                     protocols=(protocol,),
-                    headers=CIMultiDict(await client.headers()),
+                    headers=CIMultiDict(await client.get_auth_headers()),
                     server_hostname=client.route.name,
                 )
         except (aiohttp.ClientError, OSError) as error:
-            raise unreachable(error, f"open {path.partition('?')[0]} at {self.url}") from error
+            raise from_connection_error(
+                error, f"open {path.partition('?')[0]} at {self.url}"
+            ) from error
         async with socket:
             yield socket
 
     def _count(self, where: str) -> None:
-        verb, word, _ = where.split(" ", 2)
-        self.requests[f"{verb} {word}"] += 1
+        verb, resource, _ = where.split(" ", 2)
+        self.requests[f"{verb} {resource}"] += 1
 
     async def _open(
         self, method: str, path: str, *, repeatable: bool, **request: Any
     ) -> aiohttp.ClientResponse:
+        """Send a request, and send it again with reloaded credentials if the response is 401."""
         if repeatable:
-            client, response = await self._persist(method, path, **request)
+            client, response = await self._send_with_retry(method, path, **request)
         else:
             client = self._client
             response = await client.open(method, path, **request)
-            if client is self._doubted:
-                self._doubted = None
+            if client is self._suspect:
+                self._suspect = None
         if response.status != 401:
             return response
-        _cut(response)
-        await self._renew(client)
+        _abort_connection(response)
+        await self._reload_credentials(client)
         return await self._client.open(method, path, **request)
 
-    async def _persist(
+    async def _send_with_retry(
         self, method: str, path: str, **request: Any
-    ) -> tuple[Client, aiohttp.ClientResponse]:
-        """Send a request, and again over a new connection if it is not answered."""
+    ) -> tuple[ApiServerClient, aiohttp.ClientResponse]:
+        """Send a request, and resend it over a new connection if no response arrives in time."""
         client, sent_s = self._client, time.monotonic()
         try:
-            async with asyncio.timeout(SILENT_S):
+            async with asyncio.timeout(RESEND_AFTER_S):
                 response = await client.open(method, path, **request)
         except TimeoutError:
+            # Concurrent requests time out together. Only the first one replaces the client.
             if self._client is client:
-                self._doubted = client
-                await self._retire(client.reconnected())
+                self._suspect = client
+                await self._replace_client(client.clone_with_new_connections())
             client, sent_s = self._client, time.monotonic()
             response = await client.open(method, path, **request)
-        if self._doubted not in {None, client} and time.monotonic() < sent_s + SILENT_S:
-            await self._leave_doubted()
+        # A prompt response on a new connection shows that the old connections are dead. A slow
+        # response suggests that the server is overloaded, so they are kept.
+        if self._suspect not in {None, client} and time.monotonic() < sent_s + RESEND_AFTER_S:
+            await self._close_suspect()
         return client, response
 
-    async def _leave_doubted(self) -> None:
-        """Close connections that are silent while others are not."""
-        doubted, self._doubted = self._doubted, None
-        if doubted is not None and not doubted.session.closed:
-            _logger.warning("%s answers on new connections only: the old ones are closed", self.url)
-            await doubted.close()
+    async def _close_suspect(self) -> None:
+        """Close the connections that stopped responding while new connections work."""
+        suspect, self._suspect = self._suspect, None
+        if suspect is not None and not suspect.session.closed:
+            _logger.warning(
+                "%s responds only on new connections, so the old connections are being closed",
+                self.url,
+            )
+            await suspect.close()
 
-    async def _renew(self, refused: Client) -> None:
-        """Take a new client in place of the refused one, unless another request just did."""
+    async def _reload_credentials(self, rejected: ApiServerClient) -> None:
+        """Replace a client whose credentials were rejected, unless another request just did so."""
         async with self._renewing:
-            if self._client is refused and time.monotonic() >= self._next_renewal:
-                self._next_renewal = time.monotonic() + RENEW_S
+            if self._client is rejected and time.monotonic() >= self._next_renewal:
+                self._next_renewal = time.monotonic() + RELOAD_INTERVAL_S
                 client = await self._open_client()
                 if client.url != self.url:
                     await client.close()
                     raise BadSettings(
-                        f"the kubeconfig leads to {client.url} now; restart to follow it"
+                        f"the kubeconfig now points to a different API server, {client.url}; "
+                        "restart mcs to use it"
                     )
-                await self._retire(client)
+                await self._replace_client(client)
 
-    async def _retire(self, successor: Client) -> None:
-        """Requests in flight finish on the old client, which is closed with the next change."""
-        before, self._retired, self._client = self._retired, self._client, successor
-        if before is not None:
-            await before.close()
+    async def _replace_client(self, successor: ApiServerClient) -> None:
+        """Switch to a new client. The old client stays open until the next switch.
+
+        This gives requests in flight time to finish.
+        """
+        oldest, self._retired, self._client = self._retired, self._client, successor
+        if oldest is not None:
+            await oldest.close()
 
 
-def _cut(response: aiohttp.ClientResponse) -> None:
-    """Close a stream's connection at once, without the closing handshake of TLS.
+def _abort_connection(response: aiohttp.ClientResponse) -> None:
+    """Abort the connection of a response, without a TLS shutdown handshake.
 
     aiohttp does not track a connection that is released before its body was read, so closing the
     session would leave its socket open.

@@ -1,9 +1,11 @@
-"""A watch's byte stream as events: one JSON object per line, of any length.
+"""Parsing of a watch response, which has one JSON object per line, into events.
 
-A line may be larger than any buffer (an object may hold 1.5 MB), and one chunk may hold many. The
-server ends a watch cleanly after ``WATCH_TIMEOUT_S``; it sends a bookmark about every minute, so
-a long silence means that the connection is dead. Only of Events it sends no bookmarks, since it has
-no cache of them (Kubernetes' ``DefaultWatchCacheSizes``).
+A line can be larger than any buffer, because an object can take 1.5 MB. One chunk can also contain
+many lines.
+
+The server ends a watch cleanly after `WATCH_TIMEOUT_S`. It sends a bookmark about once a minute, so
+a long gap without data means that the connection is dead. The exception is Kubernetes Events, which
+have no watch cache and therefore no bookmarks (see `DefaultWatchCacheSizes` in Kubernetes).
 """
 
 from __future__ import annotations
@@ -13,8 +15,8 @@ from typing import Final, TypeVar
 
 import aiohttp
 
-from mcs.adapters.kubernetes.decoding import Decoding
-from mcs.adapters.kubernetes.errors import Status, from_status, unreachable
+from mcs.adapters.kubernetes.decoding import KindDecoder
+from mcs.adapters.kubernetes.errors import ApiStatus, from_connection_error, from_status
 from mcs.errors import Expired, Unreachable
 from mcs.kubernetes.kinds import EVENTS, Kind, Object
 from mcs.ports import Watched
@@ -22,57 +24,61 @@ from mcs.ports import Watched
 T = TypeVar("T", bound=Object)
 
 WATCH_TIMEOUT_S: Final = 290
-_SILENCE_S: Final = 150.0
-_LATE_S: Final = 15.0  # for the end of a watch without bookmarks
+_IDLE_TIMEOUT_S: Final = 150.0
+# A watch without bookmarks is considered dead if the server has not ended it this long after its
+# timeout.
+_TIMEOUT_GRACE_S: Final = 15.0
 
 
-def longest_silence_s(kind: Kind[T]) -> float:
-    """After how many seconds without a byte a watch of this kind is dead."""
-    return WATCH_TIMEOUT_S + _LATE_S if kind.plural == EVENTS.plural else _SILENCE_S
+def get_idle_timeout_s(kind: Kind[T]) -> float:
+    """Return the seconds without data after which a watch of this kind is considered dead."""
+    return WATCH_TIMEOUT_S + _TIMEOUT_GRACE_S if kind.plural == EVENTS.plural else _IDLE_TIMEOUT_S
 
 
-async def events(
-    content: aiohttp.StreamReader, decoding: Decoding[T], where: str
+async def read_events(
+    content: aiohttp.StreamReader, decoder: KindDecoder[T], where: str
 ) -> AsyncIterator[Watched[T]]:
-    """The events of a watch until its server ends it.
+    """Yield the events of a watch until the server ends it.
 
     Raises:
-        Expired: the server no longer has the changes after the watch's resourceVersion.
-        Unreachable: the connection broke, or any other error of the server.
+        Expired: The resourceVersion of the watch is too old.
+        Unreachable: The connection broke, or the server reported any other error.
     """
-    lines = Lines()
+    lines = LineSplitter()
     while True:
         try:
+            # This raises RuntimeError if mcs itself has closed the connection.
             chunk = await content.readany()
-        except (aiohttp.ClientError, OSError, RuntimeError) as error:  # the last: closed by us
-            raise unreachable(error, where) from error
-        if not chunk:  # the end; a line without its end was never sent whole
+        except (aiohttp.ClientError, OSError, RuntimeError) as error:
+            raise from_connection_error(error, where) from error
+        # The stream has ended. A trailing line without a newline is incomplete, and is dropped.
+        if not chunk:
             return
         for line in lines.feed(chunk):
-            event = decoding.event(line)
-            if isinstance(event, Status):
-                raise _ended(event, where)
+            event = decoder.decode_event(line)
+            if isinstance(event, ApiStatus):
+                raise _to_watch_error(event, where)
             yield event
 
 
-class Lines:
-    """Cuts chunks into lines, at a cost linear in their size."""
+class LineSplitter:
+    """An incremental splitter of byte chunks into lines, which runs in linear time."""
 
     def __init__(self) -> None:
-        self._begun: list[bytes] = []
+        self._partial_line: list[bytes] = []
 
     def feed(self, chunk: bytes) -> list[bytes]:
-        """The lines that ``chunk`` completes, without their ends; empty ones are dropped."""
-        *ends, rest = chunk.split(b"\n")
-        if not ends:
-            self._begun.append(chunk)
+        """Add a chunk, and return the non-empty lines that it completes, without newlines."""
+        *completed, rest = chunk.split(b"\n")
+        if not completed:
+            self._partial_line.append(chunk)
             return []
-        ends[0] = b"".join((*self._begun, ends[0]))
-        self._begun = [rest] if rest else []
-        return [line for line in ends if line]
+        completed[0] = b"".join((*self._partial_line, completed[0]))
+        self._partial_line = [rest] if rest else []
+        return [line for line in completed if line]
 
 
-def _ended(status: Status, where: str) -> Expired | Unreachable:
+def _to_watch_error(status: ApiStatus, where: str) -> Expired | Unreachable:
     error = from_status(status, where)
     if isinstance(error, Expired | Unreachable):
         return error

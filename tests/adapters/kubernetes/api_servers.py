@@ -1,4 +1,4 @@
-"""An API server that answers what a test wants it to, on loopback."""
+"""A fake API server on loopback, whose responses each test defines."""
 
 import json
 from contextlib import asynccontextmanager
@@ -9,9 +9,9 @@ from mcs.adapters.kubernetes.cluster import connect
 
 
 class FakeServer:
-    """Hands each request to ``answer(request, body)``; keeps what was asked.
+    """A server that passes each request to `answer(request, body)` and records it in `asked`.
 
-    ``user`` and ``cluster`` go into its kubeconfig; with ``tls``, an SSL context, it speaks HTTPS.
+    `user` and `cluster` are written to its kubeconfig. If `tls` is an SSL context, it serves HTTPS.
     """
 
     def __init__(self, folder, answer, *, tls=None, user=None, cluster=None):

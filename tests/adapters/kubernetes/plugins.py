@@ -1,4 +1,4 @@
-"""A credential plugin that gives what a test wrote down, and notes each of its runs."""
+"""A fake credential plugin that prints a credential chosen by the test and counts its runs."""
 
 import json
 
@@ -6,7 +6,7 @@ API = "client.authentication.k8s.io/v1"
 
 
 class Plugin:
-    """A program in a folder; ``user`` is a kubeconfig's that runs it."""
+    """A plugin script in a folder. `user` is a kubeconfig user that runs it."""
 
     def __init__(self, folder, **status):
         self._folder = folder

@@ -1,4 +1,4 @@
-"""Requests as an API server gets them: pages, snapshots, preconditions, paths."""
+"""Tests for the requests that the adapter sends: pagination, preconditions and paths."""
 
 import json
 
@@ -22,7 +22,7 @@ def page(request, names, version):
     return web.json_response({"metadata": metadata, "items": items})
 
 
-async def test_a_list_comes_in_pages(tmp_path, monkeypatch):
+async def test_a_list_is_read_in_pages(tmp_path, monkeypatch):
     monkeypatch.setattr(adapter, "PAGE_SIZE", 3)
 
     async def answer(request, body):
@@ -41,7 +41,7 @@ async def test_a_list_comes_in_pages(tmp_path, monkeypatch):
     assert all("fieldSelector=x%21%3Dy" in asked[1] for asked in server.asked)
 
 
-async def test_a_list_whose_snapshot_is_gone_starts_again(tmp_path, monkeypatch):
+async def test_a_list_restarts_when_its_continue_token_expires(tmp_path, monkeypatch):
     monkeypatch.setattr(adapter, "PAGE_SIZE", 3)
     failing = 2
 
@@ -56,11 +56,12 @@ async def test_a_list_whose_snapshot_is_gone_starts_again(tmp_path, monkeypatch)
     async with server.connected() as cluster:
         listed = await cluster.list(LEASES)
 
-    assert [item.metadata.name for item in listed.items] == NAMES[2:]  # of one snapshot
+    # All items come from the last snapshot.
+    assert [item.metadata.name for item in listed.items] == NAMES[2:]
     assert listed.resource_version == "43"
 
 
-async def test_a_list_does_not_start_again_for_ever(tmp_path):
+async def test_a_list_restarts_only_a_limited_number_of_times(tmp_path):
     async def answer(request, body):
         return status(410, "Expired", "too old")
 
@@ -80,7 +81,7 @@ async def test_an_empty_list_may_be_null(tmp_path):
         assert (await cluster.list(LEASES)).items == []
 
 
-async def test_deletion_says_what_it_means(tmp_path):
+async def test_delete_sends_its_preconditions_and_grace_period(tmp_path):
     async def answer(request, body):
         return web.json_response({})
 
@@ -96,7 +97,7 @@ async def test_deletion_says_what_it_means(tmp_path):
     assert json.loads(full)["gracePeriodSeconds"] == 0
 
 
-async def test_a_patch_goes_with_its_content_type(tmp_path):
+async def test_each_patch_type_is_sent_with_its_content_type(tmp_path):
     async def answer(request, body):
         return web.json_response(lease("a"))
 
@@ -119,7 +120,7 @@ async def test_a_body_larger_than_a_megabyte_is_sent(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["../secrets", "a/b", "a?x=1", "..", "a%2fb", "a b"])
-async def test_a_name_cannot_lead_elsewhere(tmp_path, name):
+async def test_a_name_that_would_change_the_request_path_is_rejected(tmp_path, name):
     async def answer(request, body):
         return web.json_response(lease("a"))
 

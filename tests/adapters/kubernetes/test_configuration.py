@@ -1,4 +1,4 @@
-"""Finding an API server and its credentials as kubectl does; errors name the remedy."""
+"""Tests that the API server and its credentials are found as kubectl finds them."""
 
 import base64
 import datetime as dt
@@ -17,7 +17,7 @@ from tools.cluster.certificates import Authority
 
 
 def written(folder, user=None, *, name="main", current="main", **cluster):
-    """A kubeconfig in a folder; everything in it is called ``name``."""
+    """Write a kubeconfig whose context, cluster and user are called `name`, and return its path."""
     folder.mkdir(exist_ok=True)
     file = folder / "kubeconfig"
     content = {
@@ -34,9 +34,9 @@ def written(folder, user=None, *, name="main", current="main", **cluster):
 
 
 async def opened(file, context=None):
-    """The URL and the Authorization header by a kubeconfig."""
+    """Return the server URL and the Authorization header that result from a kubeconfig."""
     async with await open_client(file, context) as client:
-        return client.url, dict(await client.headers()).get("Authorization", "")
+        return client.url, dict(await client.get_auth_headers()).get("Authorization", "")
 
 
 def b64(data):
@@ -44,7 +44,7 @@ def b64(data):
 
 
 @pytest.fixture(autouse=True)
-def elsewhere(monkeypatch, tmp_path):
+def isolated_environment(monkeypatch, tmp_path):
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     monkeypatch.delenv("KUBECONFIG", raising=False)
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
@@ -72,13 +72,13 @@ async def test_a_kubeconfig_names_the_server_and_the_user(tmp_path, user, header
 
 
 async def test_a_kubeconfig_is_found_as_kubectl_finds_it(tmp_path, monkeypatch):
-    with pytest.raises(BadSettings, match=r"there is no kubeconfig .*config; pass --kubeconfig"):
+    with pytest.raises(BadSettings, match=r"no kubeconfig found at .*config; pass --kubeconfig"):
         await opened(None)
     monkeypatch.setenv("KUBECONFIG", written(tmp_path))
     assert (await opened(None))[0] == "http://main:1"
 
 
-async def test_of_several_files_the_first_current_context_and_the_first_of_a_name_count(tmp_path):
+async def test_merged_kubeconfigs_keep_the_first_definition(tmp_path):
     absent, empty = str(tmp_path / "absent"), written(tmp_path / "0", name="none", current="")
     first = written(tmp_path / "1", {"token": "first"}, name="a", current="a")
     second = written(tmp_path / "2", {"token": "second"}, name="a", current="b")
@@ -92,17 +92,17 @@ async def test_of_several_files_the_first_current_context_and_the_first_of_a_nam
 @pytest.mark.parametrize(
     ("context", "current", "words"),
     [
-        ("absent", "main", r"has no context 'absent'; it has: main, lost"),
-        ("lost", "main", "context 'lost' names the cluster 'nowhere', which is missing"),
-        (None, "", r"has no current context; it has: main, lost"),
+        ("absent", "main", r"has no context 'absent'; available contexts: main, lost"),
+        ("lost", "main", "context 'lost' refers to cluster 'nowhere', which is not defined"),
+        (None, "", r"has no current context; available contexts: main, lost"),
     ],
 )
-async def test_a_wrong_context_is_named_with_the_right_ones(tmp_path, context, current, words):
+async def test_an_invalid_context_is_reported_with_the_reason(tmp_path, context, current, words):
     with pytest.raises(BadSettings, match=rf"kubeconfig .*{words}"):
         await opened(written(tmp_path, current=current), context)
 
 
-async def test_an_incomplete_plugin_is_named_without_its_variables(tmp_path):
+async def test_the_error_for_an_incomplete_plugin_does_not_leak_its_environment(tmp_path):
     user = {"exec": {"command": "x", "env": [{"name": "A", "value": "hidden"}]}}
     with pytest.raises(BadSettings, match=r"kubeconfig .*exec: .*'apiVersion'") as refused:
         await opened(written(tmp_path, user))
@@ -110,14 +110,14 @@ async def test_an_incomplete_plugin_is_named_without_its_variables(tmp_path):
     assert "hidden" not in str(refused.value)
 
 
-async def test_bad_certificates_are_named(tmp_path):
+async def test_the_error_for_an_invalid_ca_file_names_the_server(tmp_path):
     (tmp_path / "ca").write_text("nonsense")
     trust = {"server": "https://127.0.0.1:1", "certificate-authority": "ca"}
-    with pytest.raises(BadSettings, match=r"certificates of https://127.0.0.1:1 .*kubeconfig"):
+    with pytest.raises(BadSettings, match=r"certificates for https://127.0.0.1:1 .*kubeconfig"):
         await opened(written(tmp_path, **trust))
 
 
-async def test_an_encrypted_key_is_refused_without_a_question(tmp_path):
+async def test_an_encrypted_key_is_rejected_without_a_passphrase_prompt(tmp_path):
     authority = Authority(tmp_path)
     pair = authority.client("client", "u")
     key = serialization.load_pem_private_key(pair.key.read_bytes(), None)
@@ -127,14 +127,12 @@ async def test_an_encrypted_key_is_refused_without_a_question(tmp_path):
         serialization.BestAvailableEncryption(b"secret"),
     )
     user = {"client-certificate": "client.crt", "client-key-data": b64(locked)}
-    with pytest.raises(BadSettings, match=r"certificates of https://127.0.0.1:1 .*kubeconfig"):
+    with pytest.raises(BadSettings, match=r"certificates for https://127.0.0.1:1 .*kubeconfig"):
         await opened(written(tmp_path, user, server="https://127.0.0.1:1"))
 
 
 @pytest.mark.parametrize("form", ["files", "data", "exec"])
-async def test_a_client_certificate_is_presented_and_its_key_left_nowhere(
-    tmp_path, monkeypatch, form
-):
+async def test_loading_a_client_certificate_leaves_no_temporary_files(tmp_path, monkeypatch, form):
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     monkeypatch.setattr(tempfile, "tempdir", str(scratch))
@@ -151,7 +149,8 @@ async def test_a_client_certificate_is_presented_and_its_key_left_nowhere(
     file = written(
         tmp_path, user, **{"server": "https://127.0.0.1:1", "certificate-authority-data": trust}
     )
-    for _ in range(2):  # the library remembers the names of its temporary files
+    # Open it twice, because the library caches the names of its temporary files.
+    for _ in range(2):
         assert await opened(file) == ("https://127.0.0.1:1", "")
         assert list(scratch.iterdir()) == []
 
@@ -161,16 +160,17 @@ async def test_a_rotated_token_file_is_read_again_and_the_last_token_kept(tmp_pa
     token.write_text("one\n")
     file = written(tmp_path, {"tokenFile": "token", "token": "old"})
     async with await open_client(file, None) as client:
-        assert await client.headers() == (("Authorization", "Bearer one"),)
+        assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         token.write_text("two\n")
-        assert await client.headers() == (("Authorization", "Bearer one"),)  # not at each request
+        # The file is not read again for every request.
+        assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         a_minute_later(client)
-        assert await client.headers() == (("Authorization", "Bearer two"),)
+        assert await client.get_auth_headers() == (("Authorization", "Bearer two"),)
 
         token.unlink()
         a_minute_later(client)
-        assert await client.headers() == (("Authorization", "Bearer two"),)
-    with pytest.raises(BadSettings, match=r"there is no token in .*token"):
+        assert await client.get_auth_headers() == (("Authorization", "Bearer two"),)
+    with pytest.raises(BadSettings, match=r"cannot read a token from .*token"):
         await opened(written(tmp_path, {"tokenFile": "token"}))
 
 
@@ -179,13 +179,13 @@ async def test_a_rotated_token_file_is_read_again_and_the_last_token_kept(tmp_pa
     [(None, 1), ("2020-01-01T00:00:00Z", 2), ("2100-01-01T00:00:00Z", 1)],
     ids=["none", "past", "future"],
 )
-async def test_a_plugin_runs_again_when_its_token_ends(tmp_path, end, runs):
+async def test_a_plugin_runs_again_when_its_token_expires(tmp_path, end, runs):
     plugin = Plugin(tmp_path, token="one", **({"expirationTimestamp": end} if end else {}))
     async with await open_client(written(tmp_path, plugin.user), None) as client:
-        assert await client.headers() == (("Authorization", "Bearer one"),)
+        assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         plugin.gives(token="two")
         a_minute_later(client)
-        now = await client.headers()
+        now = await client.get_auth_headers()
 
     assert now == (("Authorization", f"Bearer {'two' if runs > 1 else 'one'}"),)
     assert plugin.runs == runs
@@ -194,33 +194,38 @@ async def test_a_plugin_runs_again_when_its_token_ends(tmp_path, end, runs):
 async def test_a_service_account_is_used_inside_a_pod_without_a_proxy(tmp_path, monkeypatch):
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "fd00::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "443")
-    monkeypatch.setenv("HTTPS_PROXY", "http://proxy:3128")  # which the platform set in each pod
+    # Some platforms set this variable in every pod.
+    monkeypatch.setenv("HTTPS_PROXY", "http://proxy:3128")
     monkeypatch.setattr(incluster_config, "SERVICE_TOKEN_FILENAME", str(tmp_path / "token"))
     monkeypatch.setattr(incluster_config, "SERVICE_CERT_FILENAME", str(tmp_path / "ca.crt"))
     with pytest.raises(BadSettings, match=r"service account cannot be used: .* automount"):
         await opened(None)
-    Authority(tmp_path)  # writes ca.crt
+    # Creating the CA writes ca.crt.
+    Authority(tmp_path)
     (tmp_path / "token").write_text("one")
     async with await open_client(None, None) as client:
         assert (client.url, client.route.proxy) == ("https://[fd00::1]:443", None)
-        assert await client.headers() == (("Authorization", "Bearer one"),)
+        assert await client.get_auth_headers() == (("Authorization", "Bearer one"),)
         monkeypatch.setattr(incluster_config, "TOKEN_REFRESH_PERIOD", dt.timedelta(0))
     async with await open_client(None, None) as client:
         (tmp_path / "token").write_text("two")
-        assert await client.headers() == (("Authorization", "Bearer two"),)
-        (tmp_path / "token").write_text("")  # as it is being written
-        assert await client.headers() == (("Authorization", "Bearer two"),)
+        assert await client.get_auth_headers() == (("Authorization", "Bearer two"),)
+        # The file is briefly empty while it is being rewritten.
+        (tmp_path / "token").write_text("")
+        assert await client.get_auth_headers() == (("Authorization", "Bearer two"),)
         (tmp_path / "token").write_text("three")
     (tmp_path / "empty").touch()
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "empty"))
     assert (await opened(None))[0] == client.url
     kubeconfig = written(tmp_path / "own")
-    assert (await opened(kubeconfig))[0] == "http://main:1"  # unless a kubeconfig is named
-    monkeypatch.setenv("KUBECONFIG", kubeconfig)  # or set, as kubectl has it
+    # An explicit kubeconfig takes precedence over the service account.
+    assert (await opened(kubeconfig))[0] == "http://main:1"
+    # As in kubectl, KUBECONFIG also takes precedence.
+    monkeypatch.setenv("KUBECONFIG", kubeconfig)
     assert (await opened(None))[0] == "http://main:1"
 
 
-async def test_a_user_may_act_as_another_one(tmp_path):
+async def test_impersonation_settings_are_sent_as_headers(tmp_path):
     user = {
         "token": "t",
         "as": "ann",
@@ -229,7 +234,7 @@ async def test_a_user_may_act_as_another_one(tmp_path):
         "as-user-extra": {"Scope/X": ["one", "two"]},
     }
     async with await open_client(written(tmp_path, user), None) as client:
-        headers = await client.headers()
+        headers = await client.get_auth_headers()
 
     assert headers == (
         ("Authorization", "Bearer t"),
@@ -251,11 +256,11 @@ async def test_a_user_may_act_as_another_one(tmp_path):
         ("https://[fd00::1]:6443", {}, "https://[fd00::1]:6443"),
     ],
 )
-async def test_a_server_is_a_host_or_a_url_with_a_path(tmp_path, server, more, url):
+async def test_the_server_may_be_a_host_or_a_url_with_a_path(tmp_path, server, more, url):
     assert (await opened(written(tmp_path, server=server, **more)))[0] == url
 
 
-async def test_the_former_login_of_google_works(tmp_path):
+async def test_the_legacy_gcp_auth_provider_works(tmp_path):
     given = {"credential": {"access_token": "new", "token_expiry": "2100-01-01T00:00:00Z"}}
     (tmp_path / "given").write_text(json.dumps(given))
     config = {"access-token": "old", "cmd-path": "cat", "cmd-args": str(tmp_path / "given")}
@@ -264,11 +269,11 @@ async def test_the_former_login_of_google_works(tmp_path):
         assert await opened(written(tmp_path, user)) == ("http://main:1", f"Bearer {token}")
 
 
-async def test_a_login_that_is_gone_is_named(tmp_path):
+async def test_an_unsupported_auth_provider_is_rejected(tmp_path):
     user = {"auth-provider": {"name": "azure", "config": {"access-token": "hidden"}}}
     with pytest.raises(BadSettings, match=r"kubeconfig /.*azure, .*: use a credential plugin"):
         await opened(written(tmp_path, user))
 
 
 def a_minute_later(client):
-    client.configuration.refresh_api_key_hook.__self__._next_look_s = 0.0
+    client.configuration.refresh_api_key_hook.__self__._next_check_s = 0.0

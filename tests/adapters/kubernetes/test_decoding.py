@@ -1,4 +1,4 @@
-"""Decoded objects own what they hold, and nothing but the fields we read."""
+"""Tests that decoded objects do not keep the response buffer in memory."""
 
 import gc
 import json
@@ -16,17 +16,18 @@ def pod(name, filler=""):
     }
 
 
-def test_raw_fields_do_not_keep_the_page_they_came_in():
+def test_raw_fields_do_not_keep_the_list_page_in_memory():
     data = json.dumps({"metadata": {}, "items": [pod("a", "x" * 100_000)]}).encode()
-    (item,) = decoding(PODS).page(data).items
+    (item,) = decoding(PODS).decode_page(data).items
 
     raw = item.status.container_statuses
     assert json.loads(bytes(raw))[0]["name"] == "main"
     assert item.status.init_container_statuses is NOTHING
     assert not any(holder is data for holder in gc.get_referents(raw))
-    assert raw.copy() is raw  # msgspec copies only what lies in somebody else's bytes
+    # msgspec makes a copy only if the value points into another object's buffer.
+    assert raw.copy() is raw
 
 
-def test_decoders_are_made_once_for_each_kind():
+def test_decoders_are_cached_per_kind():
     assert decoding(PODS) is decoding(PODS)
     assert decoding(PODS) is not decoding(LEASES)

@@ -1,10 +1,10 @@
-"""Each answer of an API server becomes the error that its catcher knows what to do with."""
+"""Tests that each error response of an API server becomes the right exception."""
 
 import json
 
 import pytest
 
-from mcs.adapters.kubernetes.errors import translated, unreachable
+from mcs.adapters.kubernetes.errors import from_connection_error, from_response
 from mcs.errors import (
     AlreadyExists,
     Busy,
@@ -47,8 +47,8 @@ def answer(code, reason="", **more):
         (504, "Timeout", Unreachable),
     ],
 )
-def test_code_and_reason_choose_the_class(code, reason, expected):
-    error = translated(code, {}, answer(code, reason), WHERE)
+def test_the_status_code_and_reason_determine_the_exception_class(code, reason, expected):
+    error = from_response(code, {}, answer(code, reason), WHERE)
 
     assert type(error) is expected
     assert error.message.startswith("words")
@@ -65,8 +65,8 @@ def test_code_and_reason_choose_the_class(code, reason, expected):
         (503, {"Retry-After": "2"}, None, 2.0),
     ],
 )
-def test_a_busy_server_says_how_long_to_wait(code, headers, details, wait_s):
-    error = translated(code, headers, answer(code, details=details), WHERE)
+def test_a_busy_error_carries_the_retry_delay(code, headers, details, wait_s):
+    error = from_response(code, headers, answer(code, details=details), WHERE)
 
     assert type(error) is Busy
     assert error.retry_after_s == wait_s
@@ -74,25 +74,25 @@ def test_a_busy_server_says_how_long_to_wait(code, headers, details, wait_s):
 
 def test_a_failed_uid_precondition_of_a_patch_is_a_conflict():
     details = {"causes": [{"reason": "FieldValueInvalid", "field": "metadata.uid"}]}
-    error = translated(422, {}, answer(422, "Invalid", details=details), WHERE)
+    error = from_response(422, {}, answer(422, "Invalid", details=details), WHERE)
 
     assert type(error) is Conflict
 
 
 @pytest.mark.parametrize("body", [b"<html>Bad Gateway</html>", b"", b"\xff\xfe", b"[1]"])
-def test_an_answer_that_is_no_status_is_shown(body):
-    error = translated(502, {}, body, WHERE)
+def test_an_error_response_without_a_status_object_still_has_a_message(body):
+    error = from_response(502, {}, body, WHERE)
 
     assert type(error) is Unreachable
     assert error.code == 502
     assert error.message
 
 
-def test_a_long_foreign_answer_is_cut():
-    assert len(translated(502, {}, b"x" * 10_000, WHERE).message) <= 300
+def test_a_long_error_body_is_truncated():
+    assert len(from_response(502, {}, b"x" * 10_000, WHERE).message) <= 300
 
 
-def test_a_broken_connection_is_named():
-    assert str(unreachable(TimeoutError(), WHERE)) == f"{WHERE}: no answer in time"
-    assert str(unreachable(OSError("refused"), WHERE)) == f"{WHERE}: refused"
-    assert str(unreachable(OSError(), WHERE)) == f"{WHERE}: OSError"
+def test_a_connection_error_names_the_request_and_the_cause():
+    assert str(from_connection_error(TimeoutError(), WHERE)) == f"{WHERE}: the request timed out"
+    assert str(from_connection_error(OSError("refused"), WHERE)) == f"{WHERE}: refused"
+    assert str(from_connection_error(OSError(), WHERE)) == f"{WHERE}: OSError"

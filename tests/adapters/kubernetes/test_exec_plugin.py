@@ -1,4 +1,4 @@
-"""Credential plugins learn what kubectl tells them; those that do not work are explained."""
+"""Tests for the input that credential plugins receive, and for the errors when they fail."""
 
 import json
 
@@ -7,7 +7,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode
 
 from mcs.adapters.kubernetes import exec_plugin
 from mcs.adapters.kubernetes.configuration import open_client
-from mcs.adapters.kubernetes.exec_plugin import Plugin as Program
+from mcs.adapters.kubernetes.exec_plugin import CredentialPlugin
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import API, Plugin
 from tests.adapters.kubernetes.test_configuration import b64, written
@@ -19,10 +19,10 @@ def shell(script, **more):
 
 
 async def run(plugin):
-    return await Program(ConfigNode("exec", plugin), {}).run()
+    return await CredentialPlugin(ConfigNode("exec", plugin), {}).run()
 
 
-async def test_a_plugin_learns_of_the_cluster_if_it_wants_to(tmp_path, monkeypatch):
+async def test_a_plugin_receives_cluster_info_if_provide_cluster_info_is_set(tmp_path, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", "http://proxy:3128")
     Authority(tmp_path)
     plugin = Plugin(tmp_path, token="t")
@@ -61,8 +61,8 @@ async def test_a_plugin_learns_of_the_cluster_if_it_wants_to(tmp_path, monkeypat
 @pytest.mark.parametrize(
     ("plugin", "words"),
     [
-        (shell("echo no entry >&2; exit 3"), "sh ended with 3: no entry"),
-        (shell("echo hidden"), "sh does not print an ExecCredential; run it by hand"),
+        (shell("echo no entry >&2; exit 3"), "sh failed with exit code 3: no entry"),
+        (shell("echo hidden"), "sh did not print a valid ExecCredential: run it manually"),
         (
             {
                 "apiVersion": API,
@@ -71,19 +71,22 @@ async def test_a_plugin_learns_of_the_cluster_if_it_wants_to(tmp_path, monkeypat
             },
             r"absent-plugin cannot be started \(No such file or directory\): brew install absent",
         ),
-        (shell("", interactiveMode="Always"), "asks the user, and there is no terminal"),
-        (shell("""echo '{"apiVersion": "v0"}'"""), "gives v0, the kubeconfig asks for"),
-        (shell(f"""echo '{{"apiVersion": "{API}", "status": {{}}}}'"""), "gives neither a token"),
+        (shell("", interactiveMode="Always"), "is interactive, but there is no terminal"),
+        (shell("""echo '{"apiVersion": "v0"}'"""), "apiVersion v0, but the kubeconfig expects"),
+        (
+            shell(f"""echo '{{"apiVersion": "{API}", "status": {{}}}}'"""),
+            "returned neither a token",
+        ),
     ],
 )
-async def test_a_plugin_that_gives_nothing_is_explained(plugin, words):
+async def test_each_plugin_failure_has_a_specific_error_message(plugin, words):
     with pytest.raises(BadSettings, match=f"the credential plugin .*{words}") as refused:
         await run(plugin)
 
     assert "hidden" not in str(refused.value)
 
 
-async def test_a_silent_plugin_ends_with_what_it_started(monkeypatch):
-    monkeypatch.setattr(exec_plugin, "ANSWER_S", 0.2)
-    with pytest.raises(BadSettings, match="gives no answer within"):
+async def test_a_plugin_that_times_out_is_killed_with_its_child_processes(monkeypatch):
+    monkeypatch.setattr(exec_plugin, "TIMEOUT_S", 0.2)
+    with pytest.raises(BadSettings, match="did not finish within"):
         await run(shell("sleep 1000; true"))

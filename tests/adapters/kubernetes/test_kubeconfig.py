@@ -1,4 +1,4 @@
-"""Kubeconfigs as people have them: whatever kubectl reads is read, and the rest is named."""
+"""Tests that mcs reads every kubeconfig that kubectl reads, and explains why it rejects others."""
 
 import codecs
 import json
@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig, save_tokens
-from mcs.adapters.kubernetes.login import Login
+from mcs.adapters.kubernetes.login import KubeconfigAuthenticator
 from mcs.errors import BadSettings
 
 TEXT = """\
@@ -42,10 +42,12 @@ def file(tmp_path):
     [
         TEXT.encode(),
         codecs.BOM_UTF8 + TEXT.encode(),
-        codecs.BOM_UTF16_LE + TEXT.replace("\n", "\r\n").encode("utf-16-le"),  # PowerShell's `>`
+        # PowerShell's `>` operator writes this encoding.
+        codecs.BOM_UTF16_LE + TEXT.replace("\n", "\r\n").encode("utf-16-le"),
         codecs.BOM_UTF16_BE + TEXT.encode("utf-16-be"),
         json.dumps(yaml.load(TEXT, yaml.BaseLoader) | {"users": None}).encode(),
-        f"---\n{TEXT}---\nkind: Other\n".encode(),  # kubectl reads the first document
+        # kubectl reads only the first YAML document.
+        f"---\n{TEXT}---\nkind: Other\n".encode(),
     ],
     ids=["utf-8", "mark", "powershell", "big-endian", "json", "documents"],
 )
@@ -53,7 +55,7 @@ def test_a_kubeconfig_is_read_in_the_forms_that_kubectl_reads(file, data):
     file.write_bytes(data)
     files = Kubeconfig(str(file))
 
-    assert files.chosen(None) == "übung"
+    assert files.resolve_context(None) == "übung"
     (cluster,), users = files.config["clusters"].value, files.config["users"].value
     assert cluster["cluster"].value == {
         "server": "https://api:6443",
@@ -68,14 +70,15 @@ def test_a_kubeconfig_is_read_in_the_forms_that_kubectl_reads(file, data):
 @pytest.mark.parametrize(
     ("data", "words"),
     [
-        (b"", "has no current context; it has: none"),
+        (b"", "has no current context; available contexts: none"),
         (b"# later\n", "has no current context"),
-        (b"[]", "has no contexts: it is another file"),
-        (b"a: [", "is no valid YAML: correct it at line"),
-        (b"users:\n- token: *hidden\n", "is no valid YAML: correct it at line 2"),
-        (b"\x00", "is no text: save it in UTF-8"),
-        (TEXT.encode("latin-1"), "is no text: save it in UTF-8"),
-        (TEXT.encode("utf-16-le"), "is no"),  # without a mark, kubectl cannot read it either
+        (b"[]", "has the wrong format: expected a YAML mapping"),
+        (b"a: [", "is not valid YAML: check line"),
+        (b"users:\n- token: *hidden\n", "is not valid YAML: check line 2"),
+        (b"\x00", "is not a valid text file: save it as UTF-8"),
+        (TEXT.encode("latin-1"), "is not a valid text file: save it as UTF-8"),
+        # Without a byte order mark, kubectl cannot read UTF-16 either.
+        (TEXT.encode("utf-16-le"), "is not"),
         (b"contexts: 7", r"got `str` - at `\$.contexts`"),
         (b"contexts: [{}]", "missing required field `name` - at"),
         (
@@ -85,48 +88,51 @@ def test_a_kubeconfig_is_read_in_the_forms_that_kubectl_reads(file, data):
         (TEXT.replace("'https://api:6443'", "''").encode(), "cluster 'c' has no server"),
     ],
 )
-def test_what_is_no_kubeconfig_is_named_without_its_content(file, data, words):
+def test_the_error_for_an_invalid_kubeconfig_does_not_quote_its_content(file, data, words):
     file.write_bytes(data)
     with pytest.raises(BadSettings, match=rf"kubeconfig {file}:? .*{words}") as refused:
-        Login(Kubeconfig(str(file)), None)
+        KubeconfigAuthenticator(Kubeconfig(str(file)), None)
 
     assert "hidden" not in str(refused.value)
 
 
-def test_a_file_that_may_not_be_read_is_named(file):
+def test_the_error_for_an_unreadable_kubeconfig_names_the_file(file):
     file.mkdir()
     with pytest.raises(BadSettings, match=f"kubeconfig {file} cannot be read: Is a directory"):
         Kubeconfig(str(file))
 
 
-def test_a_home_folder_and_a_colon_in_a_name_are_understood(tmp_path, monkeypatch):
+def test_kubeconfig_paths_may_contain_a_tilde_or_a_colon(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "a:b").write_text(TEXT)
-    assert Kubeconfig("~/a:b").names("contexts") == ("übung",)
+    assert Kubeconfig("~/a:b").list_names("contexts") == ("übung",)
     assert not Kubeconfig(os.pathsep.join(("~/absent", "~/a:b"))).paths
     (tmp_path / "c").write_text(TEXT.replace("übung", "c"))
-    assert Kubeconfig(os.pathsep.join(("", "~/absent", "~/c", "~/c"))).names("contexts") == ("c",)
+    assert Kubeconfig(os.pathsep.join(("", "~/absent", "~/c", "~/c"))).list_names("contexts") == (
+        "c",
+    )
 
 
-def test_a_pipe_can_be_read_again():
-    """As `mcs check --kubeconfig <(kind get kubeconfig)` needs it."""
+def test_a_kubeconfig_from_a_pipe_can_be_loaded_twice():
+    """`mcs check --kubeconfig <(kind get kubeconfig)` loads its kubeconfig more than once."""
     reading, writing = os.pipe()
     os.write(writing, TEXT.encode())
     os.close(writing)
     try:
         for _ in range(2):
-            assert Kubeconfig(f"/dev/fd/{reading}").names("contexts") == ("übung",)
+            assert Kubeconfig(f"/dev/fd/{reading}").list_names("contexts") == ("übung",)
     finally:
         os.close(reading)
 
 
 def test_a_user_without_a_home_has_no_kubeconfig(monkeypatch):
     monkeypatch.delenv("HOME")
-    monkeypatch.setattr(os, "getuid", lambda: 2**31 - 7)  # as on OpenShift
+    # OpenShift runs pods with a UID that has no passwd entry.
+    monkeypatch.setattr(os, "getuid", lambda: 2**31 - 7)
     assert not Kubeconfig("~/.kube/config").paths
 
 
-def test_renewed_tokens_are_saved_beside_what_others_own(file, tmp_path):
+def test_saving_tokens_preserves_other_content_symlinks_and_the_file_mode(file, tmp_path):
     content = yaml.safe_load(TEXT) | {"extensions": [{"name": "x", "extension": {"port": 1}}]}
     content["users"][0]["user"] = {"auth-provider": {"name": "oidc", "config": {"id-token": "1"}}}
     linked = tmp_path / "linked"

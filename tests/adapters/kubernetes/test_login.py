@@ -1,4 +1,4 @@
-"""Tokens are renewed beside the requests that use them."""
+"""Tests that tokens are renewed in the background, without blocking requests."""
 
 import asyncio
 import time
@@ -12,7 +12,7 @@ from tests.adapters.kubernetes.test_configuration import a_minute_later, written
 
 
 class Issuer:
-    """Renews the token of a client when the test says so; ``error``: or fails."""
+    """A fake token issuer that renews a token, or raises `error`, once `released` is set."""
 
     def __init__(self, client, error=None):
         self.asked, self.released, self.error = 0, asyncio.Event(), error
@@ -24,24 +24,24 @@ class Issuer:
         await self.released.wait()
         if self.error:
             raise self.error
-        self.login.token, self.login._end_s = "new", time.time() + 3600
+        self.login.token, self.login._expires_s = "new", time.time() + 3600
 
 
 @asynccontextmanager
 async def ending(folder, left_s, error=None):
-    """A client whose token ends in ``left_s``, and its issuer, as they are a minute later."""
+    """Yield a client whose token expires in `left_s` and is due for a check, and its issuer."""
     async with await open_client(written(folder, {"token": "old"}), None) as client:
         issuer = Issuer(client, error)
-        issuer.login._end_s = time.time() + left_s
+        issuer.login._expires_s = time.time() + left_s
         a_minute_later(client)
         yield client, issuer
 
 
 async def used(client):
-    return dict(await client.headers())["Authorization"]
+    return dict(await client.get_auth_headers())["Authorization"]
 
 
-async def test_a_silent_issuer_delays_no_request_while_the_token_holds(tmp_path):
+async def test_a_slow_issuer_does_not_delay_requests_while_the_token_is_valid(tmp_path):
     async with ending(tmp_path, 60) as (client, issuer):
         assert [await used(client) for _ in range(3)] == ["Bearer old"] * 3
         issuer.released.set()
@@ -50,7 +50,7 @@ async def test_a_silent_issuer_delays_no_request_while_the_token_holds(tmp_path)
         assert (await used(client), issuer.asked) == ("new", 1)
 
 
-async def test_a_request_that_gives_up_does_not_end_the_renewal(tmp_path):
+async def test_cancelling_a_request_does_not_cancel_the_token_renewal(tmp_path):
     async with ending(tmp_path, -1) as (client, issuer):
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(used(client), 0.01)
@@ -59,9 +59,9 @@ async def test_a_request_that_gives_up_does_not_end_the_renewal(tmp_path):
         assert (await used(client), issuer.asked) == ("new", 1)
 
 
-async def test_a_token_that_is_not_renewed_is_used_until_it_is_refused(tmp_path, caplog):
+async def test_the_old_token_stays_in_use_if_the_renewal_fails(tmp_path, caplog):
     async with ending(tmp_path, -1, BadSettings("log in again")) as (client, issuer):
         issuer.released.set()
         assert await used(client) == "Bearer old"
 
-    assert "is not renewed: log in again" in caplog.text
+    assert "cannot renew the token for the API server: log in again" in caplog.text

@@ -1,4 +1,4 @@
-"""``auth-provider: oidc``: ID tokens are renewed at an issuer whose certificate is verified."""
+"""Tests for the renewal of ID tokens with `auth-provider: oidc`."""
 
 import base64
 import json
@@ -16,7 +16,8 @@ from mcs.errors import BadSettings
 from tools.cluster.certificates import Authority
 
 
-def jwt(end_in_s, name="ü?>~"):  # whose base64 differs between the two alphabets
+# The default name encodes differently in standard and URL-safe base64.
+def jwt(end_in_s, name="ü?>~"):
     def part(content):
         text = json.dumps(content, ensure_ascii=False).encode()
         return base64.urlsafe_b64encode(text).decode().rstrip("=")
@@ -25,7 +26,7 @@ def jwt(end_in_s, name="ü?>~"):  # whose base64 differs between the two alphabe
 
 
 class Issuer:
-    """Gives a new ID token for each refresh token that it gave; ``settings`` lead to it."""
+    """A fake OIDC issuer that exchanges its refresh tokens. `settings` is a config that uses it."""
 
     def __init__(self, folder, host="127.0.0.1"):
         self._host = host
@@ -74,7 +75,7 @@ class Issuer:
         return web.json_response({"id_token": jwt(3600), **more})
 
 
-async def test_a_token_that_holds_is_left_alone():
+async def test_a_valid_token_is_not_renewed():
     provider = {"id-token": jwt(600)}
     assert not await renew(provider)
     assert provider.keys() == {"id-token"}
@@ -83,7 +84,9 @@ async def test_a_token_that_holds_is_left_alone():
 @pytest.mark.parametrize("old", [{}, {"id-token": jwt(60)}], ids=["none", "ends soon"])
 @pytest.mark.parametrize("in_form", [False, True])
 @pytest.mark.parametrize("rotates", [False, True])
-async def test_a_token_is_renewed_as_its_issuer_likes_it(tmp_path, old, in_form, rotates):
+async def test_renewal_works_with_either_client_authentication_and_token_rotation(
+    tmp_path, old, in_form, rotates
+):
     issuer = Issuer(tmp_path)
     issuer.in_form, issuer.rotates = in_form, rotates
     async with issuer.serving():
@@ -93,7 +96,7 @@ async def test_a_token_is_renewed_as_its_issuer_likes_it(tmp_path, old, in_form,
         assert provider["refresh-token"] == ("r1" if rotates else "r0")
 
 
-async def test_an_issuer_of_unknown_certificate_is_sent_nothing(tmp_path):
+async def test_no_request_is_sent_to_an_issuer_with_an_untrusted_certificate(tmp_path):
     async with Issuer(tmp_path).serving() as issuer:
         del issuer.settings["idp-certificate-authority"]
         with pytest.raises(aiohttp.ClientConnectorCertificateError):
@@ -105,13 +108,13 @@ async def test_an_issuer_of_unknown_certificate_is_sent_nothing(tmp_path):
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        ({"refresh-token": "stolen"}, "does not renew the token .*; log in again"),
+        ({"refresh-token": "stolen"}, "refused to renew the token .*; log in again"),
         ({"refresh-token": None}, "no valid id-token, and no refresh-token"),
-        ({"id-token": "odd"}, "no JSON Web Token"),
-        ({"id-token": "a.b.c"}, "no JSON Web Token"),
+        ({"id-token": "odd"}, "not a JSON Web Token"),
+        ({"id-token": "a.b.c"}, "not a JSON Web Token"),
     ],
 )
-async def test_what_cannot_be_renewed_is_explained(tmp_path, change, words):
+async def test_each_renewal_failure_has_a_specific_error_message(tmp_path, change, words):
     async with Issuer(tmp_path).serving() as issuer:
         provider = {**issuer.settings, **change}
         provider = {name: value for name, value in provider.items() if value is not None}
@@ -119,7 +122,7 @@ async def test_what_cannot_be_renewed_is_explained(tmp_path, change, words):
             await renew(provider)
 
 
-async def test_a_kubeconfig_keeps_what_was_renewed(tmp_path):
+async def test_renewed_tokens_are_saved_to_the_kubeconfig(tmp_path):
     file = tmp_path / "kubeconfig"
     async with Issuer(tmp_path).serving() as issuer:
         user = {"auth-provider": {"name": "oidc", "config": issuer.settings}}
@@ -131,9 +134,10 @@ async def test_a_kubeconfig_keeps_what_was_renewed(tmp_path):
         }
         file.write_text(json.dumps(content))
         headers = []
-        for _ in range(2):  # the second time with what the first one wrote
+        # The second iteration uses the tokens that the first one saved.
+        for _ in range(2):
             async with await open_client(str(file), None) as client:
-                headers.append(dict(await client.headers())["Authorization"])
+                headers.append(dict(await client.get_auth_headers())["Authorization"])
 
     assert headers[0].startswith("Bearer ey")
     assert headers[0] == headers[1]

@@ -1,4 +1,4 @@
-"""API servers that only a proxy reaches, set as for kubectl."""
+"""Tests for API servers that are reachable only through an HTTP or SOCKS5 proxy."""
 
 import ssl
 
@@ -34,33 +34,33 @@ async def answer(request, body):
     return socket
 
 
-def secure(folder):
-    """A server's TLS context for the name ``api.example``, and the cluster of its kubeconfig."""
+def create_tls_setup(folder):
+    """Return a server TLS context for `api.example`, and the matching kubeconfig cluster."""
     pair = Authority(folder).server("server", ["api.example", "localhost"], ["127.0.0.1"])
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(pair.certificate, pair.key)
     return tls, {"certificate-authority": "ca.crt", "server": "https://api.example:6443/path"}
 
 
-async def used(cluster):
-    """Send a request of each kind: from the pool, a watch, one that takes over, a WebSocket."""
+async def send_each_request_kind(cluster):
+    """Send each kind of request: a pooled one, a watch, a dedicated connection and a WebSocket."""
     assert (await cluster.get(LEASES, "a", namespace="n")).metadata.name == "a"
     async with cluster.watch(LEASES, since="1"):
         pass
     exchange = await cluster.exchange(HttpRequest("GET", "/healthz"))
     assert exchange.response.status == 200
     await exchange.close()
-    async with cluster.websocket("/forward", "forward") as socket:
+    async with cluster.open_websocket("/forward", "forward") as socket:
         assert socket.protocol == "forward"
 
 
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5", "socks5h"])
 @pytest.mark.parametrize("login", ["", "u:s%3Ap%40%3As@"])
 @pytest.mark.parametrize("origin", ["kubeconfig", "HTTPS_PROXY", "https_proxy"])
-async def test_every_request_takes_the_proxy_that_kubectl_takes(
+async def test_every_request_uses_the_same_proxy_as_kubectl(
     tmp_path, monkeypatch, scheme, login, origin
 ):
-    tls, cluster = secure(tmp_path)
+    tls, cluster = create_tls_setup(tmp_path)
     server = FakeServer(tmp_path, answer, tls=tls, cluster=cluster)
     proxy = Proxy(login=bool(login))
     async with (
@@ -70,14 +70,16 @@ async def test_every_request_takes_the_proxy_that_kubectl_takes(
         if origin == "kubeconfig":
             server.cluster["proxy-url"] = url
             monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
-            monkeypatch.setenv("NO_PROXY", "*")  # which counts for variables only
+            # NO_PROXY applies only to a proxy from the environment.
+            monkeypatch.setenv("NO_PROXY", "*")
         else:
             monkeypatch.setenv(origin, url)
         async with server.connected() as cluster:
             proxy.target = server.port
-            await used(cluster)
+            await send_each_request_kind(cluster)
 
-    assert {*proxy.asked} == {"api.example:6443"}  # a name that only the proxy knows
+    # Only the proxy can resolve this name.
+    assert {*proxy.asked} == {"api.example:6443"}
     assert {path.partition("?")[0] for _, path, _, _ in server.asked} == {
         "/path/healthz",
         "/path/forward",
@@ -86,19 +88,19 @@ async def test_every_request_takes_the_proxy_that_kubectl_takes(
     }
 
 
-async def test_the_certificate_may_have_another_name_behind_a_proxy(tmp_path):
-    tls, cluster = secure(tmp_path)
+async def test_tls_server_name_is_honored_behind_a_proxy(tmp_path):
+    tls, cluster = create_tls_setup(tmp_path)
     cluster |= {"server": "https://bastion:1", "tls-server-name": "api.example"}
     async with Proxy().socks() as proxy:
         cluster["proxy-url"] = f"socks5://127.0.0.1:{proxy.port}"
         server = FakeServer(tmp_path, answer, tls=tls, cluster=cluster)
         async with server.connected() as cluster:
             proxy.target = server.port
-            await used(cluster)
+            await send_each_request_kind(cluster)
 
 
-async def test_a_proxy_that_does_not_connect_is_named_without_its_password(tmp_path, monkeypatch):
-    tls, cluster = secure(tmp_path)
+async def test_a_proxy_error_names_the_proxy_without_its_password(tmp_path, monkeypatch):
+    tls, cluster = create_tls_setup(tmp_path)
     server = FakeServer(tmp_path, answer, tls=tls, cluster=cluster)
     async with Proxy(1, login=True).http() as proxy:
         for port, words in ((1, "Couldn't connect"), (proxy.port, "407")):
@@ -147,7 +149,7 @@ async def test_an_oidc_issuer_is_reached_through_a_proxy(tmp_path, monkeypatch):
         ("", "[::1]:6443", True),
     ],
 )
-def test_exceptions_are_those_of_go(monkeypatch, exceptions, host, direct):
+def test_no_proxy_is_interpreted_as_in_go(monkeypatch, exceptions, host, direct):
     monkeypatch.setenv("HTTPS_PROXY", "proxy:3128")
     monkeypatch.setenv("no_proxy", exceptions)
     found = find_proxy(f"https://{host}")
@@ -158,6 +160,6 @@ def test_exceptions_are_those_of_go(monkeypatch, exceptions, host, direct):
 
 
 @pytest.mark.parametrize("url", ["ftp://proxy", "socks5://", "http://proxy:port"])
-def test_what_is_no_proxy_is_refused(url):
-    with pytest.raises(BadSettings, match=r"\(proxy-url of the kubeconfig\) is none that mcs"):
+def test_an_invalid_proxy_url_is_rejected(url):
+    with pytest.raises(BadSettings, match=r"\(proxy-url of the kubeconfig\) is not a supported"):
         find_proxy("https://api", url)

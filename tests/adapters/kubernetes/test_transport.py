@@ -1,4 +1,4 @@
-"""The transport: refused credentials, broken connections, time limits, few connections."""
+"""Tests for rejected credentials, broken connections, timeouts and the concurrency limit."""
 
 import asyncio
 import json
@@ -23,7 +23,7 @@ from tools.cluster.certificates import Authority
 from tools.servers.silent_link import SilentLink
 
 
-async def test_refused_credentials_are_read_again(tmp_path):
+async def test_credentials_are_reloaded_after_a_401(tmp_path):
     async def answer(request, body):
         if request.headers["Authorization"] != "Bearer second":
             return status(401, "Unauthorized", "Unauthorized")
@@ -40,7 +40,7 @@ async def test_refused_credentials_are_read_again(tmp_path):
     assert sent == ["Bearer first", "Bearer second", "Bearer second"]
 
 
-async def test_requests_refused_together_read_the_credentials_once(tmp_path):
+async def test_concurrent_401_responses_reload_the_credentials_once(tmp_path):
     plugin, together = Plugin(tmp_path, token="first"), asyncio.Barrier(5)
 
     async def answer(request, body):
@@ -82,7 +82,7 @@ async def test_a_client_certificate_renewed_on_disk_is_picked_up(tmp_path):
     assert len(server.asked) == 2
 
 
-async def test_credentials_that_stay_refused_say_so(tmp_path):
+async def test_a_persistent_401_reports_that_the_credentials_are_not_accepted(tmp_path):
     async def answer(request, body):
         return status(401, "Unauthorized", "Unauthorized")
 
@@ -98,7 +98,7 @@ async def test_credentials_that_stay_refused_say_so(tmp_path):
     assert len(server.asked) == 4
 
 
-async def test_a_kubeconfig_that_vanished_is_no_crash(tmp_path):
+async def test_a_deleted_kubeconfig_makes_the_request_fail_as_unreachable(tmp_path):
     async def answer(request, body):
         return status(401, "Unauthorized", "Unauthorized")
 
@@ -109,7 +109,7 @@ async def test_a_kubeconfig_that_vanished_is_no_crash(tmp_path):
             await cluster.get(LEASES, "a", namespace="n")
 
 
-async def test_a_context_switched_meanwhile_does_not_lead_to_another_cluster(tmp_path):
+async def test_a_credential_reload_does_not_switch_to_another_cluster(tmp_path):
     async def refuse(request, body):
         return status(401, "Unauthorized", "Unauthorized")
 
@@ -117,8 +117,9 @@ async def test_a_context_switched_meanwhile_does_not_lead_to_another_cluster(tmp
         return web.json_response(lease("a"))
 
     here, there = FakeServer(tmp_path, refuse), FakeServer(tmp_path, answer)
-    async with here.connected() as cluster, there.connected():  # which writes the same kubeconfig
-        with pytest.raises(Unreachable, match=rf"leads to .*:{there.port}.*restart"):
+    # The second server overwrites the kubeconfig of the first.
+    async with here.connected() as cluster, there.connected():
+        with pytest.raises(Unreachable, match=rf"points to .*:{there.port}.*restart"):
             await cluster.get(LEASES, "a", namespace="n")
 
     assert there.asked == []
@@ -134,7 +135,7 @@ async def test_a_connection_that_breaks_is_unreachable(tmp_path):
             await cluster.create(LEASES, lease("a"), namespace="n")
 
 
-async def test_nobody_there_is_unreachable(tmp_path):
+async def test_a_refused_connection_is_unreachable(tmp_path):
     server = FakeServer(tmp_path, None)
     server.port = 1
     server.write_kubeconfig()
@@ -144,7 +145,7 @@ async def test_nobody_there_is_unreachable(tmp_path):
     await cluster.close()
 
 
-async def test_a_silent_server_is_given_up(tmp_path, monkeypatch):
+async def test_requests_to_an_unresponsive_server_time_out(tmp_path, monkeypatch):
     monkeypatch.setattr(transport, "REQUEST_TIMEOUT_S", 0.2)
     forever = asyncio.Event()
 
@@ -152,9 +153,9 @@ async def test_a_silent_server_is_given_up(tmp_path, monkeypatch):
         await forever.wait()
 
     async with FakeServer(tmp_path, answer).connected() as cluster:
-        with pytest.raises(Unreachable, match="no answer in time"):
+        with pytest.raises(Unreachable, match="the request timed out"):
             await cluster.get(LEASES, "a", namespace="n")
-        with pytest.raises(Unreachable, match="no answer in time"):
+        with pytest.raises(Unreachable, match="the request timed out"):
             async with cluster.watch(LEASES, since="1"):
                 pass
         forever.set()
@@ -162,7 +163,7 @@ async def test_a_silent_server_is_given_up(tmp_path, monkeypatch):
 
 @asynccontextmanager
 async def linked(server, link):
-    """The server behind a link that can go silent."""
+    """Yield a client that reaches the server through a link that can drop all traffic."""
     server.port = link.port
     server.write_kubeconfig()
     cluster = await connect(str(server.kubeconfig))
@@ -174,7 +175,7 @@ async def linked(server, link):
 
 @asynccontextmanager
 async def watched(folder):
-    """A link, a cluster behind it, and a watch there that has no events."""
+    """Yield a link, a client that uses it, and an open watch without events."""
 
     async def answer(request, body):
         if "watch" not in request.query:
@@ -193,8 +194,8 @@ async def watched(folder):
         yield link, cluster, events
 
 
-async def test_all_leave_connections_that_went_silent(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(transport, "SILENT_S", 1.0)
+async def test_one_stalled_read_closes_all_dead_connections(tmp_path, monkeypatch, caplog):
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
 
     async def answer(request, body):
         if "watch" not in request.query:
@@ -207,12 +208,15 @@ async def test_all_leave_connections_that_went_silent(tmp_path, monkeypatch, cap
     async with server.connected(), SilentLink(server.port) as link, linked(server, link) as cluster:
         async with cluster.watch(LEASES, since="1") as events:
             both = (cluster.get(LEASES, "a", namespace="n") for _ in range(2))
-            await asyncio.gather(*both)  # so two connections wait for requests
+            # Two concurrent requests leave two idle connections in the pool.
+            await asyncio.gather(*both)
             link.silence()
-            link.heal(forget=True)  # as a load balancer that lost its table
+            # This simulates a load balancer that lost its connection table.
+            link.heal(forget=True)
             writing = asyncio.create_task(cluster.create(LEASES, lease("a"), namespace="n"))
             await asyncio.sleep(0)
-            async with asyncio.timeout(20):  # far less than the limits of watches and requests
+            # This timeout is far shorter than those of watches and requests.
+            async with asyncio.timeout(20):
                 await cluster.get(LEASES, "a", namespace="n")
                 with pytest.raises(Unreachable):
                     await anext(events)
@@ -221,15 +225,16 @@ async def test_all_leave_connections_that_went_silent(tmp_path, monkeypatch, cap
         await cluster.get(LEASES, "a", namespace="n")
 
     assert [method for method, *_ in server.asked] == ["GET"] * 5
-    assert "answers on new connections only" in caplog.text
+    assert "responds only on new connections" in caplog.text
 
 
-async def test_watches_end_after_a_silence_that_nobody_survived(tmp_path, monkeypatch):
-    monkeypatch.setattr(transport, "SILENT_S", 1.0)
+async def test_dead_watches_are_closed_after_a_network_partition_heals(tmp_path, monkeypatch):
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
 
     async with watched(tmp_path) as (link, cluster, events):
         link.silence()
-        with pytest.raises(TimeoutError):  # on an old connection, then on a new one
+        # The request times out on an old connection, and then on a new one.
+        with pytest.raises(TimeoutError):
             await asyncio.wait_for(cluster.get(LEASES, "a", namespace="n"), 2.0)
         link.heal(forget=True)
         await cluster.get(LEASES, "a", namespace="n")
@@ -237,12 +242,13 @@ async def test_watches_end_after_a_silence_that_nobody_survived(tmp_path, monkey
             await asyncio.wait_for(anext(events), 60)
 
 
-async def test_who_waits_for_an_event_learns_that_its_connection_was_closed(tmp_path, monkeypatch):
-    monkeypatch.setattr(transport, "SILENT_S", 0.5)
+async def test_a_pending_watch_read_fails_when_its_connection_is_closed(tmp_path, monkeypatch):
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 0.5)
 
     async with watched(tmp_path) as (link, cluster, events):
         waiting = asyncio.ensure_future(anext(events))
-        await cluster.get(LEASES, "a", namespace="n")  # so another connection waits for requests
+        # This request leaves an idle connection in the pool.
+        await cluster.get(LEASES, "a", namespace="n")
         link.silence()
         link.heal(forget=True)
         await cluster.get(LEASES, "a", namespace="n")
@@ -251,7 +257,7 @@ async def test_who_waits_for_an_event_learns_that_its_connection_was_closed(tmp_
 
 
 async def test_a_server_that_is_only_slow_keeps_its_connections(tmp_path, monkeypatch):
-    monkeypatch.setattr(transport, "SILENT_S", 0.2)
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 0.2)
     release = asyncio.Event()
 
     async def answer(request, body):
@@ -268,7 +274,7 @@ async def test_a_server_that_is_only_slow_keeps_its_connections(tmp_path, monkey
         assert (await writing).metadata.name == "a"
 
 
-async def test_a_peer_that_vanished_is_noticed_within_seconds(tmp_path, monkeypatch):
+async def test_connections_use_keepalive_and_a_short_tcp_user_timeout(tmp_path, monkeypatch):
     opened = []
     connect = asyncio.BaseEventLoop.create_connection
 
@@ -287,7 +293,7 @@ async def test_a_peer_that_vanished_is_noticed_within_seconds(tmp_path, monkeypa
     assert [limit_ms for _, limit_ms in opened] == [15_000]
 
 
-async def test_waiting_for_a_connection_costs_no_time_and_watches_none(tmp_path):
+async def test_concurrent_requests_are_limited_and_watches_do_not_count(tmp_path):
     together, most = 0, 0
 
     async def answer(request, body):
@@ -328,8 +334,10 @@ async def test_redirects_are_not_followed(tmp_path):
     assert len(server.asked) == 1
 
 
-async def test_a_leader_keeps_its_lease_when_its_connections_go_silent(tmp_path, monkeypatch):
-    monkeypatch.setattr(transport, "SILENT_S", 1.0)
+async def test_a_leader_keeps_its_lease_when_its_connections_are_dropped_silently(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(transport, "RESEND_AFTER_S", 1.0)
     stored, renewals = lease("mcs-agent"), asyncio.Queue()
 
     async def answer(request, body):
@@ -348,7 +356,8 @@ async def test_a_leader_keeps_its_lease_when_its_connections_go_silent(tmp_path,
             link.heal(forget=True)
             while not renewals.empty():
                 renewals.get_nowait()
-            for _ in range(2):  # the second one shows that the first had its answer
+            # A second renewal proves that the first one got its response.
+            for _ in range(2):
                 await asyncio.wait_for(renewals.get(), 30)
             assert not renewing.done()
         renewing.cancel()

@@ -1,4 +1,4 @@
-"""A watch's bytes: lines cut anywhere, errors in the middle, ends of all kinds."""
+"""Tests for parsing a watch stream: split lines, error events and broken connections."""
 
 import json
 from itertools import pairwise
@@ -8,7 +8,7 @@ from aiohttp import web
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, Lines, longest_silence_s
+from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, LineSplitter, get_idle_timeout_s
 from mcs.errors import ClusterError, Expired, Unreachable
 from mcs.kubernetes.kinds import EVENTS, LEASES, PODS
 from tests.adapters.kubernetes.api_servers import FakeServer, lease, status
@@ -45,17 +45,17 @@ async def watched(tmp_path, *chunks, broken=False, kind=LEASES):
     st.lists(st.binary(min_size=1).filter(lambda item: b"\n" not in item)),
     st.lists(st.integers(min_value=0, max_value=60)),
 )
-def test_lines_are_whole_however_they_are_cut(lines, cuts):
+def test_lines_are_reassembled_wherever_chunks_are_split(lines, cuts):
     data = b"".join(item + b"\n" for item in lines)
     places = [0, *sorted(min(cut, len(data)) for cut in cuts), len(data)]
-    cutter, found = Lines(), []
+    cutter, found = LineSplitter(), []
     for start, end in pairwise(places):
         found += cutter.feed(data[start:end])
 
     assert found == lines
 
 
-async def test_events_come_in_order_and_a_bookmark_is_hollow(tmp_path):
+async def test_events_arrive_in_order_and_a_bookmark_has_only_metadata(tmp_path):
     hollow = {"metadata": {"resourceVersion": "9"}, "spec": {"containers": None}, "status": {}}
     pod = {"metadata": {"name": "p", "resourceVersion": "8"}}
     found = await watched(
@@ -88,14 +88,14 @@ async def test_a_broken_connection_is_unreachable(tmp_path):
         await watched(tmp_path, line("ADDED", lease("a")), broken=True)
 
 
-async def test_an_unreadable_event_is_no_crash(tmp_path):
+async def test_an_unreadable_event_raises_a_cluster_error(tmp_path):
     with pytest.raises(ClusterError, match="unreadable"):
         await watched(tmp_path, line("ADDED", {"metadata": {"name": 7}}))
     with pytest.raises(ClusterError, match="unreadable"):
         await watched(tmp_path, b"not json\n")
 
 
-async def test_a_refusal_to_open_is_the_error_it_means(tmp_path):
+async def test_opening_a_watch_at_an_old_resource_version_raises_expired(tmp_path):
     async def answer(request, body):
         return status(410, "Expired", "too old resource version")
 
@@ -105,6 +105,6 @@ async def test_a_refusal_to_open_is_the_error_it_means(tmp_path):
                 pass
 
 
-def test_only_events_may_be_silent_until_their_watch_ends():
-    """API servers have no bookmarks of them."""
-    assert longest_silence_s(PODS) < WATCH_TIMEOUT_S < longest_silence_s(EVENTS)
+def test_only_watches_of_events_may_be_idle_until_the_server_ends_them():
+    """API servers send no bookmarks for Events."""
+    assert get_idle_timeout_s(PODS) < WATCH_TIMEOUT_S < get_idle_timeout_s(EVENTS)
