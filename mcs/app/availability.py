@@ -33,7 +33,7 @@ class Availability:
             async with asyncio.timeout(_PATIENCE_S):
                 await log.connection.connected.wait()
                 if time.monotonic() - self._asked_s >= _KNOWN_S:
-                    late = await log.quiet_s(Stream.DECISIONS) >= _SILENCE_S
+                    late = await log.get_idle_s(Stream.DECISIONS) >= _SILENCE_S
                     self._decided = "no scheduler of mcs is active" if late else ""
                     self._asked_s = time.monotonic()
         except (TimeoutError, LogError):

@@ -56,7 +56,7 @@ async def serve_metrics(
     """
 
     def broken() -> str:
-        return next(filter(None, (each.connection.given_up for each in connections)), "")
+        return next(filter(None, (each.connection.fatal_reason for each in connections)), "")
 
     if process.metrics_port:
         disable_created_metrics()  # type: ignore[no-untyped-call]  # no …_created beside counters

@@ -13,7 +13,7 @@ from aiohttp import web
 from mcs.adapters import certificates
 from mcs.adapters.certificates import SERVER, common_name, host_name, issue, new_authority
 from mcs.adapters.kubernetes.oidc import renew
-from mcs.adapters.nats.tls import tls_context
+from mcs.adapters.nats.tls import load_tls_context
 from mcs.kubernetes.kinds import LEASES
 from tests.adapters.kubernetes.api_servers import FakeServer, lease
 from tests.adapters.kubernetes.test_oidc import Issuer
@@ -69,7 +69,7 @@ def test_a_nats_server_without_key_identifiers_is_accepted(tmp_path):
     with pytest.raises(ssl.SSLCertVerificationError, match="Key Identifier"):
         handshake(ssl.create_default_context(cafile=tmp_path / "ca.crt"), server)
 
-    assert handshake(tls_context(str(tmp_path / "ca.crt"), "", ""), server)
+    assert handshake(load_tls_context(str(tmp_path / "ca.crt"), "", ""), server)
 
 
 @pytest.mark.usefixtures("strict", "without_key_identifiers")

@@ -100,12 +100,12 @@ async def test_a_new_agent_without_nats_is_ready_only_if_no_other_one_leads(monk
     running = Running(monkeypatch, f"nats://127.0.0.1:{nobody.port}")
     other = LeaderElector(running.cluster, SystemClock(), Keys("m.example"), LEASE, "c1-other")
     await other.acquire()
-    leads = asyncio.create_task(other.renew())
+    has_quorum = asyncio.create_task(other.renew())
     async with running:
         await running.says("/readyz", 503, "NATS does not answer yet")
         await running.looks(30)  # for longer than a Lease that is not renewed
         await running.says("/readyz", 503, "NATS does not answer yet")
-        leads.cancel()
+        has_quorum.cancel()
         await running.says("/readyz", 200, "ok")
         await running.says("/healthz", 200, "ok")
     nobody.release()

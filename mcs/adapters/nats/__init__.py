@@ -1,1 +1,1 @@
-"""The event log, requests and snapshots over NATS JetStream."""
+"""Adapters for NATS JetStream: the event log, request-reply, snapshots and credentials."""

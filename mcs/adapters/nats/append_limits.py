@@ -1,8 +1,8 @@
-"""Checks an append before anything is sent; the adapter and the log in memory share them.
+"""Validation of an append before it is sent, shared by the NATS log and the in-memory log.
 
-An append to DECISIONS may have several messages (a cycle), one to OBSERVATIONS has a single one (a
-frame). Only the scheduler needs atomic batches, and the server allows fifty open ones: agents that
-opened them could use up this limit.
+An append to DECISIONS can have several messages, which form one cycle. An append to OBSERVATIONS
+has exactly one message. Only the scheduler needs atomic batches, and the server allows only 50 open
+batches, so agents must not use up that limit.
 """
 
 from __future__ import annotations
@@ -14,44 +14,56 @@ from mcs.errors import BadSubject, TooLarge
 from mcs.ports import Stream
 
 MAX_BATCH: Final = 1000
-"""Messages in one atomic batch (the server's limit, ADR-50)."""
+"""The maximum number of messages in one atomic batch, as set by the server (NATS ADR-50)."""
 
 MAX_PAYLOAD: Final = 1024 * 1024
-"""Bytes of one message in the streams, headers included (the default of nats-server)."""
+"""The maximum size of a message in bytes, including headers. This is nats-server's default."""
 
 HEADER_RESERVE: Final = 512
-"""Bytes reserved for our headers, which count towards the server's limit."""
+"""The bytes reserved for the headers that mcs adds, which count towards the size limit."""
 
 _PREFIXES: Final = {"mcs.obs.": Stream.OBSERVATIONS, "mcs.dec.": Stream.DECISIONS}
 
 
 def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_PAYLOAD) -> Stream:
-    """Return the stream that ``messages`` belong to.
+    """Validate the subjects and sizes of an append, and return the stream that it belongs to.
 
     Raises:
-        BadSubject: a subject belongs to neither stream or has wildcards, or they belong to both.
-        TooLarge: too many messages, or one has more than ``max_payload - HEADER_RESERVE`` bytes.
+        BadSubject: A subject has wildcards or belongs to no stream, or the messages belong to
+            different streams.
+        TooLarge: There are too many messages, or a message exceeds `max_payload - HEADER_RESERVE`
+            bytes.
     """
     if not messages:
-        raise ValueError("an append needs a message")
+        raise ValueError("an append needs at least one message")
     streams = {stream_of(subject) for subject, _ in messages}
     if len(streams) > 1:
-        raise BadSubject("an append goes to one stream, not to two")
+        raise BadSubject("all messages of an append must belong to the same stream")
     stream = streams.pop()
     max_messages = MAX_BATCH if stream is Stream.DECISIONS else 1
     if len(messages) > max_messages:
-        raise TooLarge(f"{len(messages)} messages in one append; {stream} accepts {max_messages}")
+        raise TooLarge(
+            f"cannot append {len(messages)} messages at once: stream {stream} accepts at most "
+            f"{max_messages}"
+        )
     max_bytes = max_payload - HEADER_RESERVE
     for subject, data in messages:
         if len(data) > max_bytes:
-            raise TooLarge(f"{len(data)} bytes for {subject}; the server accepts {max_bytes}")
+            raise TooLarge(
+                f"the message on {subject} has {len(data)} bytes, but the server accepts at most "
+                f"{max_bytes}"
+            )
     return stream
 
 
 def stream_of(subject: str) -> Stream:
-    """The stream that stores messages on ``subject``. Raises BadSubject."""
+    """Return the stream that stores the messages on a subject.
+
+    Raises:
+        BadSubject: The subject is malformed, has wildcards, or belongs to neither stream.
+    """
     tokens = subject.split(".")
     stream = _PREFIXES.get(subject[:8])
     if stream is None or not all(tokens) or "*" in tokens or ">" in tokens or " " in subject:
-        raise BadSubject(f"{subject!r} is not a subject of the two logs")
+        raise BadSubject(f"{subject!r} is not a valid subject for OBSERVATIONS or DECISIONS")
     return stream

@@ -1,9 +1,12 @@
-"""A NATS connection whose publishes and requests end with a clear outcome.
+"""A NATS connection that never sends a message after its caller has given up.
 
-nats-py buffers what is published while it is disconnected, and sends it after the reconnect, when
-its caller has given up: decisions of a scheduler that lost its leadership would arrive late. This
-connection buffers nothing. A publish without a connection fails, data not yet written when the
-connection breaks is dropped, and requests in flight fail at once with ``Uncertain``.
+nats-py buffers messages that are published while it is disconnected, and sends them after it
+reconnects. The decisions of a scheduler that has lost its leadership would then arrive late. This
+connection therefore buffers nothing:
+
+- Publishing fails while the client is disconnected.
+- Data that has not been written when the connection breaks is dropped.
+- Requests in flight fail immediately with `Uncertain`.
 """
 
 from __future__ import annotations
@@ -24,90 +27,103 @@ from mcs.errors import NoResponders, TooLarge, Unavailable, Uncertain
 
 logger = logging.getLogger(__name__)
 
-SEQUENCE: Final = "Nats-Sequence"
-"""Header of a message that the server read from a stream, without a consumer."""
+SEQUENCE_HEADER: Final = "Nats-Sequence"
+"""The header that the server adds to a message that it reads directly from a stream."""
 _NO_RESPONDERS: Final = "503"
-_LOG: Final = ("$JS.API", "mcs.obs", "mcs.dec")
-_FORGET_S: Final = 30.0  # a request without an answer counts so long, whatever else is answered
-_STAY_S: Final = 10.0
-_CUT_OFF: Final = b'"err_code":10008,'
-"""In the answer of a server that knows no leader of JetStream."""
-_HEAD: Final = 200
+# Timeouts on subjects with these prefixes indicate a problem with the NATS server. Other requests
+# go to agents or schedulers, which can be down for reasons of their own.
+_JETSTREAM_PREFIXES: Final = ("$JS.API", "mcs.obs", "mcs.dec")
+# Two timeouts within this period cause a switch to another server, even if other requests succeed
+# in between.
+_TIMEOUT_WINDOW_S: Final = 30.0
+# This is the minimum interval between two switches to another server.
+_SWITCH_INTERVAL_S: Final = 10.0
+_NO_LEADER_ERROR: Final = b'"err_code":10008,'
+"""The error code in the response of a server that knows no JetStream leader."""
+# Only this many bytes at the start of a response are searched for the error code.
+_ERROR_SEARCH_BYTES: Final = 200
 Headers = dict[str, str]
 
 
 class Connection:
-    """A NATS connection that reconnects without limit, and its requests in flight."""
+    """A NATS connection that reconnects indefinitely and tracks its requests in flight."""
 
     def __init__(self, client: Client, redacted_url: str, *, request_timeout_s: float) -> None:
         self.client = client
         self.redacted_url = redacted_url
-        """The server's URL without a password, for messages."""
+        """The server's URL without credentials, for use in messages."""
         self.request_timeout_s = request_timeout_s
         self.connected = asyncio.Event()
         self.disconnects = 0
         self.on_change: list[Callable[[], None]] = []
-        """Called, in this order, when the connection is lost, restored or closed."""
+        """Callbacks that run in order whenever the connection is lost, restored or closed."""
         self._inbox = ""
-        self._numbers = itertools.count(1)
+        self._reply_numbers = itertools.count(1)
         self._replies: dict[str, asyncio.Future[Msg | None]] = {}
         self._last_error = ""
-        self._unanswered: dict[str, float] = {}  # when, by the API or stream that was asked
-        self._left_s = -_STAY_S  # when it left a server by itself
+        # This maps a subject prefix to the time at which a request on it timed out.
+        self._timeouts: dict[str, float] = {}
+        # This is the time at which the client last switched servers on purpose.
+        self._switched_s = -_SWITCH_INTERVAL_S
         self._closing = False
 
     async def subscribe_inbox(self) -> None:
-        """Subscribe to the inbox for replies; once, after the client has connected."""
+        """Subscribe to the inbox for replies. Call this once, after the client has connected."""
         self._inbox = self.client.new_inbox()
         await self.client.subscribe(f"{self._inbox}.*", cb=self._receive_reply)
         self.connected.set()
 
     @property
     def missing(self) -> str:
-        """What is missing while the connection is broken; empty while it is up."""
-        return "" if self.connected.is_set() else f"NATS at {self.redacted_url} does not answer"
+        """A message that says that NATS is unreachable, or an empty string while connected."""
+        return "" if self.connected.is_set() else f"NATS at {self.redacted_url} is unreachable"
 
     @property
-    def given_up(self) -> str:
-        """Why the connection will not return by itself; empty while it is up or tries to."""
+    def fatal_reason(self) -> str:
+        """A message that says that the client has stopped reconnecting, or an empty string."""
         reconnecting = self.client._reconnection_task  # noqa: SLF001 (no public way)
         if self._closing or not self.missing or (reconnecting and not reconnecting.done()):
             return ""
-        return f"{self.missing}, and nothing tries to connect again"
+        return f"{self.missing}, and the client has stopped reconnecting"
 
     @property
     def max_payload(self) -> int:
-        """Bytes of headers and data that the server accepts in one message."""
+        """The maximum size of a message that the server accepts, in bytes and including headers."""
         return self.client.max_payload
 
     async def publish(
         self, subject: str, data: bytes, *, reply: str = "", headers: Headers | None = None
     ) -> None:
-        """Publish a message now or fail; nothing is buffered for a later connection.
+        """Publish a message immediately. It is never buffered for a later connection.
 
         Raises:
-            Unavailable: not connected; nothing was sent.
-            TooLarge: the message exceeds ``max_payload``.
+            Unavailable: The client is not connected, so nothing was sent.
+            TooLarge: The message exceeds `max_payload`.
         """
         if not self.client.is_connected:
-            raise Unavailable(f"not connected to {self.redacted_url}")
+            raise Unavailable(f"not connected to NATS at {self.redacted_url}")
         try:
             await self.client.publish(subject, data, reply=reply, headers=headers)
         except nats.errors.MaxPayloadError as error:
-            raise TooLarge(f"{len(data)} bytes exceed the server's max_payload") from error
+            raise TooLarge(
+                f"the message has {len(data)} bytes, which exceeds max_payload of the NATS server"
+            ) from error
         except (
             nats.errors.OutboundBufferLimitError,
             nats.errors.ConnectionClosedError,
             nats.errors.ConnectionDrainingError,
         ) as error:
-            raise Unavailable(f"not connected to {self.redacted_url}") from error
+            raise Unavailable(f"not connected to NATS at {self.redacted_url}") from error
 
     @contextmanager
     def expect_reply(self) -> Iterator[tuple[str, asyncio.Future[Msg | None]]]:
-        """A reply subject, and a future for the reply; its result is None if the connection is
-        lost.
+        """Register a unique reply subject while the context is open.
+
+        Yields:
+            The subject and a future for the reply. The future's result is None if the connection is
+            lost.
         """
-        token = str(next(self._numbers))
+        token = str(next(self._reply_numbers))
         future: asyncio.Future[Msg | None] = asyncio.get_running_loop().create_future()
         self._replies[token] = future
         try:
@@ -126,70 +142,90 @@ class Connection:
         """Send a request and return its reply.
 
         Raises:
-            Unavailable: nothing was sent, or ``subject`` has no responders.
-            Uncertain: sent, but no reply came within the timeout, or the connection was lost.
-            TooLarge: the message exceeds ``max_payload``.
+            Unavailable: Nothing was sent, or the subject has no responders.
+            Uncertain: The request was sent, but it timed out or the connection was lost.
+            TooLarge: The message exceeds `max_payload`.
         """
         with self.expect_reply() as (reply, future):
             await self.publish(subject, data, reply=reply, headers=headers)
             return await self.wait_for_reply(future, subject, timeout_s)
 
     async def flush(self) -> None:
-        """Wait until the server has processed everything sent so far. Raises like ``request``."""
+        """Wait until the server has processed everything that was sent so far.
+
+        Raises:
+            Unavailable: The client is not connected.
+            Uncertain: The server did not confirm in time, or the connection was lost.
+        """
         with self.expect_reply() as (reply, future):
+            # The server handles a client's messages in order, so a message to the client's own
+            # inbox returns only after all earlier ones were processed.
             await self.publish(reply, b"")
             await self.wait_for_reply(future, reply)
 
     async def wait_for_reply(
         self, future: asyncio.Future[Msg | None], subject: str, timeout_s: float | None = None
     ) -> Msg:
-        """Wait for the future of ``expect_reply``. Raises like ``request``."""
+        """Wait for a future from `expect_reply`, and return the reply.
+
+        Raises:
+            NoResponders: No process subscribes to the subject.
+            Uncertain: No reply arrived in time, or the connection was lost.
+        """
         limit_s = self.request_timeout_s if timeout_s is None else timeout_s
         try:
             async with asyncio.timeout(limit_s):
                 message = await future
         except TimeoutError:
-            await self._note_silence(subject)
+            await self._record_timeout(subject)
             raise Uncertain(f"no reply on {subject} within {limit_s:g} s") from None
         if message is None:
             raise Uncertain(f"the connection to {self.redacted_url} broke before the reply")
-        if _CUT_OFF in message.data[:_HEAD]:
-            await self._note_silence(subject)
-        if status_of(message) == _NO_RESPONDERS:
+        if _NO_LEADER_ERROR in message.data[:_ERROR_SEARCH_BYTES]:
+            await self._record_timeout(subject)
+        if get_status_code(message) == _NO_RESPONDERS:
             raise NoResponders(f"{subject} has no responders at {self.redacted_url}")
         return message
 
-    async def _note_silence(self, subject: str) -> None:
-        """Leave this server at the second of the log's requests that gets no answer. It may answer
-        others, if it has lost only one of its peers.
-        """
-        asked, now_s = _asked(subject), asyncio.get_running_loop().time()
-        if asked not in _LOG:
-            return
-        if now_s < self._unanswered.get(asked, -_FORGET_S) + _FORGET_S:
-            await self.leave_server(f"no answers on {asked}")
-        else:
-            self._unanswered[asked] = now_s
+    async def _record_timeout(self, subject: str) -> None:
+        """Record an unanswered JetStream request, and switch servers on the second one.
 
-    async def leave_server(self, reason: str) -> None:
-        """Connect to another server, if there is one: the others may have gone on without this.
-        Not again at once, since they may all be without a leader for a moment.
+        Successful requests in between do not reset the count, because a server that has lost only
+        one of its peers still responds to some requests.
         """
-        self._unanswered.clear()
+        prefix, now_s = _get_subject_prefix(subject), asyncio.get_running_loop().time()
+        if prefix not in _JETSTREAM_PREFIXES:
+            return
+        if now_s < self._timeouts.get(prefix, -_TIMEOUT_WINDOW_S) + _TIMEOUT_WINDOW_S:
+            await self.switch_server(f"repeated timeouts on {prefix}")
+        else:
+            self._timeouts[prefix] = now_s
+
+    async def switch_server(self, reason: str) -> None:
+        """Reconnect to another NATS server, because this one may be cut off from its cluster.
+
+        This does nothing if there is no other server or if the client switched recently. During an
+        election, all servers are briefly without a leader, and switching would not help.
+        """
+        self._timeouts.clear()
         now_s = asyncio.get_running_loop().time()
-        if len(self.client.servers) > 1 and now_s >= self._left_s + _STAY_S:
-            self._left_s = now_s
-            logger.warning("%s: %s; trying another server", self.redacted_url, reason)
+        if len(self.client.servers) > 1 and now_s >= self._switched_s + _SWITCH_INTERVAL_S:
+            self._switched_s = now_s
+            logger.warning("NATS at %s: %s; trying another server", self.redacted_url, reason)
             await self.client.force_reconnect()
 
     async def subscribe(
         self, subject: str, callback: Callable[[Msg], Awaitable[None]], *, queue: str = ""
     ) -> Subscription:
-        """Call ``callback`` for each message on ``subject``. The number of pending messages has no
-        limit, since nats-py drops what exceeds it. Raises Unavailable.
+        """Subscribe to a subject, and call `callback` for each message.
+
+        The number of pending messages is unlimited, because nats-py drops messages beyond a limit.
+
+        Raises:
+            Unavailable: The client is not connected, or the subscription failed.
         """
         if not self.client.is_connected:
-            raise Unavailable(f"not connected to {self.redacted_url}")
+            raise Unavailable(f"not connected to NATS at {self.redacted_url}")
         try:
             return await self.client.subscribe(
                 subject, queue=queue, cb=callback, pending_msgs_limit=0, pending_bytes_limit=0
@@ -198,42 +234,47 @@ class Connection:
             raise Unavailable(f"cannot subscribe to {subject}: {error}") from error
 
     async def unsubscribe(self, subscription: Subscription) -> None:
-        """End a subscription; does nothing if it ended with its connection."""
+        """End a subscription. This does nothing if its connection is already closed."""
         with suppress(nats.errors.Error):
             await subscription.unsubscribe()
 
     async def close(self) -> None:
-        """Close the connection; it does not reconnect."""
+        """Close the connection permanently."""
         self._closing = True
-        with suppress(OSError):  # nats-py writes to the socket even if it is broken
+        # nats-py writes to the socket while closing, even if the connection is broken.
+        with suppress(OSError):
             await self.client.close()
         self._connection_lost()
 
     async def on_error(self, error: Exception) -> None:
-        """Log a background error of the client, once: each attempt to reconnect repeats it. What
-        TLS reports after ``close`` means nothing.
+        """Log a background error of the client, unless it repeats the previous error.
+
+        Each failed attempt to reconnect reports the same error. Errors after `close` are only noise
+        from the TLS shutdown, and are ignored.
         """
         if self._closing:
             return
         text = f"{type(error).__name__}: {error}"
-        self._unanswered.clear()  # a request may be unanswered because it was not allowed
+        # A permissions violation also makes a request time out, but is not a reason to switch
+        # servers.
+        self._timeouts.clear()
         if text != self._last_error:
             logger.warning("NATS at %s: %s", self.redacted_url, text)
         self._last_error = text
 
     async def on_disconnected(self) -> None:
-        """Handle a broken connection: fail requests in flight, drop what was not yet written."""
+        """Fail the requests in flight and drop unsent data, because the connection broke."""
         self.disconnects += 1
-        # nats-py would send after the reconnect what it had not written before the break.
-        self.client._pending.clear()  # noqa: SLF001 (no public way; nats-py is pinned, and a test watches)
+        # After reconnecting, nats-py would send any data that it had not written yet.
+        self.client._pending.clear()  # noqa: SLF001 (no public API; a test guards this)
         self.client._pending_data_size = 0  # noqa: SLF001 (as above)
         if not self._closing:
-            logger.warning("NATS at %s: the connection broke; trying again", self.redacted_url)
+            logger.warning("NATS at %s: the connection broke; reconnecting", self.redacted_url)
         self._connection_lost()
 
     async def on_reconnected(self) -> None:
-        """Handle a restored connection."""
-        logger.warning("NATS at %s: connected again", self.redacted_url)
+        """Mark the connection as restored, and run the `on_change` callbacks."""
+        logger.warning("NATS at %s: reconnected", self.redacted_url)
         self._last_error = ""
         self.connected.set()
         for notify in list(self.on_change):
@@ -253,17 +294,17 @@ class Connection:
             future.set_result(message)
 
 
-def _asked(subject: str) -> str:
-    """What a request is for: an API, or the stream that takes it."""
+def _get_subject_prefix(subject: str) -> str:
+    """Return the first two tokens of a subject, which identify the API or the stream."""
     return ".".join(subject.split(".", 2)[:2])
 
 
-def status_of(message: Msg) -> str:
-    """The status code of a message that the server sent as a status; empty for other messages.
+def get_status_code(message: Msg) -> str:
+    """Return the code of a status message from the server, or an empty string for other messages.
 
-    A stored message comes with its writer's headers, which may pretend to be a status. To these the
-    server adds a sequence.
+    A stored message has the headers of its writer, who could forge a status header. Such a message
+    is recognized by the sequence header that the server adds.
     """
-    if message.headers is None or message.data or SEQUENCE in message.headers:
+    if message.headers is None or message.data or SEQUENCE_HEADER in message.headers:
         return ""
     return message.headers.get("Status", "")

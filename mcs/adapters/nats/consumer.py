@@ -1,13 +1,16 @@
-"""A JetStream pull consumer that proves that no message is missing, and is replaced if one is.
+"""A JetStream pull consumer that detects lost messages.
 
-``fetch`` and ``async for`` of nats-py read 30 k messages a second, and its push consumers lose
-messages when a queue is full. So this consumer is a core subscription with a callback, and sends
-its pull requests itself: several at a time, for as many messages as the reader has room for.
+The `fetch` and `async for` APIs of nats-py read only 30,000 messages per second, and its push
+consumers drop messages when a queue is full. This consumer therefore uses a core NATS subscription
+with a callback and sends its own pull requests. It keeps several requests open, for as many
+messages as fit in the reader's buffer.
 
-Lost messages show as gaps: the server numbers what it delivers to a consumer, and repeats the last
-number in idle heartbeats, once a second. Without a filter, the sequences of the stream have no gaps
-either. After an error the consumer is *broken*: it delivers nothing more, and the reader creates
-another one from its own position. So errors here need only a reason for the log.
+Lost messages appear as gaps. The server numbers the messages that it delivers to a consumer, and
+repeats the last number in an idle heartbeat every second. Without a subject filter, the stream
+sequences must also be consecutive.
+
+After any error the consumer is *broken*. It delivers no more messages, and the reader creates a new
+consumer at its own position. Error handling here therefore only records a reason to log.
 """
 
 from __future__ import annotations
@@ -22,32 +25,45 @@ from nats.aio.subscription import Subscription
 
 from mcs.adapters.nats.connection import Connection
 from mcs.adapters.nats.consumer_api import (
-    NS,
+    NS_PER_S,
     create_consumer,
     delete_consumer,
-    delivery_of,
-    new_name,
+    generate_consumer_name,
+    parse_delivery,
 )
 from mcs.adapters.nats.pull_requests import PullRequests
 from mcs.errors import Unavailable
 from mcs.ports import Stored, Stream
 
 WINDOW: Final = 3000
-"""Messages that may be requested or buffered at the same time."""
+"""The maximum number of messages that are requested or buffered at the same time."""
 HEARTBEAT_S: Final = 1.0
-"""Interval of the heartbeats that the server sends while a pull request has no messages."""
+"""The interval at which the server sends heartbeats while a pull request is idle."""
 _PULL: Final = WINDOW // 3
+"""The maximum number of messages in one pull request."""
 _PULL_BYTES: Final = 4 * 1024 * 1024
-"""Bytes of one pull request: three of them for each of a few readers must stay below 64 MiB, where
-the server disconnects a client as a slow consumer.
+"""The maximum number of bytes in one pull request.
+
+A connection has a few readers with three open requests each. Their total must stay below 64 MiB, at
+which the server disconnects a client as a slow consumer.
 """
 _BUFFER_BYTES: Final = 8 * 1024 * 1024
-"""While the reader has more bytes than this in its buffer, nothing more is requested."""
-_PULL_S: Final = 60.0
+"""The size of the reader's buffer above which no more messages are requested."""
+_PULL_EXPIRY_S: Final = 60.0
 
 
 class Consumer:
-    """One ephemeral consumer; it is used until it is ``broken``, and never again."""
+    """An ephemeral JetStream pull consumer. It is discarded once it is `broken`.
+
+    Args:
+        connection: The connection to NATS.
+        stream: The stream to read.
+        subject: The subject filter, or an empty string to read all messages.
+        after: The sequence after which to start.
+        verified: The initial value of `verified`.
+        on_message: Called with each message, in order.
+        on_change: Called when a pull request ends or the consumer breaks.
+    """
 
     def __init__(
         self,
@@ -61,28 +77,32 @@ class Consumer:
         on_change: Callable[[], None],
     ) -> None:
         self.position = after
-        """All matching messages up to this sequence were delivered."""
+        """The sequence up to which all matching messages have been delivered."""
         self.broken = ""
-        """Why this consumer delivers nothing more; empty while it works."""
+        """The reason why the consumer stopped, or an empty string while it works."""
         self.gap = False
-        """Broken because a sequence of the stream was skipped."""
+        """Whether the consumer stopped because the server skipped a stream sequence."""
         self.received = 0
-        """Messages of any kind, statuses included; the reader uses it to detect silence."""
+        """The number of messages and statuses received, from which the reader detects a stall."""
         self.pulls = PullRequests()
         self.pending = 1
-        """Messages that still waited in the stream when the last one was sent."""
+        """The number of undelivered messages that the server reported with the latest message."""
         self.claimed_last = 0
-        """The last sequence of a damaged stream, which counts messages that it does not have. For a
-        stream without a gap: 0.
+        """The last sequence that a damaged stream reports, or 0 if the stream is intact.
+
+        A damaged stream reports sequences for which it has no messages.
         """
         self.verified = verified
-        """No matching message up to this sequence was trimmed unread. A later one may have been if
-        the consumer was ``behind``, since messages waited in the stream then.
-        """
+        """The sequence up to which no matching message was trimmed before it was delivered."""
         self.behind = True
+        """Whether messages have waited in the stream since the last trim check.
+
+        A trim may have removed such messages unnoticed, so `verified` does not advance.
+        """
         self.checking_trim = False
-        """Set while the reader asks for the stream's first sequence. Messages that arrive meanwhile
-        do not prove that nothing was trimmed before them.
+        """Whether the reader is requesting the stream's first sequence.
+
+        Messages that arrive in the meantime do not prove that nothing was trimmed before them.
         """
         self._connection = connection
         self._stream = stream
@@ -90,14 +110,18 @@ class Consumer:
         self._on_message = on_message
         self._on_change = on_change
         self._delivered = 0
-        self._name = new_name()
+        self._name = generate_consumer_name()
         self.server = ""
-        """The server that has this consumer; empty if it is the only one."""
+        """The name of the server that hosts the consumer, or empty if NATS is not clustered."""
         self._inbox = ""
         self._subscription: Subscription | None = None
 
     async def open(self) -> None:
-        """Create the consumer; it delivers nothing before the first ``pull``. Raises LogError."""
+        """Create the consumer on the server. Messages arrive only after the first `pull`.
+
+        Raises:
+            LogError: The consumer could not be created.
+        """
         self._inbox = self._connection.client.new_inbox()
         self._subscription = await self._connection.subscribe(self._inbox, self._receive)
         self.server = await create_consumer(
@@ -109,20 +133,30 @@ class Consumer:
         )
 
     async def pull(self, buffered: int, buffered_bytes: int) -> None:
-        """Send pull requests for the room that the reader's buffer leaves."""
-        room = WINDOW - buffered - self.pulls.outstanding
-        if self.broken or room < min(_PULL, WINDOW - buffered) or buffered_bytes > _BUFFER_BYTES:
+        """Request as many messages as fit in the reader's buffer.
+
+        Args:
+            buffered: The number of messages that the reader has buffered.
+            buffered_bytes: The total size of these messages.
+        """
+        free_slots = WINDOW - buffered - self.pulls.outstanding
+        # Wait until a full batch fits, to avoid sending many small requests.
+        if (
+            self.broken
+            or free_slots < min(_PULL, WINDOW - buffered)
+            or buffered_bytes > _BUFFER_BYTES
+        ):
             return
         max_bytes = max(_PULL_BYTES, 2 * self._connection.max_payload)
-        while room > 0 and not self.broken:
-            batch = min(room, _PULL)
-            room -= batch
+        while free_slots > 0 and not self.broken:
+            batch = min(free_slots, _PULL)
+            free_slots -= batch
             self.pulls.add(batch)
             request = {
                 "batch": batch,
                 "max_bytes": max_bytes,
-                "expires": int(_PULL_S * NS),
-                "idle_heartbeat": int(HEARTBEAT_S * NS),
+                "expires": int(_PULL_EXPIRY_S * NS_PER_S),
+                "idle_heartbeat": int(HEARTBEAT_S * NS_PER_S),
             }
             try:
                 await self._connection.publish(
@@ -134,14 +168,15 @@ class Consumer:
                 self.stop(str(error))
 
     def stop(self, reason: str) -> None:
-        """Deliver nothing more; the first reason is kept in ``broken``."""
+        """Stop delivering messages. Only the first reason is kept in `broken`."""
         if not self.broken:
             self.broken = reason
             self._on_change()
 
     async def close(self) -> None:
-        """Stop, unsubscribe, and try to delete the consumer. If that fails, the server deletes it
-        after its inactive threshold.
+        """Stop the consumer, unsubscribe, and try to delete the consumer on the server.
+
+        If the deletion fails, the server removes the consumer after its inactive threshold.
         """
         self.stop("closed")
         if self._subscription is None:
@@ -152,24 +187,24 @@ class Consumer:
 
     @property
     def caught_up(self) -> bool:
-        """Whether no message waits in the stream, and the server will send new ones at once."""
+        """Whether no message is pending and the server would deliver a new one immediately."""
         return self.pending == 0 and self.pulls.confirmed > 0
 
     async def _receive(self, message: Msg) -> None:
         if self.broken:
             return
         self.received += 1
-        delivery = delivery_of(message)
+        delivery = parse_delivery(message)
         if delivery is None:
             self._receive_status(message.headers or {})
             return
         sequence, number, time_ns, self.pending = delivery
         if number != self._delivered + 1 or sequence <= self.position:
-            self.stop(f"message {number} of the consumer came after {self._delivered}")
+            self.stop(f"the consumer received delivery {number} after delivery {self._delivered}")
             return
         if not self._subject and sequence != self.position + 1:
             self.gap = True
-            self.stop(f"sequence {sequence} came after {self.position}")
+            self.stop(f"the consumer received sequence {sequence} after sequence {self.position}")
             return
         self._delivered = number
         self.position = sequence
@@ -181,25 +216,29 @@ class Consumer:
     def _receive_status(self, headers: dict[str, str]) -> None:
         match headers.get("Status"):
             case "100":
+                # Status 100 is an idle heartbeat.
                 self.pulls.confirm()
                 self._receive_heartbeat(headers)
             case "404" | "408" | "409" if "Nats-Pending-Messages" in headers:
-                self.pulls.subtract(int(headers["Nats-Pending-Messages"]))  # this request ended
-                self._on_change()  # the reader sends the next one
+                # The pull request has expired or reached its byte limit. Release its remaining
+                # messages, and wake the reader to send the next request.
+                self.pulls.subtract(int(headers["Nats-Pending-Messages"]))
+                self._on_change()
             case status:
                 self.stop(f"{status} {headers.get('Description', '')}")
 
     def _receive_heartbeat(self, headers: dict[str, str]) -> None:
         if int(headers.get("Nats-Last-Consumer", self._delivered)) != self._delivered:
-            self.stop("a heartbeat names a message that was not received")
+            self.stop("a heartbeat reports a message that was not received")
             return
         last = int(headers.get("Nats-Last-Stream", self.position))
-        if self._subject:  # no message matches the filter up to there
+        if self._subject:
+            # No undelivered message up to this sequence matches the filter.
             self.position = max(self.position, last)
             self._advance_verified()
         elif max(last, self.claimed_last) > self.position:
             self.gap = True
-            self.stop(f"a heartbeat names sequence {last}, after {self.position}")
+            self.stop(f"a heartbeat reports sequence {last}, but the position is {self.position}")
 
     def _advance_verified(self) -> None:
         if not self.behind and not self.checking_trim:

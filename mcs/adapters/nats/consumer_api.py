@@ -1,4 +1,4 @@
-"""JetStream's API for ephemeral pull consumers."""
+"""JetStream API calls for ephemeral pull consumers, and lookups of single messages."""
 
 from __future__ import annotations
 
@@ -10,26 +10,34 @@ import msgspec
 from nats.aio.msg import Msg
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 
-from mcs.adapters.nats.connection import Connection, status_of
+from mcs.adapters.nats.connection import Connection, get_status_code
 from mcs.adapters.nats.jetstream_api import (
     ConsumerResponse,
     call_api,
-    last_on_replica,
-    read_error,
-    stream_info,
+    fetch_stream_info,
+    get_last_from_replica,
+    to_read_error,
 )
 from mcs.errors import NoResponders, Unavailable, Uncertain
 from mcs.ports import Stored, Stream
 
-NS: Final = 1_000_000_000
+NS_PER_S: Final = 1_000_000_000
 _INACTIVE_S: Final = 60.0
 _MAX_CONSUMERS: Final = 50
-"""Consumers to create in search of the leader. With five replicas, 1 search in 70,000 fails."""
+"""The number of consumers to create while trying to get one on the stream leader.
+
+With five replicas, one search in 70,000 fails.
+"""
 
 
 class Delivery(NamedTuple):
-    """What the server notes of a message that it delivers: its sequence in the stream, its number
-    for this consumer, its time, and how many matching messages wait after it.
+    """The metadata that the server attaches to a message that it delivers to a consumer.
+
+    Attributes:
+        sequence: The sequence of the message in the stream.
+        number: The sequence of the delivery within the consumer.
+        time_ns: The time at which the message was stored, in Unix nanoseconds.
+        pending: The number of matching messages that follow this one.
     """
 
     sequence: int
@@ -38,27 +46,44 @@ class Delivery(NamedTuple):
     pending: int
 
 
-def delivery_of(message: Msg) -> Delivery | None:
-    """What the server notes of ``message``; None if it is a status."""
-    # $JS.ACK.<stream>.<consumer>.<count>.<stream seq>.<consumer seq>.<time>.<pending>, or
-    # with <domain>.<account> before the stream.
+def parse_delivery(message: Msg) -> Delivery | None:
+    """Parse the delivery metadata of a message, or return None for a status message."""
+    # The metadata is encoded in the reply subject, which has this form:
+    #   $JS.ACK.<stream>.<consumer>.<count>.<stream seq>.<consumer seq>.<time>.<pending>
+    # A longer form has <domain>.<account> before the stream.
     parts = message.reply.split(".")
     if len(parts) < 9 or parts[1] != "ACK":
         return None
-    at = 5 if len(parts) == 9 else 7
-    return Delivery(*map(int, parts[at : at + 4]))
+    offset = 5 if len(parts) == 9 else 7
+    return Delivery(*map(int, parts[offset : offset + 4]))
 
 
-def new_name() -> str:
-    """A name for a consumer. It is random: who knows it can read and delete the consumer."""
+def generate_consumer_name() -> str:
+    """Generate a random consumer name.
+
+    The name must not be guessable, because any client that knows it can read from the consumer or
+    delete it.
+    """
     return f"mcs-{uuid.uuid4().hex}"
 
 
 async def create_consumer(
     connection: Connection, stream: Stream, name: str, *, start: int | None, subject: str
 ) -> str:
-    """Create a consumer that begins at sequence ``start``, or at the last message if that is None.
-    Returns the server that has the consumer. Raises LogError.
+    """Create an ephemeral pull consumer.
+
+    Args:
+        connection: The connection to NATS.
+        stream: The stream to read.
+        name: The name of the consumer.
+        start: The first sequence to deliver, or None to start at the last message.
+        subject: The subject filter, or an empty string to read all messages.
+
+    Returns:
+        The name of the server that hosts the consumer.
+
+    Raises:
+        LogError: The consumer could not be created.
     """
     config: dict[str, object] = {
         "name": name,
@@ -67,7 +92,7 @@ async def create_consumer(
         "replay_policy": "instant",
         "mem_storage": True,
         "num_replicas": 1,
-        "inactive_threshold": int(_INACTIVE_S * NS),
+        "inactive_threshold": int(_INACTIVE_S * NS_PER_S),
     }
     if start is not None:
         config |= {"deliver_policy": "by_start_sequence", "opt_start_seq": start}
@@ -78,44 +103,52 @@ async def create_consumer(
     request = {"stream_name": stream, "config": config, "action": "create"}
     response = await call_api(connection, endpoint, ConsumerResponse, request)
     if response.error is not None:
-        raise read_error(response.error, stream)
+        raise to_read_error(response.error, stream)
     return response.cluster.leader
 
 
 async def delete_consumer(connection: Connection, stream: Stream, name: str) -> None:
-    """Ask for a consumer's deletion. Raises Unavailable if not connected."""
+    """Request the deletion of a consumer, without waiting for the response.
+
+    Raises:
+        Unavailable: The client is not connected.
+    """
     await connection.publish(f"$JS.API.CONSUMER.DELETE.{stream}.{name}", b"")
 
 
 async def get_on_subject(
     connection: Connection, stream: Stream, sequence: int, subject: str
 ) -> Stored | None:
-    """Return the message with this sequence if it is on ``subject``, or None.
+    """Return the message with a sequence if it is on `subject`, and None otherwise.
 
-    This is for members that may not read the whole stream. None is the answer of the leader.
+    This works for members that lack permission to read the whole stream. A result of None is always
+    confirmed by the stream leader.
 
     Raises:
         NoStream: The stream does not exist.
-        Unavailable: The stream has no established leader that answers.
+        Unavailable: No established leader of the stream responds.
     """
-    # The message is usually the last one on its subject, which needs no consumer.
-    last = await last_on_replica(connection, stream, subject)
+    # The message is usually the last one on its subject, which can be read without a consumer.
+    last = await get_last_from_replica(connection, stream, subject)
     if last is not None and last.sequence == sequence:
         return last
     return await _find_message(connection, stream, subject, sequence)
 
 
-async def last_on_subject(connection: Connection, stream: Stream, subject: str) -> Stored | None:
-    """Return the last message on ``subject``, or None.
+async def get_last_on_subject(
+    connection: Connection, stream: Stream, subject: str
+) -> Stored | None:
+    """Return the last message on a subject, or None if the subject has no messages.
 
-    A message may come from a replica that lacks newer ones. None is the answer of the leader.
+    A message may come from a replica that lacks newer messages. A result of None is always
+    confirmed by the stream leader.
 
     Raises:
         NoStream: The stream does not exist.
-        Unavailable: The stream has no established leader that answers.
+        Unavailable: No established leader of the stream responds.
     """
-    last = await last_on_replica(connection, stream, subject)
-    if last is not None or not (await stream_info(connection, stream)).cluster.replicas:
+    last = await get_last_from_replica(connection, stream, subject)
+    if last is not None or not (await fetch_stream_info(connection, stream)).cluster.replicas:
         return last
     return await _find_message(connection, stream, subject, None)
 
@@ -123,7 +156,7 @@ async def last_on_subject(connection: Connection, stream: Stream, subject: str) 
 async def _find_message(
     connection: Connection, stream: Stream, subject: str, sequence: int | None
 ) -> Stored | None:
-    """Read the message with a sequence, or the last message on ``subject``, through consumers.
+    """Read the message with a sequence, or the last message on `subject`, through consumers.
 
     Any replica can prove that a message exists, but only the leader can prove that it does not.
     NATS puts a consumer on a random replica, so this creates consumers until one of them delivers
@@ -132,32 +165,40 @@ async def _find_message(
     for _ in range(_MAX_CONSUMERS):
         # The leader is identified before the read. A server that becomes the leader afterwards may
         # have received the message in between.
-        info = await stream_info(connection, stream)
+        info = await fetch_stream_info(connection, stream)
         if sequence is not None and not info.state.first_seq <= sequence <= info.state.last_seq:
             return None
-        name = new_name()
+        name = generate_consumer_name()
         server = await create_consumer(connection, stream, name, start=sequence, subject=subject)
         message = await _pull_one(connection, stream, name)
         await delete_consumer(connection, stream, name)
-        found = delivery_of(message)
-        if found is not None and sequence in {None, found.sequence}:
-            return Stored(found.sequence, message.subject, found.time_ns, message.data)
-        if found is None and (status := status_of(message)) != "404":
-            raise Unavailable(f"{stream}: a consumer ended with status {status}")
+        delivery = parse_delivery(message)
+        if delivery is not None and sequence in {None, delivery.sequence}:
+            return Stored(delivery.sequence, message.subject, delivery.time_ns, message.data)
+        if delivery is None and (status := get_status_code(message)) != "404":
+            raise Unavailable(
+                f"cannot read from stream {stream}: the pull request ended with status {status}"
+            )
         if info.is_leader(server):
             return None
-    raise Unavailable(f"{stream}: NATS put none of {_MAX_CONSUMERS} consumers on the leader")
+    raise Unavailable(
+        f"cannot read from the leader of stream {stream}: NATS placed all {_MAX_CONSUMERS} "
+        "consumers on other servers"
+    )
 
 
 @retry(
-    retry=retry_if_exception_type(NoResponders),  # other servers learn of a consumer a little later
+    # In a NATS cluster, the other servers learn about a new consumer after a short delay.
+    retry=retry_if_exception_type(NoResponders),
     wait=wait_fixed(0.1),
     stop=stop_after_attempt(21),
     reraise=True,
 )
 async def _pull_one(connection: Connection, stream: Stream, name: str) -> Msg:
-    """The next message of a new consumer, or a status. It comes on an inbox of its own: it has the
-    subject on which it was stored, which does not tell whose reply it is.
+    """Return the next message of a new consumer, or a status message.
+
+    This needs a dedicated inbox. A delivered message keeps the subject on which it was stored, so
+    the shared inbox could not match it to its request.
     """
     replied: asyncio.Future[Msg | None] = asyncio.get_running_loop().create_future()
 

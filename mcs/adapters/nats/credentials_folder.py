@@ -1,15 +1,19 @@
-"""The folder that ``mcs nats`` maintains: a certificate authority, the files of nats-server, and
-the credentials of each member.
+"""The folder in which `mcs nats` keeps the CA, the server's files and the members' credentials.
 
-    ca.crt, ca.key                       the authority; ca.key can add members: keep a copy
-    url, local-url                       of the server; the second one for people, if it differs
-    context                              of the cluster where `mcs install` put the server
-    server/nats.conf, tls.crt, …         for nats-server, which runs in this folder
-    server/secret.json, values.json      the same for Kubernetes and the official Helm chart
-    clusters/c1/url, tls.crt, …          for the agent of c1; likewise schedulers/, operators/, …
-    clusters/c1/secret.json              the same for Kubernetes
+A member is an identity that can connect to NATS, such as the agent of a cluster, a scheduler or an
+operator. The folder has this layout:
 
-The certificates are the list of members: all other files are derived from them.
+    ca.crt, ca.key                   The CA. Back up ca.key, which is needed to add members.
+    url                              The URL of the server.
+    local-url                        The URL for users on this machine, if it differs.
+    context                          The kubeconfig context where `mcs install` put the server.
+    server/nats.conf, tls.crt, …     The files for a nats-server that runs in this folder.
+    server/secret.json, values.json  The same files as a Secret, and values for the NATS chart.
+    clusters/c1/url, tls.crt, …      The credentials of the agent of cluster c1.
+    clusters/c1/secret.json          The same credentials as a Secret.
+    schedulers/, operators/, …       The credentials of the other roles, in the same layout.
+
+The certificates define the list of members. All other files are derived from them.
 """
 
 from __future__ import annotations
@@ -60,25 +64,36 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import cluster_name
 
-CA_LIFETIME: Final = dt.timedelta(days=3650)  # both as kubeadm's
+# Both lifetimes are the same as kubeadm's defaults.
+CA_LIFETIME: Final = dt.timedelta(days=3650)
 LIFE: Final = dt.timedelta(days=365)
 PORT: Final = 4222
-_AUTHORITY: Final = "mcs NATS authority"
+# Existing folders are recognized by this text in the name of their CA, so it must not change.
+_CA_NAME: Final = "mcs NATS authority"
 _CA_KEY: Final = "ca.key"
 _URL: Final = "url"
 _LOCAL_URL: Final = "local-url"
 _CONTEXT: Final = "context"
 _LOCK: Final = "lock"
-_DATA: Final = "data"  # of nats-server, which may be there first, from a backup
+# This is the data folder of nats-server. It may exist first if it was restored from a backup.
+_DATA: Final = "data"
 _SECRET: Final = "secret.json"  # noqa: S105 (a file's name)
 _VALUES: Final = "values.json"
 _SERVER_FILES: Final = (CA, CERTIFICATE, KEY, CONFIGURATION)
-_PRIVATE: Final = {KEY, _CA_KEY, _SECRET}
-_PROCESSES: Final = {Role.CLUSTER, Role.SCHEDULER}  # auditors are people, too
+_PRIVATE_FILES: Final = {KEY, _CA_KEY, _SECRET}
+# These roles connect from inside clusters. The other roles, including auditors, are used by people.
+_IN_CLUSTER_ROLES: Final = {Role.CLUSTER, Role.SCHEDULER}
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True):
-    """What an update of the folder did."""
+    """A summary of the changes that `CredentialsFolder.update` made.
+
+    Attributes:
+        issued: The members that got a new certificate.
+        removed: The members that were removed.
+        server_certificate: Whether the server got a new certificate.
+        configuration: Whether the server's configuration changed.
+    """
 
     issued: tuple[Member, ...] = ()
     removed: tuple[Member, ...] = ()
@@ -86,15 +101,15 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     configuration: bool = False
 
 
-class Login(msgspec.Struct, frozen=True, kw_only=True):
-    """Where and how a member connects."""
+class MemberLogin(msgspec.Struct, frozen=True, kw_only=True):
+    """The server URL and the credentials with which a member connects to NATS."""
 
     url: str
     credentials: Credentials
 
 
 class CredentialsFolder:
-    """The folder at ``path``; nothing is created before ``update``."""
+    """The NATS credentials folder at `path`. Nothing is written until `update` is called."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -102,78 +117,86 @@ class CredentialsFolder:
 
     @property
     def url(self) -> str:
-        """Where members reach the server."""
+        """The URL at which members reach the NATS server."""
         return (self.path / _URL).read_text().strip()
 
     @property
     def near_url(self) -> str:
-        """Where people on this machine reach it."""
-        near = self.path / _LOCAL_URL
-        return near.read_text().strip() if near.exists() else self.url
+        """The URL at which users on this machine reach the NATS server."""
+        local_file = self.path / _LOCAL_URL
+        return local_file.read_text().strip() if local_file.exists() else self.url
 
     @property
     def tag(self) -> str:
-        """The tag of a server that knows exactly the members in this folder."""
+        """The server tag that shows that a server has loaded this folder's current member list."""
         configuration = json.loads((self.server / CONFIGURATION).read_text())
         return str(configuration["server_tags"][0])
 
     def exists(self) -> bool:
-        """Whether ``update`` has created it."""
+        """Return whether the folder has been initialized with a CA."""
         return (self.path / CA).exists()
 
     def place(self, member: Member) -> Path:
-        """The folder with a member's credentials."""
+        """Return the subfolder that holds a member's credentials."""
         return self.path / f"{member.role}s" / member.name
 
-    def login(self, member: Member) -> Login:
-        """How a member connects. The folder may be that of one member, which is then meant.
+    def login(self, member: Member) -> MemberLogin:
+        """Return the URL and the credentials with which a member connects.
+
+        If `path` is itself the subfolder of a single member, that member's credentials are
+        returned.
 
         Raises:
-            BadSettings: it has no credentials for this member.
+            BadSettings: The folder has no credentials for the member.
         """
-        place = self.path if (self.path / CERTIFICATE).exists() else self.place(member)
-        if not (place / CERTIFICATE).exists():
+        directory = self.path if (self.path / CERTIFICATE).exists() else self.place(member)
+        if not (directory / CERTIFICATE).exists():
             role = "" if member.role is Role.CLUSTER else f" --role {member.role}"
             remedy = f"mcs nats add {member.name}{role}" if self.exists() else "mcs nats init"
-            raise BadSettings(f"{place} has no credentials for NATS: `{remedy}` makes them")
-        url = place / _URL  # not in a Secret
-        return Login(
+            raise BadSettings(
+                f"{directory} has no credentials for NATS: run `{remedy}` to create them"
+            )
+        # The URL file is missing if the folder is a mounted Secret.
+        url = directory / _URL
+        return MemberLogin(
             url=url.read_text().strip() if url.exists() else "",
             credentials=Credentials(
-                tls_ca=str(place / CA),
-                tls_cert=str(place / CERTIFICATE),
-                tls_key=str(place / KEY),
+                tls_ca=str(directory / CA),
+                tls_cert=str(directory / CERTIFICATE),
+                tls_key=str(directory / KEY),
             ),
         )
 
     def secret(self, member: Member) -> Json:
-        """The Kubernetes Secret with the credentials of a process."""
+        """Return the Kubernetes Secret with the credentials of a member that runs in a cluster."""
         return msgspec.json.decode((self.place(member) / _SECRET).read_bytes(), type=Json)
 
     def server_secret(self) -> Json:
-        """The Kubernetes Secret with the server's certificate and configuration. Raises BadSettings
-        if Kubernetes would refuse its size.
+        """Return the Kubernetes Secret with the server's certificate and configuration.
+
+        Raises:
+            BadSettings: The Secret would exceed the size limit of Kubernetes.
         """
         size = sum((self.server / name).stat().st_size for name in _SERVER_FILES)
         if size > MAX_SECRET:
             raise BadSettings(
-                f"the Secret of nats-server would have {size / 2**20:.1f} MiB, and Kubernetes "
-                "takes 1 MiB, which is enough for some 350 clusters: run nats-server outside of "
-                f"Kubernetes, with the files in {self.server}"
+                f"the Secret for nats-server would take {size / 2**20:.1f} MiB, but Kubernetes "
+                "allows only 1 MiB, which is enough for about 350 clusters: run nats-server "
+                f"outside Kubernetes, with the files in {self.server}"
             )
         return msgspec.json.decode((self.server / _SECRET).read_bytes(), type=Json)
 
     def members(self) -> dict[Member, x509.Certificate]:
-        """All members with their certificates.
+        """Return all members with their certificates.
 
         Raises:
-            BadSettings: a certificate cannot be read.
+            BadSettings: A certificate cannot be read.
         """
-        found = {}
+        certificates = {}
         for role in Role:
             for file in sorted((self.path / f"{role}s").glob(f"*/{CERTIFICATE}")):
-                found[Member(role, file.parent.name)] = _certificate(file)
-        return found
+                certificates[Member(role, file.parent.name)] = _read_certificate(file)
+        return certificates
 
     def update(
         self,
@@ -184,34 +207,42 @@ class CredentialsFolder:
         server_hosts: Sequence[str] = (),
         port: int = PORT,
     ) -> Change:
-        """Create what is missing, renew certificates that are due, and write the server's files.
-        ``server_hosts``: names and addresses of the server, the first one for members, who reach
-        it at ``port``; without any, they stay as they are.
+        """Add and remove members, renew certificates that are due, and write all derived files.
+
+        The first call also creates the CA.
+
+        Args:
+            now: The current time.
+            add: The members to add, if they do not exist yet.
+            remove: The members to remove.
+            server_hosts: The DNS names and IP addresses of the server. Members connect to the first
+                one. If this is empty, the current hosts and URL are kept.
+            port: The port at which members reach the server.
 
         Raises:
-            BadName: a name that no cluster could have.
-            BadSettings: the folder cannot be used or is of others, the authority's key is missing,
-                or a host is neither a DNS name nor an IP address.
+            BadName: A member's name is not a valid cluster name.
+            BadSettings: The folder is not writable or contains unrelated files, the CA key is
+                missing, or a host is neither a DNS name nor an IP address.
         """
-        added = [Member(each.role, cluster_name(each.name)) for each in add]
-        unwanted = [Member(each.role, cluster_name(each.name)) for each in remove]
-        names = [_host(name) for name in server_hosts]
-        with _usable(self.path):
+        added = [Member(requested.role, cluster_name(requested.name)) for requested in add]
+        unwanted = [Member(requested.role, cluster_name(requested.name)) for requested in remove]
+        names = [_validate_host(name) for name in server_hosts]
+        with _translate_os_errors(self.path):
             self._check_owner()
-        with _usable(self.path), self._locked():
-            authority = self._authority(now)
+        with _translate_os_errors(self.path), self._lock():
+            ca = self._load_or_create_ca(now)
             removed = [member for member in unwanted if self.place(member).exists()]
             for member in removed:
-                _remove_own(self.place(member))
-            renewed = self._update_server(authority, names, port, now)
+                _remove_generated_files(self.place(member))
+            renewed = self._update_server(ca, names, port, now)
             members = self.members()
             issued = [
                 member
                 for member in sorted({*members, *added})
-                if not _is_good(self.place(member), members.get(member), authority, now)
+                if not _can_keep(self.place(member), members.get(member), ca, now)
             ]
             for member in issued:
-                self._issue(member, authority, now)
+                self._issue(member, ca, now)
             configured = self._write_derived_files()
         return Change(
             issued=tuple(issued),
@@ -222,15 +253,19 @@ class CredentialsFolder:
 
     @property
     def context(self) -> str:
-        """The kubeconfig's context of the cluster where `mcs install` put the server, if it did."""
+        """The kubeconfig context where `mcs install` put the server, or an empty string."""
         file = self.path / _CONTEXT
         return file.read_text() if file.exists() else ""
 
     def locate_server(self, context: str, local_url: str) -> None:
-        """Keep the server's ``context``, and where people on this machine reach it, if not where
-        processes do.
+        """Record where the NATS server is installed.
+
+        Args:
+            context: The kubeconfig context of the cluster that hosts the server.
+            local_url: The URL for users on this machine, or an empty string if they use the same
+                URL as agents.
         """
-        with _usable(self.path), self._locked():
+        with _translate_os_errors(self.path), self._lock():
             _write(self.path / _CONTEXT, context.encode())
             if local_url:
                 _write(self.path / _LOCAL_URL, local_url.encode())
@@ -239,130 +274,151 @@ class CredentialsFolder:
             self._write_derived_files()
 
     def delete(self) -> None:
-        """Delete the authority and all credentials, and the folder if nothing else is in it. What
-        others put there stays. Raises BadSettings.
+        """Delete the CA and all credentials, and remove the folder if that leaves it empty.
+
+        Files that mcs did not write are kept.
+
+        Raises:
+            BadSettings: A file cannot be deleted.
         """
-        with _usable(self.path):
-            if self._is_own():
-                for place in (self.server, *(self.place(member) for member in self.members())):
-                    _remove_own(place)
+        with _translate_os_errors(self.path):
+            if self._is_managed_by_mcs():
+                for directory in (self.server, *(self.place(member) for member in self.members())):
+                    _remove_generated_files(directory)
                 for name in (CA, _CA_KEY, _URL, _LOCAL_URL, _CONTEXT, _LOCK):
                     (self.path / name).unlink(missing_ok=True)
             for emptied in (*(self.path / f"{role}s" for role in Role), self.path):
-                with contextlib.suppress(OSError):  # files of others
+                # A folder that still contains the user's own files is kept.
+                with contextlib.suppress(OSError):
                     emptied.rmdir()
 
-    def _is_own(self) -> bool:
-        """Whether mcs wrote this folder: it issued the authority, or configured the server."""
+    def _is_managed_by_mcs(self) -> bool:
+        """Return whether mcs wrote this folder, judging by its server configuration or its CA."""
         if (self.server / CONFIGURATION).exists():
             return True
         try:
-            issuer = _certificate(self.path / CA).issuer.rfc4514_string()
+            issuer = _read_certificate(self.path / CA).issuer.rfc4514_string()
         except (OSError, BadSettings):
             return False
-        return _AUTHORITY in issuer
+        return _CA_NAME in issuer
 
     def _check_owner(self) -> None:
-        """Raise BadSettings if files of others are in the folder: some would be overwritten."""
-        found = {each.name for each in self.path.iterdir()} if self.path.exists() else set()
-        if (others := sorted(found - {CA, _CA_KEY, _LOCK, _DATA})) and not self._is_own():
+        """Raise `BadSettings` if this is an unrelated folder, whose files could be overwritten."""
+        names = {entry.name for entry in self.path.iterdir()} if self.path.exists() else set()
+        unrelated = sorted(names - {CA, _CA_KEY, _LOCK, _DATA})
+        if unrelated and not self._is_managed_by_mcs():
             raise BadSettings(
-                f"{self.path} has files that mcs did not write ({', '.join(others[:3])}): use an "
-                "empty folder (--nats-dir)"
+                f"{self.path} has files that mcs did not write ({', '.join(unrelated[:3])}): use "
+                "an empty folder (--nats-dir)"
             )
 
     @contextlib.contextmanager
-    def _locked(self) -> Iterator[None]:
-        """One update at a time: each writes the list of all members."""
+    def _lock(self) -> Iterator[None]:
+        """Lock the folder, because concurrent updates would overwrite each other's member list."""
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         with (self.path / _LOCK).open("a") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             yield
 
-    def _authority(self, now: dt.datetime) -> KeyPair:
+    def _load_or_create_ca(self, now: dt.datetime) -> KeyPair:
         certificate, key = self.path / CA, self.path / _CA_KEY
         if not certificate.exists() and not key.exists():
-            made = new_authority(f"{_AUTHORITY} {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
-            _write(key, made.key_pem(), durable=True)
-            _write(certificate, made.certificate_pem(), durable=True)
-            return made
+            ca = new_authority(f"{_CA_NAME} {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
+            _write(key, ca.key_pem(), durable=True)
+            _write(certificate, ca.certificate_pem(), durable=True)
+            return ca
         try:
             return load_key_pair(certificate.read_bytes(), key.read_bytes())
         except (OSError, ValueError) as error:
             raise BadSettings(
-                f"{certificate} and {key} are not a certificate authority ({error}): copy them "
-                "back from where you keep them, or begin anew in another folder"
+                f"cannot load the CA from {certificate} and {key} ({error}): restore both files "
+                "from a backup, or start over in another folder"
             ) from error
 
     def _update_server(
-        self, authority: KeyPair, wanted: Sequence[str], port: int, now: dt.datetime
+        self, ca: KeyPair, server_hosts: Sequence[str], port: int, now: dt.datetime
     ) -> bool:
-        if wanted or not (self.path / _URL).exists():
-            host = wanted[0] if wanted else "127.0.0.1"
+        if server_hosts or not (self.path / _URL).exists():
+            host = server_hosts[0] if server_hosts else "127.0.0.1"
             host = f"[{host}]" if ":" in host else host
             _write(self.path / _URL, f"tls://{host}:{port}\n".encode())
         file = self.server / CERTIFICATE
-        old = _certificate(file) if file.exists() else None
-        names = sorted({*SERVER_HOSTS, *wanted}) if wanted or old is None else list_hosts(old)
+        old = _read_certificate(file) if file.exists() else None
+        names = (
+            sorted({*SERVER_HOSTS, *server_hosts})
+            if server_hosts or old is None
+            else list_hosts(old)
+        )
         kept = old and list_hosts(old) == names and (self.server / KEY).exists()
-        if kept and _is_good(self.server, old, authority, now):
+        if kept and _can_keep(self.server, old, ca, now):
             return False
-        # Servers of a cluster are clients of each other.
-        made = issue(
-            authority,
+        # The certificate is also for client authentication, because the servers of a NATS cluster
+        # connect to each other.
+        pair = issue(
+            ca,
             common_name("nats-server"),
             now,
             LIFE,
             usages=[SERVER, CLIENT],
             names=[host_name(name) for name in names],
         )
-        _write_pair(self.server, made, authority)
+        _write_pair(self.server, pair, ca)
         return True
 
-    def _issue(self, member: Member, authority: KeyPair, now: dt.datetime) -> None:
-        place, old = self.place(member), self.members().get(member)
-        id = _id(old) if old else secrets.token_hex(4)
+    def _issue(self, member: Member, ca: KeyPair, now: dt.datetime) -> None:
+        directory, old = self.place(member), self.members().get(member)
+        # A renewed certificate keeps the member's random ID. A member that was removed and added
+        # again gets a new ID, so that the server rejects its old certificate.
+        id = _get_member_id(old) if old else secrets.token_hex(4)
         user = msgspec.structs.replace(member, id=id).user
-        made = issue(
-            authority,
+        pair = issue(
+            ca,
             common_name(member.name),
             now,
             LIFE,
             usages=[CLIENT],
             names=[x509.DNSName(user)],
         )
-        _write_pair(place, made, authority)
+        _write_pair(directory, pair, ca)
 
     def _write_derived_files(self) -> bool:
-        """Write what depends on the list of members; returns whether the server's did."""
+        """Write the files that depend on the member list, and return whether nats.conf changed."""
         url, local = self.path / _URL, self.path / _LOCAL_URL
         for member in self.members():
-            place, is_near = self.place(member), local.exists() and member.role not in _PROCESSES
-            _write(place / _URL, (local if is_near else url).read_bytes())
-            if member.role in PROCESS_OF and (place / KEY).exists():
-                files = {name: (place / name).read_bytes() for name in (CA, CERTIFICATE, KEY)}
-                _write(place / _SECRET, member_secret(member, files).encode())
-        known = [
-            msgspec.structs.replace(member, id=_id(certificate))
+            directory, uses_local_url = (
+                self.place(member),
+                local.exists() and member.role not in _IN_CLUSTER_ROLES,
+            )
+            _write(directory / _URL, (local if uses_local_url else url).read_bytes())
+            if member.role in PROCESS_OF and (directory / KEY).exists():
+                files = {name: (directory / name).read_bytes() for name in (CA, CERTIFICATE, KEY)}
+                _write(directory / _SECRET, member_secret(member, files).encode())
+        members_with_ids = [
+            msgspec.structs.replace(member, id=_get_member_id(certificate))
             for member, certificate in self.members().items()
         ]
-        changed = _write(self.server / CONFIGURATION, server_configuration(known).encode())
-        _write(self.server / _VALUES, chart_values(known).encode())
+        changed = _write(
+            self.server / CONFIGURATION, server_configuration(members_with_ids).encode()
+        )
+        _write(self.server / _VALUES, chart_values(members_with_ids).encode())
         files = {name: (self.server / name).read_bytes() for name in _SERVER_FILES}
         _write(self.server / _SECRET, server_secret(files).encode())
         return changed
 
 
-def _is_good(
-    place: Path, certificate: x509.Certificate | None, authority: KeyPair, now: dt.datetime
+def _can_keep(
+    directory: Path, certificate: x509.Certificate | None, ca: KeyPair, now: dt.datetime
 ) -> bool:
-    """Whether to keep a certificate. Its key may be elsewhere, but no other may be in its place."""
+    """Return whether a certificate can be kept instead of being reissued.
+
+    Its key may be missing, because users can move it elsewhere. A key that is present must match.
+    """
     if certificate is None or is_due_for_renewal(certificate, now):
         return False
-    if not issued_by(certificate, authority.certificate):
+    if not issued_by(certificate, ca.certificate):
         return False
     try:
-        load_key_pair((place / CERTIFICATE).read_bytes(), (place / KEY).read_bytes())
+        load_key_pair((directory / CERTIFICATE).read_bytes(), (directory / KEY).read_bytes())
     except FileNotFoundError:
         return True
     except ValueError:
@@ -370,41 +426,51 @@ def _is_good(
     return True
 
 
-def _id(certificate: x509.Certificate) -> str:
-    """The first part of the user's name in a member's certificate."""
+def _get_member_id(certificate: x509.Certificate) -> str:
+    """Return a member's random ID, which is the first part of its certificate's user name."""
     return alternative_names(certificate).get_values_for_type(x509.DNSName)[0].partition(".")[0]
 
 
-def _certificate(file: Path) -> x509.Certificate:
+def _read_certificate(file: Path) -> x509.Certificate:
     try:
         return x509.load_pem_x509_certificate(file.read_bytes())
     except ValueError as error:
-        raise BadSettings(f"{file} is not a certificate: delete it to get another") from error
+        raise BadSettings(
+            f"{file} is not a valid certificate: delete it, so that mcs issues a new one"
+        ) from error
 
 
-def _write_pair(place: Path, pair: KeyPair, authority: KeyPair) -> None:
-    _write(place / CA, authority.certificate_pem())
-    _write(place / KEY, pair.key_pem())
-    _write(place / CERTIFICATE, pair.certificate_pem())
+def _write_pair(directory: Path, pair: KeyPair, ca: KeyPair) -> None:
+    _write(directory / CA, ca.certificate_pem())
+    _write(directory / KEY, pair.key_pem())
+    _write(directory / CERTIFICATE, pair.certificate_pem())
 
 
-def _remove_own(place: Path) -> None:
-    """Remove what mcs wrote for a member or the server, and the folder if that was all."""
-    for name in (*_PRIVATE, CA, CERTIFICATE, _URL, CONFIGURATION, _VALUES):
-        (place / name).unlink(missing_ok=True)
-    with contextlib.suppress(OSError):  # files of others
-        place.rmdir()
+def _remove_generated_files(directory: Path) -> None:
+    """Remove the files that mcs wrote to a subfolder, and the subfolder if it is then empty."""
+    for name in (*_PRIVATE_FILES, CA, CERTIFICATE, _URL, CONFIGURATION, _VALUES):
+        (directory / name).unlink(missing_ok=True)
+    # A folder that still contains the user's own files is kept.
+    with contextlib.suppress(OSError):
+        directory.rmdir()
 
 
 def _write(file: Path, data: bytes, *, durable: bool = False) -> bool:
-    """Replace a file at once, if it differs; keys are readable by their owner only. ``durable``:
-    wait for the disk, which costs milliseconds, for what cannot be made again.
+    """Replace a file atomically if its content differs, and return whether it changed.
+
+    Files with private keys are readable only by their owner.
+
+    Args:
+        file: The file to write.
+        data: The new content.
+        durable: Whether to sync the file to disk. This takes milliseconds, so it is used only for
+            files that cannot be regenerated.
     """
     if file.exists() and file.read_bytes() == data:
         return False
     file.parent.mkdir(parents=True, exist_ok=True)
     new = file.with_name(f".{file.name}.new")
-    mode = 0o600 if file.name in _PRIVATE else 0o644
+    mode = 0o600 if file.name in _PRIVATE_FILES else 0o644
     with os.fdopen(os.open(new, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, mode), "wb") as written:
         written.write(data)
         if durable:
@@ -415,22 +481,22 @@ def _write(file: Path, data: bytes, *, durable: bool = False) -> bool:
 
 
 def default_folder() -> Path:
-    """The folder that `mcs` uses unless another is given."""
+    """Return the path of the credentials folder that mcs uses by default."""
     home = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
     return Path(home) / "mcs" / "nats"
 
 
 @contextlib.contextmanager
-def _usable(path: Path) -> Iterator[None]:
-    """Translate errors of the file system to BadSettings."""
+def _translate_os_errors(path: Path) -> Iterator[None]:
+    """Convert an `OSError` in the context to a `BadSettings` error that names the folder."""
     try:
         yield
     except OSError as error:
         raise BadSettings(f"cannot use the folder {path}: {error}") from error
 
 
-def _host(text: str) -> str:
-    """``text``, if it is a DNS name or an IP address."""
+def _validate_host(text: str) -> str:
+    """Return `text` if it is a DNS name or an IP address, and raise `BadSettings` otherwise."""
     if not re.fullmatch(r"[a-zA-Z0-9-]+(\.[a-zA-Z0-9-]+)*", text):
         try:
             ipaddress.ip_address(text)

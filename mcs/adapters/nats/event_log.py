@@ -1,12 +1,12 @@
-"""The event log and request-reply between agents, over one NATS connection.
+"""The event log and request-reply between processes, over one NATS connection.
 
-An append of one message is a publish that waits for its acknowledgement. An append of several is an
-atomic batch publish (ADR-50): all messages are sent at once, the server acknowledges the first and
-the last, and the first one carries the expected last sequence.
+An append of one message is a publish that waits for its acknowledgement. An append of several
+messages is an atomic batch publish (NATS ADR-50). All messages of a batch are sent at once, the
+first one carries the expected last sequence, and the server acknowledges the first and the last.
 
-This does not use the JetStream client of nats-py: its asynchronous publish does not report a
-rejected message, and its stream update resets the fields that are not given. Nothing is sent twice:
-a caller that gets ``Uncertain`` decides whether to retry.
+This module does not use the JetStream client of nats-py. Its asynchronous publish does not report a
+rejected message, and its stream update resets omitted fields. Nothing is ever sent twice, so a
+caller that gets `Uncertain` must decide whether to retry.
 """
 
 from __future__ import annotations
@@ -26,35 +26,37 @@ from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
 from mcs.adapters.nats.connection import Connection, Headers
-from mcs.adapters.nats.consumer_api import get_on_subject, last_on_subject
-from mcs.adapters.nats.credentials import Credentials, connect_options, read_tls, redacted
+from mcs.adapters.nats.consumer_api import get_last_on_subject, get_on_subject
+from mcs.adapters.nats.credentials import Credentials, connect_options, read_tls, redact_url
 from mcs.adapters.nats.jetstream_api import (
-    REJECTED,
+    REJECTED_CODES,
     ApiError,
     ApiResponse,
     PubAck,
-    actual_last,
-    append_error,
     call_api,
     decode_response,
+    fetch_stream_info,
     find_gap,
     get_message,
-    read_error,
-    stream_info,
+    parse_last_sequence,
+    to_append_error,
+    to_read_error,
 )
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.reader import JetStreamReader
 from mcs.adapters.nats.request_reply import Responder, request
-from mcs.adapters.nats.tls import explain
-from mcs.adapters.nats.tolerant_client import TolerantClient, end_task
+from mcs.adapters.nats.tls import explain_tls_error
+from mcs.adapters.nats.tolerant_client import TolerantClient, cancel_until_done
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
 from mcs.ports import Stored, Stream, StreamInfo
 
 logger = logging.getLogger(__name__)
 
-_NO_ROOM: Final = "maximum account active connections exceeded"
+# nats-server sends this text when an account has reached its connection limit.
+_CONNECTION_LIMIT_ERROR: Final = "maximum account active connections exceeded"
 _EXPECTED_LAST: Final = "Nats-Expected-Last-Sequence"
-_PING_S: Final = 3  # after two pings without an answer, the connection is broken
+# The client considers the connection broken after two unanswered pings at this interval.
+_PING_S: Final = 3
 _RECONNECT_S: Final = 0.5
 
 
@@ -66,43 +68,51 @@ async def connect(
     timeout_s: float = 5.0,
     request_timeout_s: float = 5.0,
 ) -> JetStream:
-    """Connect to NATS at ``url``, one URL or several separated by commas.
+    """Connect to NATS, and return the event log.
 
-    ``timeout_s`` limits the first connect; later the client reconnects without limit.
-    ``request_timeout_s`` limits each request, appends included.
+    Args:
+        url: The URL of a server, or several URLs separated by commas.
+        credentials: The credentials and TLS files.
+        name: The name of the connection in the monitoring endpoints of NATS.
+        timeout_s: The timeout for the first connection. Afterwards, the client reconnects
+            indefinitely.
+        request_timeout_s: The timeout for each request, including appends.
 
     Raises:
-        BadSettings: not a NATS URL, the server rejects the credentials, or TLS fails.
-        Unavailable: no connection within ``timeout_s``.
+        BadSettings: The URL is invalid, the server rejects the credentials, or the TLS handshake
+            fails.
+        Unavailable: No connection was established within `timeout_s`.
     """
     options, public_key = connect_options(credentials)
     client = TolerantClient()
     if public_key:
-        client._public_nkey = public_key  # noqa: SLF001 (nats-py sets it only through its nkeys extra)
-    connection = Connection(client, redacted(url), request_timeout_s=request_timeout_s)
-    first = _FirstConnect(connection)
+        client._public_nkey = public_key  # noqa: SLF001 (no public API without the nkeys extra)
+    connection = Connection(client, redact_url(url), request_timeout_s=request_timeout_s)
+    guard = _FirstConnectGuard(connection)
     attempt = asyncio.create_task(
         client.connect(
             servers=[part.strip() for part in url.split(",")],
             name=name,
-            error_cb=first.on_error,
+            error_cb=guard.on_error,
             disconnected_cb=connection.on_disconnected,
             reconnected_cb=connection.on_reconnected,
             max_reconnect_attempts=-1,
-            reconnect_time_wait=_RECONNECT_S,  # type: ignore[arg-type]  # nats-py only sleeps for it
+            reconnect_time_wait=_RECONNECT_S,  # type: ignore[arg-type]  # nats-py also accepts a float
             ping_interval=_PING_S,
-            pending_size=0,  # no buffer while disconnected
+            # Do not buffer messages while disconnected.
+            pending_size=0,
             **options,
         )
     )
-    await first.wait(attempt, timeout_s)
+    await guard.wait(attempt, timeout_s)
     if "tls" in options:
         client.read_tls = functools.partial(read_tls, credentials)
-    client.options["dont_randomize"] = True  # it connects again to another server first
+    # Without shuffling, the client tries the other servers before the one that it just lost.
+    client.options["dont_randomize"] = True
     if is_open(client):
         logger.warning(
-            "%s needs no login: anyone who reaches it can run pods in every cluster. "
-            "`mcs nats init` makes accounts and certificates for it",
+            "NATS at %s does not require authentication, so anyone who can reach it can run pods "
+            "in every cluster. Run `mcs nats init` to create accounts and certificates for it",
             connection.redacted_url,
         )
     await connection.subscribe_inbox()
@@ -110,7 +120,7 @@ async def connect(
 
 
 class JetStream:
-    """``EventLog`` and ``Requests`` of ``mcs.ports`` over one NATS connection."""
+    """An implementation of the `EventLog`, `Storage` and `Requests` ports on a NATS connection."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -120,30 +130,37 @@ class JetStream:
 
     @property
     def disconnects(self) -> int:
-        """See ``mcs.ports.EventLog.disconnects``."""
+        """The number of times that the connection to NATS has broken."""
         return self.connection.disconnects
 
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """See ``mcs.ports.EventLog.append``."""
+        """Append messages to one stream atomically, and return the sequence of the last one.
+
+        If `expected_last` is given, the append succeeds only if the stream ends at that sequence.
+        `mcs.ports.EventLog.append` lists the exceptions.
+        """
         stream = check_append(messages, self.connection.max_payload)
         fence = {} if expected_last is None else {_EXPECTED_LAST: str(expected_last)}
         if len(messages) == 1:
             subject, data = messages[0]
             reply = await self.connection.request(subject, data, headers=fence or None)
-            ack = _pub_ack(reply)
+            ack = _decode_ack(reply)
         else:
             ack = await self._append_batch(messages, fence)
         if ack.error is not None:
-            raise await self._append_error(ack.error, stream, expected_last)
+            raise await self._translate_append_error(ack.error, stream, expected_last)
         if ack.stream != stream:
-            raise Uncertain(f"stream {ack.stream!r} stored messages of {stream}")
+            raise Uncertain(
+                f"the append to stream {stream} was acknowledged by stream {ack.stream!r}"
+            )
         return ack.seq
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> JetStreamReader:
-        """See ``mcs.ports.EventLog.read``. Returns at once; the reader connects in the
-        background.
+        """Return a reader that starts after sequence `after`, optionally filtered by subject.
+
+        This returns immediately, and the reader connects in the background.
         """
         self._readers = [reader for reader in self._readers if not reader.closed]
         reader = JetStreamReader(self.connection, stream, after=after, subject=subject)
@@ -151,20 +168,25 @@ class JetStream:
         return reader
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """See ``mcs.ports.EventLog.info``."""
-        info = await stream_info(self.connection, stream)
+        """Return the identity and the sequence range of a stream, as its leader reports them."""
+        info = await fetch_stream_info(self.connection, stream)
         if (lost := find_gap(info.state, stream)) is not None:
             raise lost
         last = info.state.last_seq
         first = info.state.first_seq if last else 1
         return StreamInfo(first=first, last=last, identity=info.config.identity)
 
-    async def quiet_s(self, stream: Stream) -> float:
-        """Seconds since the last append, by the server's clock. Raises LogLost, Unavailable."""
-        return (await stream_info(self.connection, stream)).quiet_s
+    async def get_idle_s(self, stream: Stream) -> float:
+        """Return the seconds since the last append to a stream, measured by the server's clock.
+
+        Raises:
+            LogLost: The stream does not exist.
+            Unavailable: The stream leader did not respond.
+        """
+        return (await fetch_stream_info(self.connection, stream)).idle_s
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """See ``mcs.ports.EventLog.get``."""
+        """Return the message with a sequence, or None if it is missing or on another subject."""
         if sequence <= 0:
             return None
         if subject:
@@ -172,33 +194,33 @@ class JetStream:
         return await get_message(self.connection, stream, {"seq": sequence})
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """See ``mcs.ports.EventLog.last``."""
-        return await last_on_subject(self.connection, stream, subject)
+        """Return the last message that matches a subject, or None if no message matches."""
+        return await get_last_on_subject(self.connection, stream, subject)
 
     async def trim(self, stream: Stream, first: int) -> None:
-        """See ``mcs.ports.Storage.trim``."""
+        """Remove the messages before sequence `first` from a stream."""
         response = await call_api(
             self.connection, f"STREAM.PURGE.{stream}", ApiResponse, {"seq": first}
         )
         if response.error is not None:
-            raise read_error(response.error, stream)
+            raise to_read_error(response.error, stream)
 
     async def used(self, stream: Stream) -> int:
-        """See ``mcs.ports.Storage.used``."""
-        return (await stream_info(self.connection, stream)).state.bytes
+        """Return the number of bytes that a stream's messages take on disk."""
+        return (await fetch_stream_info(self.connection, stream)).state.bytes
 
     async def ask(self, subject: str, data: bytes = b"", *, timeout_s: float = 2.0) -> bytes:
-        """See ``mcs.ports.Requests.ask``."""
+        """Send a request to another mcs process, and return its response."""
         return await request(self.connection, subject, data, timeout_s)
 
     async def answer(
         self, subject: str, reply: Callable[[str, bytes], Awaitable[bytes]]
     ) -> Callable[[], Awaitable[None]]:
-        """See ``mcs.ports.Requests.answer``."""
+        """Handle requests on a subject with `reply`, and return a function that stops doing so."""
         responder = Responder(self.connection, reply)
 
         async def stop() -> None:
-            # The responder refers to its handler, and through it to all state of a leader term.
+            # Drop the responder, because its handler keeps all state of a leader term in memory.
             self._responders.discard(responder)
             await responder.stop()
 
@@ -237,23 +259,24 @@ class JetStream:
                     reply = commit_reply
                 # If this fails, the commit was not sent, and the server stores nothing.
                 await self.connection.publish(subject, data, reply=reply, headers=headers)
-            ack = _pub_ack(await self.connection.wait_for_reply(commit_ack, messages[-1][0]))
+            ack = _decode_ack(await self.connection.wait_for_reply(commit_ack, messages[-1][0]))
             if ack.error is not None and first_ack.done():
                 first = first_ack.result()
-                if first is not None and first.data:  # it has the cause of the failed commit
-                    return _pub_ack(first)
+                # The acknowledgement of the first message has the real cause of the failed commit.
+                if first is not None and first.data:
+                    return _decode_ack(first)
             return ack
 
-    async def _append_error(
+    async def _translate_append_error(
         self, error: ApiError, stream: Stream, expected_last: int | None
     ) -> LogError:
-        if error.err_code not in REJECTED or expected_last is None:
-            return append_error(error, stream)
-        actual = actual_last(error)
+        if error.err_code not in REJECTED_CODES or expected_last is None:
+            return to_append_error(error, stream)
+        actual = parse_last_sequence(error)
         if actual is not None and actual >= expected_last:
             return AppendRejected(expected_last, actual)
         try:
-            last = (await stream_info(self.connection, stream)).state.last_seq
+            last = (await fetch_stream_info(self.connection, stream)).state.last_seq
         except LogError:
             last = None
         # A stream that ends too early has lost messages, unless a deposed leader sent the
@@ -266,9 +289,10 @@ class JetStream:
         return AppendRejected(expected_last, last)
 
 
-class _FirstConnect:
-    """Ends the first connect after a timeout, or after an error that a retry cannot solve; nats-py
-    itself would retry without limit.
+class _FirstConnectGuard:
+    """A guard that aborts the first connection attempt on a timeout or a permanent error.
+
+    nats-py itself would retry indefinitely.
     """
 
     def __init__(self, connection: Connection) -> None:
@@ -277,30 +301,39 @@ class _FirstConnect:
         self._fatal: asyncio.Future[BadSettings] = asyncio.get_running_loop().create_future()
 
     async def on_error(self, error: Exception) -> None:
-        """Handle a background error of nats-py, during the first connect and later."""
+        """Handle a background error of nats-py, during the first connection attempt or later."""
         if self._connection.connected.is_set() or self._connection.client.is_connected:
             await self._connection.on_error(error)
-        if _NO_ROOM not in str(self._last_error):  # else it explains what follows
+        # Keep an error about the connection limit, because it is the cause of the errors that
+        # follow.
+        if _CONNECTION_LIMIT_ERROR not in str(self._last_error):
             self._last_error = error
         url = self._connection.redacted_url
         if self._fatal.done():
             return
         if isinstance(error, ssl.SSLError):
-            self._fatal.set_result(BadSettings(explain(error, url)))
+            self._fatal.set_result(BadSettings(explain_tls_error(error, url)))
         elif isinstance(error, SecureConnWantedError):
             remedy = (
-                f"{url} offers no TLS; enable it in the server, or omit tls:// and certificates"
+                f"NATS at {url} does not offer TLS: enable TLS on the server, or connect without "
+                "tls:// and certificates"
             )
             self._fatal.set_result(BadSettings(remedy))
-        elif "authorization" in str(error).lower():  # nats-py gives only the text
+        elif "authorization" in str(error).lower():
+            # nats-py has no exception class for this error, so the text is matched.
             remedy = (
-                f"{url} does not know this member, or its credentials: `mcs nats add` adds a "
-                "cluster, and reloads the server"
+                f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
+                "add this cluster and reload the server"
             )
             self._fatal.set_result(BadSettings(remedy))
 
     async def wait(self, attempt: asyncio.Task[None], timeout_s: float) -> None:
-        """Wait until connected. Raises BadSettings, Unavailable."""
+        """Wait for the connection attempt to succeed, and abort it if it cannot.
+
+        Raises:
+            BadSettings: The URL, the credentials or the TLS settings are wrong.
+            Unavailable: No server accepted the connection in time.
+        """
         waiting: set[asyncio.Future[object]] = {attempt, self._fatal}  # type: ignore[arg-type]
         await asyncio.wait(waiting, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
         url = self._connection.redacted_url
@@ -309,24 +342,25 @@ class _FirstConnect:
             if error is not None:
                 raise BadSettings(f"cannot use {url!r} as a NATS URL: {error}") from error
             return
-        await end_task(attempt)
+        await cancel_until_done(attempt)
         await _abort(self._connection.client)
         if self._fatal.done():
             raise self._fatal.result()
-        if _NO_ROOM in str(self._last_error):
+        if _CONNECTION_LIMIT_ERROR in str(self._last_error):
             raise Unavailable(
-                f"{url} admits no more connections of these credentials (nats-server: {_NO_ROOM}): "
-                "end some, such as `mcs log --follow` of other people with the same role"
+                f"NATS at {url} accepts no more connections with these credentials (nats-server: "
+                f"{_CONNECTION_LIMIT_ERROR}): close some, such as `mcs log --follow` sessions of "
+                "other users with the same role"
             )
         reason = f" ({self._last_error})" if self._last_error else ""
         raise Unavailable(
-            f"no NATS server answers at {url} within {timeout_s:g} s{reason}; "
-            "is it running, and can this machine reach it?"
+            f"cannot connect to NATS at {url} within {timeout_s:g} s{reason}; check that the "
+            "server is running and reachable from this machine"
         )
 
 
 def is_open(client: Client) -> bool:
-    """Whether the server needs no login, though it is not on this machine."""
+    """Return whether the client is connected to a non-loopback server without authentication."""
     server = client.connected_url
     if server is None or client._server_info.get("auth_required"):  # noqa: SLF001 (no public way)
         return False
@@ -338,14 +372,14 @@ def is_open(client: Client) -> bool:
 
 
 async def _abort(client: Client) -> None:
-    """Close a client whose connect was cancelled, and its socket."""
+    """Close a client whose connection attempt was cancelled, including its socket."""
     await client.close()
     transport = client._transport  # noqa: SLF001 (close() leaves it open if the connect hung)
     if transport:
-        transport.close()  # type: ignore[no-untyped-call]  # nats-py has no type for it
+        transport.close()  # type: ignore[no-untyped-call]  # nats-py lacks type hints here
 
 
-def _pub_ack(message: Msg) -> PubAck:
+def _decode_ack(message: Msg) -> PubAck:
     try:
         return decode_response(message, PubAck)
     except Unavailable as error:

@@ -1,9 +1,9 @@
-"""The JetStream API: requests, responses as structs, and error codes as mcs errors.
+"""Requests to the JetStream API, its response types, and translation of its error codes.
 
-Errors are recognised by their code, never by their text. ``_NOT_STORED`` has the codes that the
-server sends before it proposes or stores anything. Every other error of an append is ``Uncertain``,
-since a store that failed on one of three replicas may have succeeded on the others.
-Source: nats-server, server/errors.json.
+Errors are recognized by their code, and never by their text. `_NOT_STORED` lists the codes that the
+server sends before it proposes or stores anything. Any other error of an append is `Uncertain`,
+because a write that failed on one of three replicas may have succeeded on the others. The codes are
+defined in `server/errors.json` of nats-server.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 import msgspec
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import SEQUENCE, Connection, status_of
+from mcs.adapters.nats.connection import SEQUENCE_HEADER, Connection, get_status_code
 from mcs.errors import (
     LOST,
     LogError,
@@ -32,13 +32,16 @@ from mcs.errors import (
 from mcs.ports import Stored, Stream
 
 IDENTITY: Final = "mcs.identity"
-_NEVER: Final = "0001-01-01T00:00:00Z"  # Go's zero time, of an empty stream
-"""Key in a stream's metadata: a random id, created with the stream."""
+"""The key in a stream's metadata that holds the random ID assigned when mcs created the stream."""
+# An empty stream reports Go's zero time as the time of its last message.
+_ZERO_TIME: Final = "0001-01-01T00:00:00Z"
 
 STREAM_NOT_FOUND: Final = 10059
 MESSAGE_NOT_FOUND: Final = 10037
-NOT_ENABLED: Final = frozenset({10076, 10039})
-REJECTED: Final = frozenset(
+NOT_ENABLED_CODES: Final = frozenset({10076, 10039})
+# These codes mean that another append came first. The comments quote or summarize the server's
+# descriptions.
+REJECTED_CODES: Final = frozenset(
     {
         10071,  # wrong last sequence: {seq}
         10164,  # wrong last sequence, while another append with the same expectation is in flight
@@ -70,13 +73,15 @@ _NOT_STORED: Final = frozenset(
     }
 )
 
-_ELECTION_NS: Final = 3_000_000_000  # servers wait at least four seconds for a silent leader
+# NATS servers wait at least four seconds for an unresponsive leader before they elect a new one.
+# Contact within the last three seconds therefore rules out a newer leader.
+_ELECTION_NS: Final = 3_000_000_000
 
 T = TypeVar("T", bound="ApiResponse")
 
 
 class ApiError(msgspec.Struct, frozen=True):
-    """The error in a response."""
+    """The error object in a JetStream API response."""
 
     code: int = 0
     err_code: int = 0
@@ -84,7 +89,7 @@ class ApiError(msgspec.Struct, frozen=True):
 
 
 class ApiResponse(msgspec.Struct, frozen=True):
-    """A response of the API; subclasses add the fields of one endpoint."""
+    """A response from the JetStream API. Subclasses add the fields of specific endpoints."""
 
     error: ApiError | None = None
 
@@ -97,15 +102,22 @@ class PubAck(ApiResponse, frozen=True):
 
 
 class StreamState(msgspec.Struct, frozen=True):
-    """Number and bytes of a stream's messages, its first and last sequence, and the time of the
-    last one. ``subjects`` counts the messages by subject, if the request had a filter.
+    """The state of a stream, as reported by STREAM.INFO.
+
+    Attributes:
+        messages: The number of messages.
+        bytes: The total size of the messages.
+        first_seq: The sequence of the first message.
+        last_seq: The sequence of the last message.
+        last_ts: The time of the last message.
+        subjects: The number of messages per subject, if the request had a subject filter.
     """
 
     messages: int = 0
     bytes: int = 0
     first_seq: int = 0
     last_seq: int = 0
-    last_ts: str = _NEVER
+    last_ts: str = _ZERO_TIME
     subjects: dict[str, int] | None = None
 
 
@@ -116,13 +128,19 @@ class StreamConfig(msgspec.Struct, frozen=True):
 
     @property
     def identity(self) -> str:
-        """The random id created with the stream; empty if mcs did not create it."""
+        """The random ID of the stream, or an empty string if mcs did not create the stream."""
         return self.metadata.get(IDENTITY, "")
 
 
 class Replica(msgspec.Struct, frozen=True):
-    """A copy of a stream, as its leader sees it: whether it has all, how much it lacks, and how
-    many nanoseconds ago its server was heard (0: never).
+    """The status of a stream's follower, as reported by the stream leader.
+
+    Attributes:
+        name: The name of the follower's server.
+        current: Whether the follower is up to date.
+        lag: How many operations the follower is behind.
+        active: The nanoseconds since the leader last had contact with the follower, or 0 if it
+            never had.
     """
 
     name: str = ""
@@ -131,10 +149,11 @@ class Replica(msgspec.Struct, frozen=True):
     active: int = 0
 
 
-class Group(msgspec.Struct, frozen=True):
-    """The servers that keep a stream or a consumer; one without a cluster has no names.
+class RaftGroup(msgspec.Struct, frozen=True):
+    """The Raft group of servers that replicates a stream or a consumer.
 
-    Only a leader that has applied the messages of all earlier leaders sets ``leader_since``.
+    All fields are empty if NATS is not clustered. Only a leader that has applied the messages of
+    all earlier leaders sets `leader_since`.
     """
 
     leader: str = ""
@@ -142,14 +161,16 @@ class Group(msgspec.Struct, frozen=True):
     replicas: tuple[Replica, ...] = ()
 
     @property
-    def leads(self) -> bool:
-        """Whether the server that says this leads a majority. One that was cut off answers, too,
-        with what it had; a majority has nothing newer before ``_ELECTION_NS``.
+    def has_quorum(self) -> bool:
+        """Whether the responding server is a leader in recent contact with a majority.
+
+        A server that is cut off from its peers still responds, with outdated data. If it reached a
+        majority within `_ELECTION_NS`, no other leader can have stored anything newer.
         """
         if not self.replicas:
             return True
-        heard = sum(0 < each.active < _ELECTION_NS for each in self.replicas)
-        return bool(self.leader) and 2 * (heard + 1) > len(self.replicas) + 1
+        reachable = sum(0 < replica.active < _ELECTION_NS for replica in self.replicas)
+        return bool(self.leader) and 2 * (reachable + 1) > len(self.replicas) + 1
 
 
 class StreamInfoResponse(ApiResponse, frozen=True):
@@ -157,35 +178,37 @@ class StreamInfoResponse(ApiResponse, frozen=True):
 
     config: StreamConfig = StreamConfig()
     state: StreamState = StreamState()
-    cluster: Group = Group()
-    ts: str = _NEVER
+    cluster: RaftGroup = RaftGroup()
+    ts: str = _ZERO_TIME
 
     @property
-    def quiet_s(self) -> float:
-        """Seconds since the last message, by the server's clock."""
-        return (time_ns(self.ts) - time_ns(self.state.last_ts)) / 1e9
+    def idle_s(self) -> float:
+        """The seconds since the last message, measured by the server's clock."""
+        return (parse_time_ns(self.ts) - parse_time_ns(self.state.last_ts)) / 1e9
 
     def is_leader(self, server: str) -> bool:
-        """Return whether a consumer's server leads the stream. A single server may have no name."""
+        """Return whether a server leads the stream. An empty name means an unclustered server."""
         return not server or server == self.cluster.leader
 
-    def has_all(self, server: str, *, but: int = 0) -> bool:
-        """Whether the copy on ``server`` has all messages, but for so many of the newest. One that
-        is new, or was away, may serve readers while it still copies the others (seen with 2.15).
+    def has_caught_up(self, server: str, *, max_lag: int = 0) -> bool:
+        """Return whether the replica on a server is current, or lags by at most `max_lag`.
 
-        This is a hint for choosing a server. It never proves that a message is missing, because
-        the leader also reports a damaged replica as current.
+        A replica that is new or was offline may serve readers while it is still catching up
+        (observed with nats-server 2.15).
+
+        This is only a hint for choosing a server. It never proves that a message is missing,
+        because the leader also reports a damaged replica as current.
         """
         return not any(
-            each.name == server and not each.current and not 0 < each.lag <= but
-            for each in self.cluster.replicas
+            replica.name == server and not replica.current and not 0 < replica.lag <= max_lag
+            for replica in self.cluster.replicas
         )
 
 
 class ConsumerResponse(ApiResponse, frozen=True):
     """The response to CONSUMER.CREATE."""
 
-    cluster: Group = Group()
+    cluster: RaftGroup = RaftGroup()
 
 
 class RawMessage(msgspec.Struct, frozen=True):
@@ -204,20 +227,29 @@ class MessageResponse(ApiResponse, frozen=True):
 
 
 def decode_response(message: Msg, type: type[T]) -> T:
-    """Decode a response of the API. Raises Unavailable if it is malformed."""
+    """Decode a JetStream API response.
+
+    Raises:
+        Unavailable: The response is malformed.
+    """
     try:
         return msgspec.json.decode(message.data, type=type)
     except msgspec.DecodeError as error:
-        raise Unavailable(f"not a JetStream response: {message.data[:200]!r}") from error
+        raise Unavailable(
+            f"NATS sent an invalid JetStream response: {message.data[:200]!r}"
+        ) from error
 
 
 async def call_api(
     connection: Connection, endpoint: str, type: type[T], request: object = None
 ) -> T:
-    """Send a request to ``$JS.API.<endpoint>``; the caller handles an error in the response.
+    """Send a request to `$JS.API.<endpoint>`, and return the decoded response.
+
+    The caller must check the `error` field of the response.
 
     Raises:
-        Unavailable: no response. The request may have had an effect; all of ours can be repeated.
+        Unavailable: No response arrived. The request may have taken effect, but all requests that
+            mcs sends are safe to repeat.
     """
     data = b"" if request is None else msgspec.json.encode(request)
     try:
@@ -226,7 +258,7 @@ async def call_api(
         raise Unavailable(str(error)) from error
 
 
-async def stream_info(
+async def fetch_stream_info(
     connection: Connection, stream: str, *, subjects: str = ""
 ) -> StreamInfoResponse:
     """Return a stream's configuration and state, as its leader reports them.
@@ -238,27 +270,29 @@ async def stream_info(
 
     Raises:
         NoStream: The stream does not exist.
-        Unavailable: No server answered, or the server that answered may have an outdated copy.
+        Unavailable: No server responded, or the responding server may have outdated data.
     """
     request = {"subjects_filter": subjects} if subjects else None
     response = await call_api(connection, f"STREAM.INFO.{stream}", StreamInfoResponse, request)
     if response.error is not None:
-        raise read_error(response.error, stream)
-    if not response.cluster.leads:
-        await connection.leave_server("it has lost the others")
-        raise Unavailable(f"{stream}: the server that answers has lost the others")
-    # Around an election, a follower or a leader that is still catching up may answer, too.
+        raise to_read_error(response.error, stream)
+    if not response.cluster.has_quorum:
+        await connection.switch_server("the server is cut off from its peers")
+        raise Unavailable(f"stream {stream}: the responding NATS server is cut off from its peers")
+    # During an election, a follower or a leader that is still catching up may also respond.
     if response.cluster.replicas and not response.cluster.leader_since:
-        raise Unavailable(f"{stream}: the server that answers is not the established leader")
+        raise Unavailable(
+            f"stream {stream}: the responding NATS server is not the established leader"
+        )
     return response
 
 
 def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
-    """The error for a stream that has fewer messages than sequences; None if it has all.
+    """Return an error if a stream has fewer messages than its sequence range, or else None.
 
-    Messages are only ever removed at the beginning of a stream. A server whose files were damaged
-    while it was stopped may report sequences of messages that it does not have (seen with 2.15: a
-    block was cut short after an orderly stop).
+    mcs removes messages only from the start of a stream. A server whose files were damaged while it
+    was stopped may report sequences for messages that it does not have. This was observed with
+    nats-server 2.15, when a block was truncated after a clean shutdown.
     """
     missing = state.last_seq + 1 - state.first_seq - state.messages
     if not state.last_seq or missing <= 0:
@@ -269,29 +303,32 @@ def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
     )
 
 
-async def last_on_replica(connection: Connection, stream: Stream, subject: str) -> Stored | None:
-    """Return the last message on ``subject`` that an arbitrary replica has, or None.
+async def get_last_from_replica(
+    connection: Connection, stream: Stream, subject: str
+) -> Stored | None:
+    """Return the last message on a subject from an arbitrary replica, or None.
 
     The replica may be behind the leader, so None does not prove that there is no such message.
 
     Raises:
-        LogLost: the stream does not exist.
-        Unavailable: no response.
+        LogLost: The stream does not exist.
+        Unavailable: No server responded.
     """
     try:
         reply = await connection.request(f"$JS.API.DIRECT.GET.{stream}.{subject}")
     except NoResponders:
-        await stream_info(connection, stream)
+        # If the cause is a missing stream, this call raises the more specific `NoStream`.
+        await fetch_stream_info(connection, stream)
         raise
     except Uncertain as error:
         raise Unavailable(str(error)) from error
     headers = reply.headers or {}
-    if SEQUENCE in headers:
-        at = time_ns(headers["Nats-Time-Stamp"])
-        return Stored(int(headers[SEQUENCE]), headers["Nats-Subject"], at, reply.data)
-    if status_of(reply) == "404":
+    if SEQUENCE_HEADER in headers:
+        stored_ns = parse_time_ns(headers["Nats-Time-Stamp"])
+        return Stored(int(headers[SEQUENCE_HEADER]), headers["Nats-Subject"], stored_ns, reply.data)
+    if get_status_code(reply) == "404":
         return None
-    raise Unavailable(f"{stream}: the last message on {subject} cannot be read: {headers}")
+    raise Unavailable(f"cannot read the last message on {subject} from stream {stream}: {headers}")
 
 
 async def get_message(
@@ -302,17 +339,17 @@ async def get_message(
     Args:
         connection: The connection to NATS.
         stream: The name of the stream.
-        query: The body of the STREAM.MSG.GET request, such as ``{"seq": 7}``.
+        query: The body of the STREAM.MSG.GET request, such as `{"seq": 7}`.
 
     Raises:
         NoStream: The stream does not exist.
-        Unavailable: The stream has no established leader that answers.
+        Unavailable: No established leader of the stream responds.
     """
-    if (found := await _request_message(connection, stream, query)) is not None:
-        return found
-    # A deposed leader keeps answering until it notices the election, and this response does not
-    # name its sender. So confirm that an established leader answers, and repeat the request.
-    await stream_info(connection, stream)
+    if (message := await _request_message(connection, stream, query)) is not None:
+        return message
+    # A deposed leader keeps responding until it notices the election, and this response does not
+    # name its sender. So confirm that an established leader responds, and repeat the request.
+    await fetch_stream_info(connection, stream)
     return await _request_message(connection, stream, query)
 
 
@@ -323,26 +360,31 @@ async def _request_message(
     if response.error is not None:
         if response.error.err_code == MESSAGE_NOT_FOUND:
             return None
-        raise read_error(response.error, stream)
+        raise to_read_error(response.error, stream)
     if response.message is None:
-        raise Unavailable(f"{stream}: a response without a message")
+        raise Unavailable(f"NATS returned neither a message nor an error for stream {stream}")
     return to_stored(response.message)
 
 
-def read_error(error: ApiError, stream: str) -> LogError:
-    """The mcs error for an API error of a read."""
+def to_read_error(error: ApiError, stream: str) -> LogError:
+    """Convert the API error of a read request to an mcs exception."""
     if error.err_code == STREAM_NOT_FOUND:
-        return NoStream(f"there is no stream {stream}; `mcs streams apply` creates it")
+        return NoStream(
+            f"there is no stream {stream} in NATS; run `mcs streams apply` to create it"
+        )
     return Unavailable(f"{stream}: {error.description} ({error.err_code})")
 
 
-def append_error(error: ApiError, stream: Stream) -> LogError:
-    """The mcs error for an API error of an append; the caller handles the codes in ``REJECTED``."""
+def to_append_error(error: ApiError, stream: Stream) -> LogError:
+    """Convert the API error of an append to an mcs exception.
+
+    The caller must handle the codes in `REJECTED_CODES` itself.
+    """
     text = f"{stream}: {error.description} ({error.err_code})"
     if error.err_code in _TOO_LARGE:
         return TooLarge(text)
     if error.err_code == _ATOMIC_DISABLED:
-        return Unavailable(f"{text}; `mcs streams apply --change` enables it")
+        return Unavailable(f"{text}; run `mcs streams apply --change` to enable atomic batches")
     if error.err_code in _FULL:
         return LogFull(text)
     if error.err_code in _NOT_STORED:
@@ -350,22 +392,22 @@ def append_error(error: ApiError, stream: Stream) -> LogError:
     return Uncertain(text)
 
 
-def actual_last(error: ApiError) -> int | None:
-    """The stream's last sequence, from the end of the text of error 10071; None if not there."""
-    found = re.search(r"(\d+)$", error.description)
-    return int(found[1]) if found else None
+def parse_last_sequence(error: ApiError) -> int | None:
+    """Extract the stream's last sequence from the text of error 10071, or return None."""
+    match = re.search(r"(\d+)$", error.description)
+    return int(match[1]) if match else None
 
 
 def to_stored(raw: RawMessage) -> Stored:
-    """Convert a message of the API."""
+    """Convert a message from a STREAM.MSG.GET response to a `Stored` message."""
     data = base64.b64decode(raw.data)
-    return Stored(sequence=raw.seq, subject=raw.subject, time_ns=time_ns(raw.time), data=data)
+    return Stored(sequence=raw.seq, subject=raw.subject, time_ns=parse_time_ns(raw.time), data=data)
 
 
-def time_ns(text: str) -> int:
+def parse_time_ns(text: str) -> int:
     """Parse an RFC 3339 time with up to nine fractional digits into Unix nanoseconds."""
-    found = re.fullmatch(r"([^.]+?)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)", text)
-    if found is None:
-        raise ValueError(f"{text!r} is not a time")
-    seconds = int(datetime.fromisoformat(found[1] + found[3]).timestamp())
-    return seconds * 1_000_000_000 + int((found[2] or "").ljust(9, "0"))
+    match = re.fullmatch(r"([^.]+?)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)", text)
+    if match is None:
+        raise ValueError(f"{text!r} is not an RFC 3339 timestamp")
+    seconds = int(datetime.fromisoformat(match[1] + match[3]).timestamp())
+    return seconds * 1_000_000_000 + int((match[2] or "").ljust(9, "0"))

@@ -1,11 +1,11 @@
-"""Scheduler snapshots in a NATS object store, which tools such as ``nats object ls`` can read.
+"""Storage of scheduler snapshots in a NATS object store, readable by tools like `nats object ls`.
 
-The layout is that of ADR-20: the chunks of an object on a subject of their own, then a metadata
-message with their number and digest. So an object is complete or does not exist.
+The layout follows NATS ADR-20. The chunks of an object are written to their own subject, followed
+by a metadata message with their count and digest. An object is therefore either complete or absent.
 
-This does not use the object store of nats-py: it reads with a push consumer, waits without limit
-for missing chunks, and sends after a reconnect what its caller gave up before. Snapshots are
-compressed (zlib) in a thread, which takes longer than everything else.
+This module does not use the object store client of nats-py. That client reads with a push consumer,
+waits indefinitely for missing chunks, and sends abandoned writes after a reconnect. Compression
+with zlib is the slowest step, so it runs in a thread.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ from mcs.adapters.nats.jetstream_api import (
     PubAck,
     call_api,
     decode_response,
+    fetch_stream_info,
     get_message,
-    stream_info,
 )
 from mcs.errors import BadSnapshot, LogError, NoStream, Unavailable
 from mcs.ports import Stored
@@ -36,16 +36,21 @@ from mcs.ports import Stored
 BUCKET: Final = "mcs-snapshots"
 STREAM: Final = f"OBJ_{BUCKET}"
 CHUNKS: Final = f"$O.{BUCKET}.C."
-METAS: Final = f"$O.{BUCKET}.M."
+METADATA_PREFIX: Final = f"$O.{BUCKET}.M."
 
-_NO_STORE: Final = f"there is no object store {BUCKET}; `mcs streams apply` creates it"
+_NO_STORE: Final = (
+    f"there is no object store {BUCKET} in NATS; run `mcs streams apply` to create it"
+)
 _CHUNK_BYTES: Final = 128 * 1024
-_LEVEL: Final = 1  # of zlib: a third more bytes than level 9, in a tenth of the time
-_ORPHAN_AGE_NS: Final = 600 * 1_000_000_000  # younger chunks may be of a save in progress
+# This zlib level is ten times as fast as level 9, and its output is a third larger.
+_ZLIB_LEVEL: Final = 1
+# Chunks without metadata are purged only after this time, because newer ones may belong to a save
+# in progress.
+_ORPHAN_AGE_NS: Final = 600 * 1_000_000_000
 
 
-class _Meta(msgspec.Struct, kw_only=True):
-    """Metadata of an object (ADR-20)."""
+class _ObjectMetadata(msgspec.Struct, kw_only=True):
+    """The metadata message of an object, as defined by NATS ADR-20."""
 
     name: str
     bucket: str = BUCKET
@@ -58,21 +63,28 @@ class _Meta(msgspec.Struct, kw_only=True):
 
 
 class JetStreamSnapshots:
-    """``Snapshots`` of ``mcs.ports`` over a connection to NATS."""
+    """An implementation of `mcs.ports.Snapshots` that uses a NATS object store."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
     async def names(self) -> list[str]:
-        """See ``mcs.ports.Snapshots.names``."""
-        messages = [await self._last(subject) for subject in await self._subjects(METAS)]
+        """Return the names of all snapshots, most recently saved first."""
+        messages = [
+            await self._get_last(subject) for subject in await self._list_subjects(METADATA_PREFIX)
+        ]
         metas = [(message.sequence, _decode(message)) for message in messages if message]
         present = [(sequence, meta) for sequence, meta in metas if meta and not meta.deleted]
         return [meta.name for _, meta in sorted(present, key=lambda item: item[0], reverse=True)]
 
     async def load(self, name: str) -> bytes:
-        """See ``mcs.ports.Snapshots.load``."""
-        meta = await self._meta(name)
+        """Download, verify and decompress a snapshot.
+
+        Raises:
+            BadSnapshot: The snapshot does not exist, or is incomplete or damaged.
+            Unavailable: NATS did not respond, or the object store does not exist.
+        """
+        meta = await self._get_metadata(name)
         if meta is None or meta.deleted:
             raise BadSnapshot(f"there is no snapshot {name}")
         chunks: list[bytes] = []
@@ -87,18 +99,28 @@ class JetStreamSnapshots:
         return await asyncio.to_thread(_decompress, meta, chunks)
 
     async def save(self, name: str, data: bytes) -> None:
-        """See ``mcs.ports.Snapshots.save``."""
-        packed = await asyncio.to_thread(zlib.compress, data, _LEVEL)
+        """Compress and upload a snapshot, replacing any snapshot with the same name.
+
+        Raises:
+            Unavailable: NATS did not respond or could not store the snapshot.
+        """
+        compressed = await asyncio.to_thread(zlib.compress, data, _ZLIB_LEVEL)
         nuid = uuid.uuid4().hex
-        replaced = await self._meta(name)
-        chunks = [packed[at : at + _CHUNK_BYTES] for at in range(0, len(packed), _CHUNK_BYTES)]
+        replaced = await self._get_metadata(name)
+        chunks = [
+            compressed[offset : offset + _CHUNK_BYTES]
+            for offset in range(0, len(compressed), _CHUNK_BYTES)
+        ]
         try:
             for chunk in chunks:
                 await self._publish(CHUNKS + nuid, chunk)
-            digest = await asyncio.to_thread(_digest, chunks)
-            meta = _Meta(name=name, nuid=nuid, size=len(packed), chunks=len(chunks), digest=digest)
+            digest = await asyncio.to_thread(_compute_digest, chunks)
+            meta = _ObjectMetadata(
+                name=name, nuid=nuid, size=len(compressed), chunks=len(chunks), digest=digest
+            )
             encoded = msgspec.json.encode(meta)
-            await self._publish(_meta_subject(name), encoded, {"Nats-Rollup": "sub"})
+            # The rollup header makes this message replace any earlier metadata for the name.
+            await self._publish(_build_meta_subject(name), encoded, {"Nats-Rollup": "sub"})
         except LogError as error:
             raise Unavailable(f"snapshot {name} was not saved: {error}") from error
         if replaced is not None:
@@ -106,40 +128,45 @@ class JetStreamSnapshots:
         await self._purge_orphans(name)
 
     async def delete(self, name: str) -> None:
-        """See ``mcs.ports.Snapshots.delete``."""
-        meta = await self._meta(name)
+        """Delete a snapshot if it exists."""
+        meta = await self._get_metadata(name)
         if meta is not None:
-            await self._purge(_meta_subject(name))  # first, so that no reader finds half an object
+            # Purge the metadata first, so that no reader finds an object with missing chunks.
+            await self._purge(_build_meta_subject(name))
             await self._purge(CHUNKS + meta.nuid)
 
     async def _purge_orphans(self, saved: str) -> None:
-        """Purge chunks without metadata: their save was interrupted. ``saved`` is a recent object,
-        whose time serves as the present: the server's clock sets it.
+        """Purge old chunks that have no metadata because their save was interrupted.
+
+        `saved` names the snapshot that was just saved. Its timestamp serves as the current time, so
+        that only the server's clock is used.
         """
-        newest = await self._last(_meta_subject(saved))
+        newest = await self._get_last(_build_meta_subject(saved))
         if newest is None:
             return
-        messages = [await self._last(subject) for subject in await self._subjects(METAS)]
-        known = [meta.nuid for message in messages if message and (meta := _decode(message))]
-        for subject in await self._subjects(CHUNKS):
-            if subject.removeprefix(CHUNKS) in known:
+        messages = [
+            await self._get_last(subject) for subject in await self._list_subjects(METADATA_PREFIX)
+        ]
+        referenced = [meta.nuid for message in messages if message and (meta := _decode(message))]
+        for subject in await self._list_subjects(CHUNKS):
+            if subject.removeprefix(CHUNKS) in referenced:
                 continue
-            last = await self._last(subject)
+            last = await self._get_last(subject)
             if last is not None and last.time_ns < newest.time_ns - _ORPHAN_AGE_NS:
                 await self._purge(subject)
 
-    async def _meta(self, name: str) -> _Meta | None:
-        message = await self._last(_meta_subject(name))
+    async def _get_metadata(self, name: str) -> _ObjectMetadata | None:
+        message = await self._get_last(_build_meta_subject(name))
         return _decode(message) if message is not None else None
 
-    async def _subjects(self, prefix: str) -> list[str]:
+    async def _list_subjects(self, prefix: str) -> list[str]:
         try:
-            response = await stream_info(self._connection, STREAM, subjects=prefix + ">")
+            response = await fetch_stream_info(self._connection, STREAM, subjects=prefix + ">")
         except NoStream as error:
             raise Unavailable(_NO_STORE) from error
         return sorted(response.state.subjects or {})
 
-    async def _last(self, subject: str) -> Stored | None:
+    async def _get_last(self, subject: str) -> Stored | None:
         return await self._get({"last_by_subj": subject})
 
     async def _get(self, request: dict[str, object]) -> Stored | None:
@@ -150,43 +177,43 @@ class JetStreamSnapshots:
 
     async def _publish(self, subject: str, data: bytes, headers: Headers | None = None) -> None:
         reply = await self._connection.request(subject, data, headers=headers)
-        _check(decode_response(reply, PubAck).error)
+        _raise_for_error(decode_response(reply, PubAck).error)
 
     async def _purge(self, subject: str) -> None:
         endpoint = f"STREAM.PURGE.{STREAM}"
         response = await call_api(self._connection, endpoint, ApiResponse, {"filter": subject})
-        _check(response.error)
+        _raise_for_error(response.error)
 
 
-def _meta_subject(name: str) -> str:
-    return METAS + base64.urlsafe_b64encode(name.encode()).decode()
+def _build_meta_subject(name: str) -> str:
+    return METADATA_PREFIX + base64.urlsafe_b64encode(name.encode()).decode()
 
 
-def _digest(chunks: list[bytes]) -> str:
+def _compute_digest(chunks: list[bytes]) -> str:
     hashed = hashlib.sha256()
     for chunk in chunks:
         hashed.update(chunk)
     return "SHA-256=" + base64.urlsafe_b64encode(hashed.digest()).decode()
 
 
-def _decompress(meta: _Meta, chunks: list[bytes]) -> bytes:
-    if _digest(chunks) != meta.digest:
+def _decompress(meta: _ObjectMetadata, chunks: list[bytes]) -> bytes:
+    if _compute_digest(chunks) != meta.digest:
         raise BadSnapshot(f"snapshot {meta.name}: its data is damaged")
     try:
         return zlib.decompress(b"".join(chunks))
     except zlib.error as error:
-        raise BadSnapshot(f"snapshot {meta.name}: {error}") from error
+        raise BadSnapshot(f"cannot decompress snapshot {meta.name}: {error}") from error
 
 
-def _decode(message: Stored) -> _Meta | None:
-    """Decode a metadata message; None if it is not one that mcs wrote."""
+def _decode(message: Stored) -> _ObjectMetadata | None:
+    """Decode a metadata message, or return None if mcs did not write it."""
     try:
-        return msgspec.json.decode(message.data, type=_Meta)
+        return msgspec.json.decode(message.data, type=_ObjectMetadata)
     except msgspec.DecodeError:
         return None
 
 
-def _check(error: ApiError | None) -> None:
+def _raise_for_error(error: ApiError | None) -> None:
     if error is None:
         return
     if error.err_code == STREAM_NOT_FOUND:

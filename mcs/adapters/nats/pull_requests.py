@@ -1,8 +1,9 @@
-"""Counts the messages that a consumer's pull requests still ask for.
+"""Tracking of the messages that a consumer's open pull requests can still deliver.
 
-The server serves pull requests in the order in which they were sent. So each message or heartbeat
-proves that the oldest open request has arrived, and nothing about the later ones. While no request
-has arrived, messages wait in the stream, where a trim may remove them before they are read.
+The server serves pull requests in the order in which they were sent. Each message or heartbeat
+therefore proves that the oldest open request has arrived, but proves nothing about later ones.
+While no request has arrived, new messages wait in the stream, where a trim could remove them before
+they are read.
 """
 
 from __future__ import annotations
@@ -11,30 +12,32 @@ from collections import deque
 
 
 class PullRequests:
-    """The open pull requests of one consumer; counts are messages."""
+    """The open pull requests of one JetStream consumer, counted in messages."""
 
     def __init__(self) -> None:
         self.confirmed = 0
-        """Messages still to come from requests that have certainly arrived at the server."""
-        self._unconfirmed: deque[int] = deque()  # messages of each later request, oldest first
+        """The number of messages still due from requests that the server has received."""
+        # These are the batch sizes of the requests that may not have arrived yet, oldest first.
+        self._unconfirmed: deque[int] = deque()
 
     @property
     def outstanding(self) -> int:
-        """Messages that were requested and have not come."""
+        """The number of messages that were requested but have not arrived yet."""
         return self.confirmed + sum(self._unconfirmed)
 
     def add(self, count: int) -> None:
-        """Add a request that was sent, for ``count`` messages."""
+        """Record that a pull request for `count` messages was sent."""
         self._unconfirmed.append(count)
 
     def confirm(self) -> None:
-        """Note a response that the server sends only while it has a request."""
+        """Mark the oldest open pull request as received by the server."""
         if not self.confirmed and self._unconfirmed:
             self.confirmed = self._unconfirmed.popleft()
 
     def subtract(self, count: int = 1) -> None:
-        """Subtract messages that came, or that a request which ended will not deliver."""
-        if count <= self.confirmed:  # nearly always
+        """Deduct messages that arrived, or that an ended request will never deliver."""
+        # This is the fast path, which almost every message takes.
+        if count <= self.confirmed:
             self.confirmed -= count
             return
         while count > 0 and self.outstanding:

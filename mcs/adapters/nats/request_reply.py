@@ -1,7 +1,7 @@
-"""Request-reply between processes over core NATS; nothing is stored.
+"""Request-reply between mcs processes over core NATS. Nothing is stored.
 
-If a handler fails, the requester gets an error header at once, instead of a timeout. The header has
-only the error's type, since its text may contain secrets.
+If a handler fails, the requester immediately gets a reply with an error header instead of a
+timeout. The header names only the type of the error, because its message may contain secrets.
 """
 
 from __future__ import annotations
@@ -21,15 +21,23 @@ from mcs.events import subjects
 logger = logging.getLogger(__name__)
 
 MAX_CONCURRENT: Final = 4096
-"""Requests that a responder handles at the same time; it rejects more as busy. Each followed log
-has up to four that wait for news (``mcs.agent.sealed.streams``).
+"""The number of requests that a responder handles at once. It rejects more as busy.
+
+Each followed container log keeps up to four long-polling requests open.
 """
 _ERROR: Final = "Nats-Service-Error"
+# Other processes compare the error header with this value, so it must not change.
 _BUSY: Final = "busy"
 
 
 async def request(connection: Connection, subject: str, data: bytes, timeout_s: float) -> bytes:
-    """See ``mcs.ports.Requests.ask``."""
+    """Send a request to another mcs process, and return its response.
+
+    Raises:
+        Refused: The handler in the other process failed.
+        NoResponders: No process subscribes to the subject.
+        Unavailable: No response arrived in time, or the responder is busy.
+    """
     try:
         message = await connection.request(subject, data, timeout_s=timeout_s)
     except Uncertain as error:
@@ -40,7 +48,7 @@ async def request(connection: Connection, subject: str, data: bytes, timeout_s: 
 
 
 class Responder:
-    """Handles the requests on one subject concurrently."""
+    """A subscriber that handles the requests on one subject concurrently."""
 
     def __init__(
         self, connection: Connection, handler: Callable[[str, bytes], Awaitable[bytes]]
@@ -51,9 +59,14 @@ class Responder:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def start(self, subject: str) -> None:
-        """Subscribe; when this returns, the server delivers requests here. Raises Unavailable."""
-        for each in (subject, subjects.incoming(subject)):  # without, and with, NATS accounts
-            subscription = await self._connection.subscribe(each, self._receive)
+        """Subscribe to a subject, and wait until the server delivers its requests here.
+
+        Raises:
+            Unavailable: The server did not confirm the subscription.
+        """
+        # Requests arrive on the first subject if NATS has no accounts, and on the second if it has.
+        for variant in (subject, subjects.incoming(subject)):
+            subscription = await self._connection.subscribe(variant, self._receive)
             self._subscriptions.append(subscription)
         try:
             await self._connection.flush()
@@ -61,7 +74,7 @@ class Responder:
             raise Unavailable(str(error)) from error
 
     async def stop(self) -> None:
-        """Unsubscribe, and cancel the handlers that still run."""
+        """Unsubscribe, and cancel the handlers that are still running."""
         while self._subscriptions:
             await self._connection.unsubscribe(self._subscriptions.pop())
         for task in self._tasks:
@@ -83,7 +96,7 @@ class Responder:
         subject = subjects.control_of(message.subject)
         try:
             data, headers = await self._handler(subject, message.data), None
-        except Exception as error:  # noqa: BLE001 (any failure is reported, and the responder continues)
+        except Exception as error:  # noqa: BLE001 (reported to the requester)
             logger.warning("request on %s failed: %s", subject, type(error).__name__)
             data, headers = b"", {_ERROR: f"the request failed: {type(error).__name__}"}
         await self._reply(message.reply, data, headers)
@@ -92,4 +105,4 @@ class Responder:
         try:
             await self._connection.publish(reply, data, headers=headers)
         except LogError as error:
-            logger.warning("a reply was not sent: %s", error)
+            logger.warning("cannot send the reply to a request: %s", error)

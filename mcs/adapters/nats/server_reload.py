@@ -1,4 +1,4 @@
-"""Has a running nats-server read its configuration again, as SIGHUP does."""
+"""Remote configuration reload of a running nats-server, equivalent to sending it SIGHUP."""
 
 from __future__ import annotations
 
@@ -13,17 +13,21 @@ _SUBJECT: Final = "$SYS.REQ.SERVER.{}.RELOAD"
 
 
 async def reload_server(connection: Connection, server: str = "") -> None:
-    """Reload the server with this id, by default the one that an admin is connected to. This is
-    done twice: nats-server 2.15 gives a new account its imports, and so all its rights, only at the
-    second reload.
+    """Make a NATS server reload its configuration.
+
+    Args:
+        connection: A connection with the credentials of an admin.
+        server: The ID of the server. The default is the server of the connection.
 
     Raises:
-        BadSettings: the server refuses its new configuration, and keeps the old one.
-        Unavailable, Uncertain: no answer.
+        BadSettings: The server rejected the new configuration and keeps the old one.
+        Unavailable, Uncertain: The server did not respond.
     """
-    own = connection.client._server_info["server_id"]  # noqa: SLF001 (no public way)
+    connected_server = connection.client._server_info["server_id"]  # noqa: SLF001 (no public way)
+    # Reload twice, because nats-server 2.15 applies the imports of a new account, and thus its full
+    # permissions, only on the second reload.
     for _ in range(2):
-        reply = await connection.request(_SUBJECT.format(server or own))
+        reply = await connection.request(_SUBJECT.format(server or connected_server))
         if error := msgspec.json.decode(reply.data).get("error"):
             url, reason = connection.redacted_url, error["description"]
-            raise BadSettings(f"{url} refuses its new configuration: {reason}")
+            raise BadSettings(f"NATS at {url} rejected its new configuration: {reason}")

@@ -1,4 +1,4 @@
-"""Asks all nats-servers for their clocks, and how full their disks are."""
+"""Queries for the clocks, disk usage and certificates of the NATS servers."""
 
 from __future__ import annotations
 
@@ -9,17 +9,25 @@ from typing import Any, Final
 import msgspec
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import Connection, status_of
-from mcs.adapters.nats.jetstream_api import ApiResponse, call_api, time_ns
+from mcs.adapters.nats.connection import Connection, get_status_code
+from mcs.adapters.nats.jetstream_api import ApiResponse, call_api, parse_time_ns
 from mcs.deployment.nats_accounts import STATISTICS
 from mcs.errors import Unavailable
 
-WAIT_S: Final = 2.0  # for the slowest server
+# This is how long to wait for the slowest server to respond.
+TIMEOUT_S: Final = 2.0
 
 
 class ServerStats(msgspec.Struct, frozen=True):
-    """One server. ``time_s``: its clock (Unix). ``used`` and ``limit``: bytes for streams, 0 where
-    JetStream is off. ``tags``: what its configuration says about itself.
+    """The statistics of one NATS server.
+
+    Attributes:
+        name: The name of the server.
+        time_s: The server's clock, as a Unix time.
+        used: The bytes that streams take on this server, or 0 if JetStream is disabled.
+        limit: The bytes that streams may take on this server, or 0 if JetStream is disabled.
+        id: The ID of the server.
+        tags: The `server_tags` from its configuration.
     """
 
     name: str
@@ -31,67 +39,83 @@ class ServerStats(msgspec.Struct, frozen=True):
 
 
 class AccountSpace(msgspec.Struct, frozen=True):
-    """Bytes that the account of the log uses, and may use; -1: no limit of its own."""
+    """The storage usage of the NATS account that holds the log.
+
+    Attributes:
+        used: The bytes in use.
+        limit: The account's limit in bytes, or -1 if it has no limit of its own.
+    """
 
     used: int
     limit: int
 
 
-class _Account(ApiResponse, frozen=True):
+class _AccountInfoResponse(ApiResponse, frozen=True):
     storage: int = 0
     limits: dict[str, Any] = {}
 
 
 async def server_stats(connection: Connection) -> tuple[ServerStats, ...]:
-    """All servers that answer; none if this user may not ask them. Raises Unavailable."""
-    answers: asyncio.Queue[Msg] = asyncio.Queue()
+    """Return the statistics of all NATS servers that respond, sorted by name.
+
+    The result is empty if the user lacks permission to query them.
+
+    Raises:
+        Unavailable: The client is not connected.
+    """
+    responses: asyncio.Queue[Msg] = asyncio.Queue()
     inbox = connection.client.new_inbox()
-    subscription = await connection.subscribe(inbox, answers.put)
-    found: list[ServerStats] = []
+    subscription = await connection.subscribe(inbox, responses.put)
+    servers: list[ServerStats] = []
     expected, peers = 1, set[str]()
     try:
         await connection.publish(STATISTICS, b"", reply=inbox)
-        async with asyncio.timeout(WAIT_S):
-            while len(found) < expected or peers - {each.name for each in found}:
-                answer = await answers.get()
-                if status_of(answer):
+        async with asyncio.timeout(TIMEOUT_S):
+            while len(servers) < expected or peers - {stats.name for stats in servers}:
+                response = await responses.get()
+                if get_status_code(response):
                     break
-                read = msgspec.json.decode(answer.data)
+                report = msgspec.json.decode(response.data)
                 # A server that has just started counts too few active servers, but its routes
                 # already name its peers.
-                expected = max(expected, read["statsz"].get("active_servers", 1))
-                routes = read["statsz"].get("routes", ())
+                expected = max(expected, report["statsz"].get("active_servers", 1))
+                routes = report["statsz"].get("routes", ())
                 peers.update(route["name"] for route in routes if route.get("name"))
-                found.append(_stats(read))
+                servers.append(_parse_stats(report))
     except TimeoutError:
-        pass  # some servers are down, which NATS survives
+        # Some servers are down, which NATS tolerates. Return the servers that responded.
+        pass
     finally:
         await connection.unsubscribe(subscription)
-    return tuple(sorted(found, key=lambda each: each.name))
+    return tuple(sorted(servers, key=lambda stats: stats.name))
 
 
 async def account_space(connection: Connection) -> AccountSpace:
-    """The space of the account that has the log. Raises Unavailable."""
-    account = await call_api(connection, "INFO", _Account)
+    """Return the storage usage and limit of the NATS account that holds the log.
+
+    Raises:
+        Unavailable: The server did not respond or returned an error.
+    """
+    account = await call_api(connection, "INFO", _AccountInfoResponse)
     if account.error is not None:
         raise Unavailable(account.error.description)
     return AccountSpace(account.storage, account.limits.get("max_storage", -1))
 
 
 def served_certificate(connection: Connection) -> bytes:
-    """The certificate (PEM) with which the server answered; empty without TLS."""
-    transport = connection.client._transport  # noqa: SLF001 (no public way, and a test watches)
+    """Return the connected server's certificate as PEM, or empty bytes if TLS is not used."""
+    transport = connection.client._transport  # noqa: SLF001 (no public API; a test guards this)
     writer = getattr(transport, "_io_writer", None)
     tls = writer.get_extra_info("ssl_object") if writer is not None else None
     data = tls.getpeercert(binary_form=True) if tls is not None else None
     return ssl.DER_cert_to_PEM_cert(data).encode() if data else b""
 
 
-def _stats(answer: dict[str, Any]) -> ServerStats:
-    server, storage = answer["server"], answer["statsz"].get("jetstream", {})
+def _parse_stats(response: dict[str, Any]) -> ServerStats:
+    server, storage = response["server"], response["statsz"].get("jetstream", {})
     return ServerStats(
         name=server["name"],
-        time_s=time_ns(server["time"]) / 1e9,
+        time_s=parse_time_ns(server["time"]) / 1e9,
         used=storage.get("stats", {}).get("storage", 0),
         limit=storage.get("config", {}).get("max_storage", 0),
         id=server["id"],

@@ -1,8 +1,11 @@
-"""Creates the streams and the object store that mcs needs, and compares existing ones with that.
+"""Creation, validation and correction of the streams and the object store that mcs needs.
 
-Differences are returned as data. A difference is *safe* if correcting it loses no data; only safe
-ones are corrected, and only on request. Nothing is ever deleted. An update sends the whole
-configuration that was read, with some fields changed, since JetStream resets omitted fields.
+Differences from the required configuration are returned as data. A difference is *safe* if
+correcting it loses no data. Only safe differences are corrected, and only on request. Nothing is
+ever deleted.
+
+An update sends back the entire existing configuration with the corrected fields, because JetStream
+resets omitted fields.
 """
 
 from __future__ import annotations
@@ -18,13 +21,13 @@ from mcs.adapters.nats.connection import Connection
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.nats.jetstream_api import (
     IDENTITY,
-    NOT_ENABLED,
+    NOT_ENABLED_CODES,
     STREAM_NOT_FOUND,
     ApiError,
     ApiResponse,
     call_api,
 )
-from mcs.adapters.nats.object_store import BUCKET, CHUNKS, METAS
+from mcs.adapters.nats.object_store import BUCKET, CHUNKS, METADATA_PREFIX
 from mcs.adapters.nats.object_store import STREAM as SNAPSHOTS
 from mcs.errors import BadSettings, NoResponders, Unavailable
 from mcs.events.subjects import DECISIONS, OBSERVATIONS
@@ -34,16 +37,18 @@ MIN_SERVER: Final = (2, 12)
 _CONSUMERS: Final = "consumer_limits"
 _METADATA_IDENTITY: Final = f"metadata.{IDENTITY}"
 _NAME_IN_USE: Final = 10058
-_DUPLICATE_WINDOW_NS: Final = 100_000_000  # the server's minimum; our messages have no ids
+# This is the smallest window that the server allows. mcs sets no message IDs, so it does not need
+# deduplication.
+_DUPLICATE_WINDOW_NS: Final = 100_000_000
 
 Config = dict[str, object]
 
-_EVERY_STREAM: Final[Config] = {
+_COMMON_CONFIG: Final[Config] = {
     "storage": "file",
     "retention": "limits",
     "discard": "new",
-    # No limit in bytes: each server would reserve them. The scheduler trims the log, and keeps only
-    # a few snapshots.
+    # There is no size limit, because each server would reserve that much storage. Instead, the
+    # scheduler trims the log and keeps only a few snapshots.
     "max_msgs": -1,
     "max_bytes": -1,
     "max_age": 0,
@@ -53,54 +58,72 @@ _EVERY_STREAM: Final[Config] = {
     "deny_purge": False,
     "allow_direct": True,
 }
-_LOG_CONFIG: Final = _EVERY_STREAM | {
+_LOG_CONFIG: Final = _COMMON_CONFIG | {
     "max_msg_size": MAX_PAYLOAD,
     "duplicate_window": _DUPLICATE_WINDOW_NS,
     "deny_delete": True,
     "allow_rollup_hdrs": False,
     "allow_msg_ttl": False,
 }
-_SNAPSHOTS_CONFIG: Final = _EVERY_STREAM | {
+_SNAPSHOTS_CONFIG: Final = _COMMON_CONFIG | {
     "max_msg_size": -1,
     "deny_delete": False,
-    "allow_rollup_hdrs": True,  # an object store replaces metadata by rollup
-    "subjects": [CHUNKS + ">", METAS + ">"],
+    # An object store replaces the metadata of an object with a rollup.
+    "allow_rollup_hdrs": True,
+    "subjects": [CHUNKS + ">", METADATA_PREFIX + ">"],
 }
 _CONSUMER_LIMITS: Final = {"inactive_threshold": 3600 * 1_000_000_000}
-"""Consumers that nobody has used for an hour end, also durable ones. A stream of an earlier version
-without this limit is right, and gets it with other corrections.
+"""Limits that make the server delete consumers, even durable ones, after an idle hour.
+
+A stream that an earlier version created without these limits still counts as correct. It gets them
+when corrections are requested.
 """
-_LOSSY: Final = {"storage", "retention", "sealed", "allow_msg_ttl"}
-"""Fields whose correction could lose data, or is impossible."""
+_UNSAFE_FIELDS: Final = {"storage", "retention", "sealed", "allow_msg_ttl"}
+"""The fields that cannot be corrected in place, or whose correction could lose data."""
 
 
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
-    """A field of a stream's configuration that differs from what mcs needs."""
+class ConfigDifference(msgspec.Struct, frozen=True, kw_only=True):
+    """A field of a stream's configuration that differs from what mcs needs.
+
+    Attributes:
+        field: The name of the field.
+        wanted: The value that mcs needs.
+        found: The current value.
+        safe: Whether the field can be corrected without losing data. An operator must resolve
+            unsafe differences.
+        applied: Whether the field was corrected.
+    """
 
     field: str
     wanted: object
     found: object
     safe: bool
-    """Whether correcting it in place loses no data; an operator has to resolve the others."""
     applied: bool = False
 
 
 class AppliedStream(msgspec.Struct, frozen=True, kw_only=True):
-    """The result for one stream; for the object store, ``stream`` is the name of the bucket."""
+    """The result of creating or validating one stream.
+
+    Attributes:
+        stream: The name of the stream, or the name of the bucket for the object store.
+        identity: The random ID of the stream.
+        created: Whether the stream had to be created.
+        differences: How the configuration of an existing stream differed from the required one.
+    """
 
     stream: str
     identity: str
     created: bool = False
-    differences: tuple[Difference, ...] = ()
+    differences: tuple[ConfigDifference, ...] = ()
 
     @property
     def correct(self) -> bool:
-        """Whether no difference is left."""
+        """Whether the stream has no uncorrected differences."""
         return all(difference.applied for difference in self.differences)
 
 
 class AppliedStreams(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of ``apply_streams``."""
+    """The result of `apply_streams` for both streams and the object store."""
 
     server_version: str
     streams: tuple[AppliedStream, ...]
@@ -108,12 +131,12 @@ class AppliedStreams(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def correct(self) -> bool:
-        """Whether no difference is left."""
+        """Whether no stream has uncorrected differences."""
         return all(stream.correct for stream in (*self.streams, self.snapshots))
 
 
 class _ConfigResponse(ApiResponse, frozen=True):
-    """A response with a stream's whole configuration, unknown fields included."""
+    """A response with the entire configuration of a stream, including fields unknown to mcs."""
 
     config: Config = {}
 
@@ -121,18 +144,22 @@ class _ConfigResponse(ApiResponse, frozen=True):
 async def apply_streams(
     log: JetStream, *, replicas: int = 1, change: bool = False
 ) -> AppliedStreams:
-    """Create OBSERVATIONS, DECISIONS and the object store for snapshots, or compare existing ones.
+    """Create OBSERVATIONS, DECISIONS and the snapshot store, or validate them if they exist.
 
-    ``change``: correct the safe differences.
+    Args:
+        log: The connection to NATS.
+        replicas: The number of replicas that each stream should have.
+        change: Whether to correct the safe differences of existing streams.
 
     Raises:
-        BadSettings: the server is too old, has no JetStream, or cannot keep so many replicas.
-        Unavailable: no response.
+        BadSettings: The server is too old, has JetStream disabled, or cannot host that many
+            replicas.
+        Unavailable: The server did not respond.
     """
     connection = log.connection
     version = await check_server(connection)
     *streams, snapshots = [
-        await _apply(connection, stream, wanted_config(stream, replicas), change=change)
+        await _apply(connection, stream, build_required_config(stream, replicas), change=change)
         for stream in (*Stream, SNAPSHOTS)
     ]
     return AppliedStreams(
@@ -142,61 +169,67 @@ async def apply_streams(
     )
 
 
-async def compare_streams(log: JetStream) -> dict[str, tuple[Difference, ...] | None]:
-    """How each stream differs from what mcs needs; None: there is no such stream. Any number of
-    replicas is right.
+async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, ...] | None]:
+    """Return how each stream differs from the required configuration, or None if it is missing.
+
+    Any number of replicas is accepted.
 
     Raises:
-        BadSettings, Unavailable: its configuration cannot be read.
+        BadSettings, Unavailable: The configuration of a stream cannot be read.
     """
-    found: dict[str, tuple[Difference, ...] | None] = {}
+    by_stream: dict[str, tuple[ConfigDifference, ...] | None] = {}
     for stream in (*Stream, SNAPSHOTS):
         response = await call_api(log.connection, f"STREAM.INFO.{stream}", _ConfigResponse)
         if response.error is None:
             replicas = cast(int, response.config["num_replicas"])
-            found[stream] = differences(wanted_config(stream, replicas), response.config)
+            by_stream[stream] = find_differences(
+                build_required_config(stream, replicas), response.config
+            )
         elif response.error.err_code == STREAM_NOT_FOUND:
-            found[stream] = None
+            by_stream[stream] = None
         else:
-            raise _config_error(response.error, stream)
-    return found
+            raise _to_config_error(response.error, stream)
+    return by_stream
 
 
 async def check_server(connection: Connection) -> str:
-    """Check and return the server's version. Raises BadSettings (too old, or without JetStream),
-    Unavailable.
+    """Check that the NATS server is suitable for mcs, and return its version.
+
+    Raises:
+        BadSettings: The server is too old or has JetStream disabled.
+        Unavailable: The server did not respond.
     """
     text = str(connection.client.connected_server_version)
     version = text.removeprefix("<nats server v").removesuffix(">")
-    found = re.search(r"(\d+)\.(\d+)", version)
+    match = re.search(r"(\d+)\.(\d+)", version)
     url = connection.redacted_url
-    if found is None or (int(found[1]), int(found[2])) < MIN_SERVER:
+    if match is None or (int(match[1]), int(match[2])) < MIN_SERVER:
         oldest = ".".join(map(str, MIN_SERVER))
         raise BadSettings(
-            f"nats-server at {url} is {version}; mcs needs {oldest} or later (atomic batches): "
-            "upgrade it"
+            f"nats-server at {url} has version {version}; mcs needs {oldest} or later for atomic "
+            "batches: upgrade the server"
         )
     remedy = (
-        f"JetStream is not enabled at {url}: start nats-server with a `jetstream` block "
-        "(deploy/nats has one) or with -js, and enable it for this account"
+        f"JetStream is not enabled at {url}: start nats-server with -js or with a `jetstream` "
+        "block (see deploy/nats), and enable JetStream for this account"
     )
     try:
         response = await call_api(connection, "INFO", ApiResponse)
     except NoResponders as error:
         raise BadSettings(remedy) from error
     if response.error is not None:
-        if response.error.err_code in NOT_ENABLED:
+        if response.error.err_code in NOT_ENABLED_CODES:
             raise BadSettings(remedy)
-        raise _config_error(response.error, "JetStream")
+        raise _to_config_error(response.error, "JetStream")
     return version
 
 
-def wanted_config(stream: str, replicas: int) -> Config:
-    """The fields of ``stream``'s configuration that mcs needs to have certain values.
+def build_required_config(stream: str, replicas: int) -> Config:
+    """Return the configuration fields that mcs requires for a stream.
 
-    Events are JSON, of which compression leaves a quarter. But nats-server 2.15 may damage a
-    compressed stream when one of several replicas restarts: it truncates the newest block, and
-    compresses it meanwhile, though it still appends to it.
+    Compression shrinks the JSON of events to a quarter, but is enabled only with a single replica.
+    nats-server 2.15 can damage a compressed stream when one of several replicas restarts. It
+    truncates and compresses the newest block while it is still appending to it.
     """
     if stream == SNAPSHOTS:
         return _SNAPSHOTS_CONFIG | {"num_replicas": replicas}
@@ -208,18 +241,19 @@ def wanted_config(stream: str, replicas: int) -> Config:
     }
 
 
-def differences(wanted: Config, found: Config) -> tuple[Difference, ...]:
-    """Compare a stream's configuration with ``wanted``. The server omits fields that are off."""
+def find_differences(wanted: Config, config: Config) -> tuple[ConfigDifference, ...]:
+    """Return how a stream's actual configuration differs from the required one."""
     result = []
     for field, value in wanted.items():
-        actual = found.get(field, [] if isinstance(value, list) else type(value)())
+        # The server omits fields that have their zero value.
+        actual = config.get(field, [] if isinstance(value, list) else type(value)())
         if actual != value:
             fewer = field == "num_replicas" and cast(int, value) < cast(int, actual)
-            safe = field not in _LOSSY and not fewer
-            result.append(Difference(field=field, wanted=value, found=actual, safe=safe))
-    if not _identity(found):
+            safe = field not in _UNSAFE_FIELDS and not fewer
+            result.append(ConfigDifference(field=field, wanted=value, found=actual, safe=safe))
+    if not _get_identity(config):
         result.append(
-            Difference(field=_METADATA_IDENTITY, wanted="a random id", found="", safe=True)
+            ConfigDifference(field=_METADATA_IDENTITY, wanted="a random id", found="", safe=True)
         )
     return tuple(result)
 
@@ -229,52 +263,56 @@ async def _apply(
 ) -> AppliedStream:
     response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None and response.error.err_code == STREAM_NOT_FOUND:
-        config = _with_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **wanted})
+        config = _add_identity({"name": stream, _CONSUMERS: _CONSUMER_LIMITS, **wanted})
         response = await call_api(connection, f"STREAM.CREATE.{stream}", _ConfigResponse, config)
         if response.error is None:
-            return AppliedStream(stream=stream, identity=_identity(response.config), created=True)
-        if response.error.err_code == _NAME_IN_USE:  # another process created it meanwhile
+            return AppliedStream(
+                stream=stream, identity=_get_identity(response.config), created=True
+            )
+        # Another process created the stream in the meantime.
+        if response.error.err_code == _NAME_IN_USE:
             response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None:
-        raise _config_error(response.error, stream)
-    found = response.config
-    if change and not found.get(_CONSUMERS):
+        raise _to_config_error(response.error, stream)
+    current = response.config
+    if change and not current.get(_CONSUMERS):
         wanted = wanted | {_CONSUMERS: _CONSUMER_LIMITS}
-    differing = differences(wanted, found)
+    differing = find_differences(wanted, current)
     if change and any(difference.safe for difference in differing):
-        found = await _change(connection, stream, found, differing)
+        current = await _correct(connection, stream, current, differing)
         differing = tuple(
             msgspec.structs.replace(difference, applied=difference.safe) for difference in differing
         )
-    return AppliedStream(stream=stream, identity=_identity(found), differences=differing)
+    return AppliedStream(stream=stream, identity=_get_identity(current), differences=differing)
 
 
-async def _change(
-    connection: Connection, stream: str, found: Config, differing: tuple[Difference, ...]
+async def _correct(
+    connection: Connection, stream: str, current: Config, differing: tuple[ConfigDifference, ...]
 ) -> Config:
     changed = {d.field: d.wanted for d in differing if d.safe and d.field != _METADATA_IDENTITY}
-    config = found | changed
-    if not _identity(found):
-        config = _with_identity(config)
+    config = current | changed
+    if not _get_identity(current):
+        config = _add_identity(config)
     response = await call_api(connection, f"STREAM.UPDATE.{stream}", _ConfigResponse, config)
     if response.error is not None:
-        raise _config_error(response.error, stream)
+        raise _to_config_error(response.error, stream)
     return response.config
 
 
-def _with_identity(config: Config) -> Config:
+def _add_identity(config: Config) -> Config:
     metadata = config.get("metadata")
     kept = metadata if isinstance(metadata, dict) else {}
     return config | {"metadata": {**kept, IDENTITY: uuid.uuid4().hex}}
 
 
-def _identity(config: Config) -> str:
+def _get_identity(config: Config) -> str:
     metadata = config.get("metadata")
     return str(metadata.get(IDENTITY, "")) if isinstance(metadata, dict) else ""
 
 
-def _config_error(error: ApiError, what: str) -> BadSettings | Unavailable:
-    text = f"{what}: {error.description} ({error.err_code})"
+def _to_config_error(error: ApiError, name: str) -> BadSettings | Unavailable:
+    text = f"{name}: {error.description} ({error.err_code})"
+    # Error 10005 means that there are no suitable peers, and 10023 means insufficient resources.
     if error.code == 400 or "replicas" in error.description or error.err_code in (10005, 10023):
         return BadSettings(
             f"{text}; NATS needs one server with JetStream and free storage for each replica"

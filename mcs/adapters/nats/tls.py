@@ -1,4 +1,4 @@
-"""TLS with NATS: the client's certificate, and what to do when a handshake fails."""
+"""TLS for NATS connections: loading the client certificate, and explaining failed handshakes."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ logger = logging.getLogger(__name__)
 
 EXPIRES_SOON: Final = dt.timedelta(days=30)
 
-# X509_V_ERR_… of OpenSSL
+# These are OpenSSL's verification error codes (X509_V_ERR_*) for an expired certificate, and for a
+# host name or IP address mismatch.
 _EXPIRED: Final = 10
-_OTHER_HOST: Final = {62, 64}
+_HOST_MISMATCH: Final = {62, 64}
 
 
-def tls_context(ca: str, certificate: str, key: str) -> ssl.SSLContext:
-    """A context from PEM files; each may be empty.
+def load_tls_context(ca: str, certificate: str, key: str) -> ssl.SSLContext:
+    """Create a client TLS context from the paths of PEM files. Each path may be empty.
 
     Raises:
-        BadSettings: a file cannot be used, or the certificate has expired.
+        BadSettings: A file cannot be loaded, or the certificate has expired.
     """
     try:
         context = create_client_context(ca or None)
@@ -34,50 +35,58 @@ def tls_context(ca: str, certificate: str, key: str) -> ssl.SSLContext:
             context.load_cert_chain(certificate, key or None)
     except (OSError, ssl.SSLError) as error:
         files = ", ".join(filter(None, (ca, certificate, key)))
-        raise BadSettings(f"cannot use the TLS files {files}: {error}") from error
+        raise BadSettings(f"cannot load the TLS files {files}: {error}") from error
     if certificate:
         _check_expiry(certificate)
     return context
 
 
 def expiry(certificate: str) -> dt.datetime:
-    """When a certificate (a PEM file) expires."""
+    """Return the time at which the certificate in a PEM file expires."""
     return x509.load_pem_x509_certificate(Path(certificate).read_bytes()).not_valid_after_utc
 
 
-def explain(error: ssl.SSLError, url: str) -> str:
-    """Why TLS with the server at ``url`` failed, and the remedy."""
+def explain_tls_error(error: ssl.SSLError, url: str) -> str:
+    """Return a message that explains why the TLS handshake with NATS failed and what to do."""
     reason = (error.reason or str(error)).replace("_", " ").lower()
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code == _EXPIRED:
-            return f"the certificate of {url} has expired: run `mcs nats renew`"
-        if error.verify_code in _OTHER_HOST:
+            return f"the certificate of NATS at {url} has expired: run `mcs nats renew`"
+        if error.verify_code in _HOST_MISMATCH:
             return (
-                f"{url} has a certificate for other names ({error.verify_message}): use one of "
-                "them, or add this one with `mcs nats init --host`"
+                f"NATS at {url} has a certificate for other host names ({error.verify_message}): "
+                "connect with one of those names, or add this name with `mcs nats init --host`"
             )
         return (
-            f"the certificate of {url} is from an authority that mcs does not know "
-            f"({error.verify_message}): use the --nats-dir of its federation"
+            f"the certificate of NATS at {url} is signed by an unknown CA "
+            f"({error.verify_message}): use the --nats-dir of the federation that this server "
+            "belongs to"
         )
     if "certificate required" in reason:
-        return f"{url} admits members with a certificate only: use --nats-dir"
-    if "alert" in reason:  # the server's answer to our certificate
+        return f"NATS at {url} requires a client certificate: use --nats-dir"
+    # A TLS alert at this point means that the server rejected the client certificate.
+    if "alert" in reason:
         return (
-            f"{url} does not accept the certificate of this member ({reason}): use that of its "
-            "federation, from `mcs nats`"
+            f"NATS at {url} rejected the client certificate ({reason}): use a certificate that "
+            "`mcs nats` issued for this server's federation"
         )
-    return f"TLS with {url} fails: {error}; check the CA, certificate and key files"
+    return (
+        f"the TLS handshake with NATS at {url} failed: {error}; check the CA, certificate and key "
+        "files"
+    )
 
 
 def _check_expiry(certificate: str) -> None:
-    end = expiry(certificate)
-    left = end - dt.datetime.now(dt.UTC)
-    if left <= dt.timedelta(0):
-        raise BadSettings(f"{certificate} expired on {end:%Y-%m-%d}: run `mcs nats renew`")
-    if left < EXPIRES_SOON:
+    expires_at = expiry(certificate)
+    remaining = expires_at - dt.datetime.now(dt.UTC)
+    if remaining <= dt.timedelta(0):
+        raise BadSettings(
+            f"the certificate {certificate} expired on {expires_at:%Y-%m-%d}: run `mcs nats renew`"
+        )
+    if remaining < EXPIRES_SOON:
         logger.warning(
-            "%s expires on %s: run `mcs nats renew`, and replace it here",
+            "the certificate %s expires on %s: run `mcs nats renew`, and replace this file with "
+            "the new certificate",
             certificate,
-            f"{end:%Y-%m-%d}",
+            f"{expires_at:%Y-%m-%d}",
         )

@@ -1,15 +1,16 @@
-"""A NATS client that tolerates malformed messages, renewed certificates, errors and silent servers.
+"""A subclass of the nats-py client that survives malformed messages and connection failures.
 
-The server allows any bytes in subjects and headers. nats-py 2.17 decodes them in its read loop, and
-an error ends this loop silently: a single such message would stop every reader of its stream, again
-after each restart. This client replaces invalid bytes of a subject, and ignores an invalid status.
+It differs from nats-py 2.17 in these ways:
 
-With TLS, it reads certificates again for each connection, so that renewed ones need no restart.
-
-And it always connects again: nats-py closes itself for good after most errors that a server sends,
-and its reconnect ends after an error that it does not expect. It waits for a silent server to
-answer the end of a connection, 30 s with TLS, before it connects to another one; here this ends
-soon.
+- It tolerates invalid bytes, which the server allows in subjects and headers. In nats-py, a
+  decoding error silently ends the read loop. A single such message would stop every reader of its
+  stream, and would do so again after each restart. This client replaces invalid bytes in a subject
+  and ignores an invalid status line.
+- It reloads the TLS certificates for each connection, so that renewing them needs no restart.
+- It always reconnects. nats-py closes permanently after most errors from the server, and stops
+  reconnecting after an unexpected exception.
+- It closes connections promptly. nats-py waits for an unresponsive server to confirm the close, for
+  30 s with TLS, before it connects to another server.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import asyncio
 import logging
 import ssl
 from collections.abc import Callable
-from typing import Any, Final  # Any: nats-py's own signatures
+from typing import Any, Final
 
 from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
@@ -31,15 +32,17 @@ logger = logging.getLogger(__name__)
 
 _CLOSE_S: Final = 1.0
 _HARMLESS: Final = ("permissions violation", "maximum subscriptions exceeded")
-"""Errors after which a server keeps the connection."""
+"""The server errors after which the server keeps the connection open."""
 
-# asyncio logs this whenever a server ends a TLS connection of nats-py; it means nothing.
+# asyncio logs this harmless warning whenever a server closes a TLS connection of nats-py.
 logging.getLogger("asyncio").addFilter(lambda record: "eof_received()" not in str(record.msg))
 
 
-async def end_task(task: asyncio.Task[None]) -> None:
-    """Cancel a task until it ends: Python 3.11 loses a cancellation (in wait_for) if the server
-    answers at the same moment, and nats-py would then connect without end.
+async def cancel_until_done(task: asyncio.Task[None]) -> None:
+    """Cancel a task repeatedly until it has finished.
+
+    In Python 3.11, `wait_for` loses a cancellation if the server responds at the same instant.
+    nats-py would then keep trying to connect forever.
     """
     while not task.done():
         task.cancel()
@@ -47,14 +50,17 @@ async def end_task(task: asyncio.Task[None]) -> None:
 
 
 class _PromptTransport(TcpTransport):
-    """A transport that ends soon after it is closed, whether the server answers or not."""
+    """A transport that closes promptly, even if the server is unresponsive."""
 
     def close(self) -> None:
         super().close()  # type: ignore[no-untyped-call]
         self.abort_soon()
 
     async def wait_closed(self) -> None:
-        """Wait for the end, which is a future of all who wait: a cancelled one cancels it."""
+        """Wait until the transport is closed, ignoring the cancellation of other waiters.
+
+        All waiters share one future, so cancelling any of them raises `CancelledError` in all.
+        """
         try:
             await super().wait_closed()  # type: ignore[no-untyped-call]
         except asyncio.CancelledError:
@@ -63,33 +69,35 @@ class _PromptTransport(TcpTransport):
                 raise
 
     def abort_soon(self) -> None:
-        """End what waits for the server: it writes, or has closed the connection."""
+        """Abort the connection after a short delay, to release any blocked write or close."""
         if self._io_writer is not None:
             abort = self._io_writer.transport.abort
             asyncio.get_running_loop().call_later(_CLOSE_S, abort)
 
 
 class TolerantClient(Client):
-    """A nats-py client whose read loop survives malformed messages."""
+    """A nats-py client that survives malformed messages and never stops reconnecting."""
 
     read_tls: Callable[[], ssl.SSLContext] | None = None
-    """Reads the certificates for the next connection."""
+    """A function that loads the TLS context for the next connection."""
 
     @property
     def ssl_context(self) -> ssl.SSLContext:
-        """The TLS context for a new connection; the last one if the files cannot be read."""
+        """A freshly loaded TLS context, or the previous one if the files cannot be loaded."""
         if self.read_tls is not None:
             try:
                 self.options["tls"] = self.read_tls()
             except BadSettings as error:
-                logger.warning("%s", error)
+                logger.warning(
+                    "cannot reload the TLS files for NATS, keeping the old ones: %s", error
+                )
         return super().ssl_context
 
     async def close(self) -> None:
-        """Close the connection for good."""
+        """Close the connection permanently, and stop any attempt to reconnect."""
         reconnecting = self._reconnection_task
         if reconnecting is not None and reconnecting is not asyncio.current_task():
-            await end_task(reconnecting)
+            await cancel_until_done(reconnecting)
         if isinstance(self._transport, _PromptTransport):
             self._transport.abort_soon()
         await super().close()
@@ -100,7 +108,7 @@ class TolerantClient(Client):
             try:
                 await super()._attempt_reconnect()
             except Exception:
-                logger.exception("connecting to NATS again failed; trying once more")
+                logger.exception("reconnecting to NATS failed unexpectedly; retrying")
                 await asyncio.sleep(_CLOSE_S)
 
     async def _process_err(self, err_msg: str) -> None:
@@ -112,6 +120,8 @@ class TolerantClient(Client):
     async def _connect_to_server(self, s: Srv) -> None:
         await super()._connect_to_server(s)
         if isinstance(self._transport, TcpTransport):
+            # nats-py offers no way to choose the transport class, so move the state of its
+            # transport into an instance of the subclass.
             prompt = _PromptTransport()  # type: ignore[no-untyped-call]
             vars(prompt).update(vars(self._transport))
             self._transport = prompt
@@ -125,7 +135,9 @@ class TolerantClient(Client):
     def _build_message(
         self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: dict[str, str] | None
     ) -> Any:
-        self._pings_outstanding = 0  # the answer to a ping may wait behind large messages
+        # Any message proves that the connection is alive. The PONG may be queued behind large
+        # messages.
+        self._pings_outstanding = 0
         return Msg(
             subject=subject.decode(errors="replace"),
             reply=reply.decode(errors="replace"),

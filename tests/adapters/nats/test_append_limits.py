@@ -1,4 +1,7 @@
-"""Appends that are rejected before they are sent. Contract tests cover that both logs check."""
+"""Tests for appends that are rejected before they are sent.
+
+The contract tests verify that both implementations of the log apply these checks.
+"""
 
 import pytest
 
@@ -21,12 +24,12 @@ def test_the_subject_selects_the_stream(subject, stream):
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.", "mcs.observe.c1", "mcs.dec.a.>"])
-def test_other_subjects_are_rejected(subject):
+def test_subjects_outside_the_two_streams_are_rejected(subject):
     with pytest.raises(BadSubject):
         stream_of(subject)
 
 
-def test_a_message_leaves_room_for_headers():
+def test_the_size_limit_reserves_space_for_headers():
     frame = b"x" * (MAX_PAYLOAD - HEADER_RESERVE)
     check_append([("mcs.dec.a.b", frame)])
     with pytest.raises(TooLarge):
@@ -36,5 +39,5 @@ def test_a_message_leaves_room_for_headers():
 
 
 def test_an_empty_append_is_rejected():
-    with pytest.raises(ValueError, match="needs a message"):
+    with pytest.raises(ValueError, match="needs at least one message"):
         check_append([])

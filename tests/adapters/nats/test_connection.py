@@ -1,4 +1,4 @@
-"""A client leaves a server that answers only some requests of the log."""
+"""Tests that a client switches servers after repeated timeouts of JetStream requests."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ ASKED = "$JS.API.STREAM.INFO.DECISIONS"
 
 
 class Client:
-    """Connected to one of two servers, which answers while ``answers``."""
+    """A fake client that knows two servers. Its server responds while `answers` is true."""
 
     servers = ("a", "b")
     is_connected = True
@@ -30,7 +30,7 @@ class Client:
 
 
 @pytest.mark.parametrize(("subject", "left"), [(ASKED, 1), ("mcs.ctl.c1.c2.usage", 0)])
-async def test_a_server_that_answers_only_some_requests_is_left(subject, left):
+async def test_repeated_jetstream_timeouts_cause_a_switch_to_another_server(subject, left):
     client = Client()
     client.connection = connection = Connection(client, "nats://a", request_timeout_s=0.01)
     for client.answers in (True, False, True, False):
@@ -43,7 +43,7 @@ async def test_a_server_that_answers_only_some_requests_is_left(subject, left):
     assert client.left == left
 
 
-async def test_a_server_that_was_silent_once_is_kept():
+async def test_a_single_timeout_does_not_cause_a_switch_to_another_server():
     client = Client()
     client.connection = connection = Connection(client, "nats://a", request_timeout_s=0.01)
     client.answers = False

@@ -1,4 +1,4 @@
-"""A consumer accepts only the next message, and breaks after a gap."""
+"""Tests that a consumer delivers only consecutive messages, and stops after a gap."""
 
 import json
 
@@ -12,7 +12,7 @@ from mcs.ports import Stream
 
 
 class FakeConnection:
-    """Records what is published; raises Unavailable while disconnected."""
+    """A fake connection that records pull requests, or raises `Unavailable` if disconnected."""
 
     max_payload = 1024 * 1024
 
@@ -27,7 +27,7 @@ class FakeConnection:
 
 
 class Case:
-    """A consumer, the messages it delivered, and ways to send it messages."""
+    """A consumer under test, with the messages that it delivered and methods to feed it."""
 
     def __init__(self, *, subject="", after=0):
         self.connection = FakeConnection()
@@ -131,7 +131,8 @@ async def test_an_ended_pull_request_is_replaced():
         "",
     )
     await case.consumer.pull(1, 4)
-    assert case.consumer.pulls.outstanding == WINDOW - 1000  # too few for a request
+    # The free space is too small for another request.
+    assert case.consumer.pulls.outstanding == WINDOW - 1000
     await case.consumer.pull(0, 0)
     assert case.consumer.pulls.outstanding == WINDOW
 

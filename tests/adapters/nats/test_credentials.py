@@ -1,18 +1,18 @@
-"""Credentials are read at once, sign correctly, and never appear in messages."""
+"""Tests that NATS credentials are loaded eagerly, sign correctly, and stay out of messages."""
 
 import base64
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from mcs.adapters.nats.credentials import Credentials, connect_options, redacted
+from mcs.adapters.nats.credentials import Credentials, connect_options, redact_url
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
 from tools.cluster.certificates import Authority
 
-# The key pair in the documentation of NATS.
+# This key pair is the example from the NATS documentation.
 SEED = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY"
 PUBLIC = "UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4"
 
@@ -62,8 +62,8 @@ def test_without_credentials_there_are_no_options():
 
 
 def test_passwords_are_redacted():
-    assert redacted("nats://ann:secret@a:4222,tls://b:1") == "nats://a:4222,tls://b:1"
-    assert redacted("nats://a:4222") == "nats://a:4222"
+    assert redact_url("nats://ann:secret@a:4222,tls://b:1") == "nats://a:4222,tls://b:1"
+    assert redact_url("nats://a:4222") == "nats://a:4222"
 
 
 @pytest.mark.live

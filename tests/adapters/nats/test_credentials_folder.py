@@ -1,4 +1,4 @@
-"""`mcs nats` keeps one folder: the certificates in it are the list of members."""
+"""Tests for the credentials folder of `mcs nats`, whose certificates define the members."""
 
 import base64
 import datetime as dt
@@ -40,7 +40,7 @@ def users(folder):
     return {user["user"] for account in accounts.values() for user in account.get("users", [])}
 
 
-def test_the_authority_signs_the_server_and_each_member(folder):
+def test_the_ca_signs_the_certificates_of_the_server_and_each_member(folder):
     authority = x509.load_pem_x509_certificate((folder.path / "ca.crt").read_bytes())
 
     assert set(folder.members()) == {C1, ANN}
@@ -49,7 +49,7 @@ def test_the_authority_signs_the_server_and_each_member(folder):
         assert (place / "ca.crt").read_bytes() == (folder.path / "ca.crt").read_bytes()
 
 
-def test_the_server_knows_exactly_the_names_in_the_members_certificates(folder):
+def test_the_server_configuration_lists_exactly_the_users_in_the_member_certificates(folder):
     named = {
         name
         for each in folder.members().values()
@@ -62,7 +62,7 @@ def test_the_server_knows_exactly_the_names_in_the_members_certificates(folder):
     assert len(named) == 2
 
 
-def test_only_the_owner_reads_keys(folder):
+def test_private_keys_are_readable_only_by_their_owner(folder):
     secret = [file for file in folder.path.rglob("*") if file.suffix == ".key"]
     secret += folder.path.rglob("secret.json")
 
@@ -71,10 +71,11 @@ def test_only_the_owner_reads_keys(folder):
     assert folder.path.stat().st_mode & 0o777 == 0o700
 
 
-def test_what_runs_in_clusters_gets_a_secret_also_in_folders_of_earlier_versions(folder):
+def test_an_update_adds_the_missing_secret_of_an_auditor(folder):
     auditor = Member(Role.AUDITOR, "ann")
     folder.update(NOW, add=[auditor])
-    (folder.place(auditor) / "secret.json").unlink()  # earlier versions made none
+    # Earlier versions of mcs wrote no Secret for auditors.
+    (folder.place(auditor) / "secret.json").unlink()
 
     folder.update(NOW)
 
@@ -86,7 +87,7 @@ def test_what_runs_in_clusters_gets_a_secret_also_in_folders_of_earlier_versions
     assert not (folder.place(ANN) / "secret.json").exists()
 
 
-def test_a_key_that_was_moved_away_is_missed_in_no_update(folder):
+def test_a_member_whose_key_was_moved_away_gets_no_new_certificate_or_secret(folder):
     for name in ("tls.key", "secret.json"):
         (folder.place(C1) / name).unlink()
 
@@ -105,7 +106,7 @@ def test_a_second_update_changes_nothing(folder):
     assert before == {file: file.read_bytes() for file in before}
 
 
-def test_a_removed_member_that_is_added_again_is_another_user(folder):
+def test_a_removed_member_that_is_added_again_gets_a_new_user_name(folder):
     before = users(folder)
 
     assert folder.update(NOW, remove=[C1]).removed == (C1,)
@@ -127,7 +128,7 @@ def test_a_renewed_certificate_is_for_the_same_user(folder):
     assert users(folder) == known
 
 
-def test_other_hosts_give_the_server_another_certificate(folder):
+def test_changing_the_server_hosts_reissues_the_server_certificate(folder):
     assert folder.url == "tls://127.0.0.1:4222"
     assert {"localhost", "127.0.0.1", "nats.mcs-nats"} <= set(
         list_hosts(certificate(folder.server))
@@ -144,18 +145,18 @@ def test_other_hosts_give_the_server_another_certificate(folder):
     assert not folder.update(NOW).server_certificate
 
 
-def test_without_its_key_the_authority_is_never_replaced(folder):
+def test_a_ca_whose_key_is_missing_is_never_replaced(folder):
     (folder.path / "ca.key").unlink()
     authority = (folder.path / "ca.crt").read_bytes()
 
-    with pytest.raises(BadSettings, match="copy them back"):
+    with pytest.raises(BadSettings, match="restore both files from a backup"):
         folder.update(NOW, add=[C2])
 
     assert (folder.path / "ca.crt").read_bytes() == authority
     assert not folder.place(C2).exists()
 
 
-def test_a_key_that_was_handed_over_is_not_replaced(folder):
+def test_a_missing_member_key_does_not_cause_a_new_certificate(folder):
     (folder.place(C1) / "tls.key").unlink()
 
     assert folder.update(NOW).issued == ()
@@ -170,7 +171,7 @@ def test_a_certificate_and_a_key_that_do_not_match_are_replaced(folder, file):
 
 
 @pytest.mark.parametrize("verb", ["add", "remove"])
-def test_names_are_checked_before_anything_is_touched(folder, verb):
+def test_member_names_are_validated_before_any_file_changes(folder, verb):
     with pytest.raises(BadName):
         folder.update(NOW, **{verb: [Member(Role.CLUSTER, "../operators/ann")]})
 
@@ -178,7 +179,7 @@ def test_names_are_checked_before_anything_is_touched(folder, verb):
 
 
 @pytest.mark.parametrize("host", ["tls://nats:4222", "nats:4222", "näts", "", "a b"])
-def test_a_host_is_a_name_or_an_address(folder, host):
+def test_a_server_host_must_be_a_dns_name_or_an_ip_address(folder, host):
     with pytest.raises(BadSettings, match="neither a DNS name nor an IP address"):
         folder.update(NOW, server_hosts=[host])
 
@@ -190,7 +191,7 @@ def test_a_server_without_its_key_gets_another_certificate(folder):
     assert (folder.server / "tls.key").exists()
 
 
-def test_updates_at_the_same_time_lose_no_member(folder):
+def test_concurrent_updates_lose_no_member(folder):
     names = [Member(Role.CLUSTER, f"t{number}") for number in range(8)]
     threads = [
         threading.Thread(target=folder.update, args=(NOW,), kwargs={"add": [n]}) for n in names
@@ -203,38 +204,38 @@ def test_updates_at_the_same_time_lose_no_member(folder):
     assert len(users(folder)) == 10
 
 
-def test_a_member_logs_in_with_its_own_folder_too(folder):
+def test_a_member_subfolder_can_be_used_as_the_credentials_folder(folder):
     assert CredentialsFolder(folder.place(C1)).login(ANN) == folder.login(C1)
 
 
-def test_missing_credentials_name_the_command_that_makes_them(folder, tmp_path):
+def test_the_error_for_missing_credentials_names_the_command_that_creates_them(folder, tmp_path):
     with pytest.raises(BadSettings, match="mcs nats add c2"):
         folder.login(C2)
     with pytest.raises(BadSettings, match="mcs nats init"):
         CredentialsFolder(tmp_path / "other").login(C2)
 
 
-def test_a_folder_that_cannot_be_used_is_named(tmp_path):
+def test_the_error_for_an_unwritable_folder_names_the_folder(tmp_path):
     (tmp_path / "file").write_text("")
 
     with pytest.raises(BadSettings, match="file/nats"):
         CredentialsFolder(tmp_path / "file" / "nats").update(NOW)
 
 
-def test_the_default_folder_is_among_the_users_settings(monkeypatch, tmp_path):
+def test_the_default_folder_is_under_xdg_config_home(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
 
     assert default_folder() == tmp_path / "mcs" / "nats"
 
 
-def test_members_reach_the_server_at_its_port(folder):
+def test_the_member_url_includes_the_configured_port(folder):
     folder.update(NOW, server_hosts=["10.0.0.1"], port=30222)
 
     assert folder.url == "tls://10.0.0.1:30222"
     assert folder.login(C1).url == folder.url
 
 
-def test_people_may_reach_the_server_by_another_way_than_processes(folder):
+def test_operators_use_the_local_url_and_agents_use_the_server_url(folder):
     folder.locate_server("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     assert folder.context == "kind-c1"
     assert folder.login(ANN).url == "kubernetes://kind-c1/mcs-nats/nats-0/4222"
@@ -244,7 +245,7 @@ def test_people_may_reach_the_server_by_another_way_than_processes(folder):
     assert folder.login(ANN).url == folder.url
 
 
-def test_a_deleted_folder_leaves_files_of_others(folder):
+def test_deleting_the_folder_keeps_unrelated_files(folder):
     folder.locate_server("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     mine = folder.path / "notes"
     mine.write_text("mine")
@@ -257,8 +258,8 @@ def test_a_deleted_folder_leaves_files_of_others(folder):
     assert not folder.path.exists()
 
 
-def others(folder):
-    """Files that a person put beside those of mcs."""
+def add_unrelated_files(folder):
+    """Create unrelated files next to the files of mcs, and return their paths."""
     made = [folder.path / "clusters/notes/a", folder.place(C1) / "notes", folder.server / "notes"]
     for file in made:
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -266,8 +267,8 @@ def others(folder):
     return made
 
 
-def test_files_of_others_outlive_a_member_and_the_folder(folder):
-    mine = others(folder)
+def test_unrelated_files_in_subfolders_survive_member_removal_and_deletion(folder):
+    mine = add_unrelated_files(folder)
 
     assert folder.update(NOW, remove=[C1]).removed == (C1,)
     assert set(folder.members()) == {ANN}
@@ -277,7 +278,7 @@ def test_files_of_others_outlive_a_member_and_the_folder(folder):
 
 
 @pytest.mark.parametrize("name", ["server/tls.crt", "url", "clusters/gpu/tls.key", "thesis.txt"])
-def test_a_folder_of_others_is_neither_used_nor_deleted(tmp_path, name):
+def test_a_folder_that_mcs_did_not_write_is_neither_used_nor_deleted(tmp_path, name):
     for each in (name, "lock", "ca.crt"):
         (tmp_path / each).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / each).write_text("mine")
@@ -292,7 +293,7 @@ def test_a_folder_of_others_is_neither_used_nor_deleted(tmp_path, name):
     assert (tmp_path / name).exists()
 
 
-def test_a_folder_may_have_the_data_of_a_server_already(tmp_path):
+def test_a_new_folder_may_already_contain_the_server_data(tmp_path):
     (tmp_path / "data" / "jetstream").mkdir(parents=True)
 
     assert CredentialsFolder(tmp_path).update(NOW, add=[C1]).issued == (C1,)
@@ -306,8 +307,8 @@ def test_an_interrupted_first_update_is_completed(folder):
     assert (folder.server / "nats.conf").exists()
 
 
-def test_the_servers_secret_fits_into_kubernetes_or_is_refused(folder):
-    """With 350 clusters, as the page says; their certificates would take a test half a minute."""
+def test_the_server_secret_fits_350_clusters_and_is_rejected_above_the_size_limit(folder):
+    """The docs promise 350 clusters. Issuing real certificates for them would take 30 s."""
     members = [
         Member(each.role, each.name, "0a1b2c3d")
         for each in first_members(f"cluster-{number}" for number in range(350))
@@ -316,5 +317,5 @@ def test_the_servers_secret_fits_into_kubernetes_or_is_refused(folder):
     assert len(server_configuration(members)) < MAX_SECRET - certificates
 
     (folder.server / "nats.conf").write_text(" " * MAX_SECRET)
-    with pytest.raises(BadSettings, match="some 350 clusters"):
+    with pytest.raises(BadSettings, match="about 350 clusters"):
         folder.server_secret()

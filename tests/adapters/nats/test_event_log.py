@@ -1,4 +1,4 @@
-"""The event log on a real server that is killed, paused and restarted; authentication."""
+"""Tests for authentication, and for the log on a server that is killed, paused or restarted."""
 
 import asyncio
 import base64
@@ -30,7 +30,7 @@ async def connected(server, **options):
 
 
 async def connected_with_timeout(server, request_timeout_s):
-    """A log with a short request timeout, set after the streams were created."""
+    """Connect and create the streams, then set a short request timeout."""
     log = await connected(server)
     log.connection.request_timeout_s = request_timeout_s
     return log
@@ -42,11 +42,12 @@ async def when_connected(log):
 
 
 async def settled_append(log, data, last):
-    """Append with an expected last sequence; retry until the message is stored exactly once."""
+    """Append a message with an expected last sequence, retrying until it is stored once."""
     while True:
         try:
             return await log.append([("mcs.dec.a.b", data)], expected_last=last)
-        except AppendRejected:  # by our own message, whose acknowledgement was lost
+        except AppendRejected:
+            # An earlier attempt was stored, but its acknowledgement was lost.
             stored = await log.get(DEC, last + 1)
             assert stored is not None
             assert stored.data == data
@@ -99,13 +100,14 @@ async def test_an_append_without_an_acknowledgement_is_uncertain_and_may_be_stor
         while len(found) < 3:
             found += await reader.next(timeout_s=SOON_S)
         assert [m.data for m in found] == [b"1", b"2", b"3"]
-        with pytest.raises(AppendRejected) as rejected:  # no duplicate
+        # A retry with the old expected sequence must not store a duplicate.
+        with pytest.raises(AppendRejected) as rejected:
             await log.append([("mcs.dec.a.b", b"1")], expected_last=0)
         assert rejected.value.actual == 3
         await log.close()
 
 
-async def test_a_lost_connection_ends_an_append_at_once(tmp_path):
+async def test_a_lost_connection_fails_a_pending_append_immediately(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connected(server, request_timeout_s=100 * SOON_S)
         server.pause()
@@ -120,11 +122,12 @@ async def test_a_lost_connection_ends_an_append_at_once(tmp_path):
         await log.close()
 
 
-async def test_nothing_unsent_is_sent_after_a_reconnect(tmp_path):
+async def test_buffered_data_is_not_sent_after_a_reconnect(tmp_path):
     async with embedded_server(tmp_path, port=reserve_port().port) as server:
         log = await connected(server)
         late = b"PUB mcs.dec.a.b 4\r\nlate\r\n"
-        log.connection.client._pending.append(late)  # as if the break interrupted a publish
+        # Simulate a publish that was still in the buffer when the connection broke.
+        log.connection.client._pending.append(late)
         log.connection.client._pending_data_size += len(late)
         await server.kill()
         await eventually(lambda: not log.connection.connected.is_set(), interval_s=0)
@@ -139,7 +142,7 @@ async def test_nothing_unsent_is_sent_after_a_reconnect(tmp_path):
         await log.close()
 
 
-async def test_a_stream_without_atomic_batches_names_the_remedy(tmp_path):
+async def test_the_error_for_disabled_atomic_batches_suggests_mcs_streams_apply(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         manager = log.connection.client.jsm()
@@ -157,7 +160,7 @@ async def test_an_error_names_the_unreachable_server():
     assert "secret" not in str(failure.value)
 
 
-async def test_a_connect_to_a_silent_server_times_out():
+async def test_connecting_to_an_unresponsive_server_times_out():
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         silent.listen()
@@ -172,7 +175,7 @@ async def test_a_malformed_url_is_rejected(url):
 
 
 def nkey():
-    """The seed of a new user's nkey; its checksum is not checked."""
+    """Generate the nkey seed of a new user. Its checksum is wrong, but mcs does not check it."""
     user = 20 << 3
     body = bytes([18 << 3 | user >> 5, (user & 31) << 3])
     body += Ed25519PrivateKey.generate().private_bytes_raw()
@@ -201,8 +204,10 @@ async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
             assert "wrong" not in str(failure.value)
 
 
-async def test_a_message_is_found_though_servers_learn_late_of_its_consumer(tmp_path, monkeypatch):
-    """As behind another server of a cluster: its answer comes before the news of the consumer."""
+async def test_a_message_is_found_even_if_its_consumer_becomes_reachable_late(
+    tmp_path, monkeypatch
+):
+    """In a NATS cluster, a consumer may not be routable yet when its creation is confirmed."""
     create, creating = consumer_api.create_consumer, []
 
     async def create_late(*arguments, **options):
@@ -226,7 +231,7 @@ async def test_a_message_is_found_though_servers_learn_late_of_its_consumer(tmp_
         await log.close()
 
 
-async def test_all_errors_are_mcs_errors(tmp_path):
+async def test_timeouts_of_all_read_calls_are_raised_as_log_errors(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connected_with_timeout(server, 0.2)
         server.pause()

@@ -1,4 +1,4 @@
-"""What nats-server does without room, which docs/operating.md describes."""
+"""Tests for the behavior of nats-server with full storage, as described in docs/operating.md."""
 
 import asyncio
 import subprocess
@@ -18,7 +18,7 @@ MESSAGE = ("mcs.obs.c1.capacity", b"x" * 100_000)
 
 @pytest.fixture
 def small_disk(tmp_path):
-    """A file system of 24 MiB."""
+    """Mount a file system of 24 MiB, and yield its path."""
     place = tmp_path / "disk"
     place.mkdir()
     mount = ["mount", "-t", "tmpfs", "-o", "size=24m", "mcs-test", place]
@@ -30,16 +30,16 @@ def small_disk(tmp_path):
 
 
 async def filled(log):
-    """Append until the server refuses; the number of messages that it took."""
+    """Append until the server is full, and return the number of messages that it stored."""
     for count in range(1000):
         try:
             await log.append([MESSAGE])
         except LogFull:
             return count
-    raise AssertionError("it takes everything")
+    raise AssertionError("the server never reported full storage")
 
 
-async def test_a_server_without_room_refuses_until_the_log_is_trimmed(tmp_path):
+async def test_a_full_server_rejects_appends_until_the_log_is_trimmed(tmp_path):
     config = tmp_path / "nats.conf"
     config.write_text('jetstream { store_dir: ".", max_file_store: 4MB }')
     async with embedded_server(tmp_path / "store", config=config) as server:
@@ -56,17 +56,18 @@ async def test_a_server_without_room_refuses_until_the_log_is_trimmed(tmp_path):
 
 
 @pytest.mark.needs("mount")
-async def test_a_disk_that_others_filled_loses_nothing_that_was_acknowledged(small_disk):
+async def test_no_acknowledged_message_is_lost_when_another_program_fills_the_disk(small_disk):
     async with embedded_server(small_disk / "store") as server:
         log = await connect(server.url)
-        # Only the append that gets no answer has a short timeout.
+        # Only the append that is expected to get no response has a short timeout.
         impatient = await connect(server.url, request_timeout_s=1.0)
         await apply_streams(log)
         for _ in range(3):
             await log.append([MESSAGE])
         other = small_disk / "other"
         fill = ("dd", "if=/dev/zero", f"of={other}", "bs=4k")
-        assert await (await asyncio.create_subprocess_exec(*fill)).wait() == 1  # no space left
+        # dd fails when the disk is full.
+        assert await (await asyncio.create_subprocess_exec(*fill)).wait() == 1
         with pytest.raises(Uncertain):
             await impatient.append([MESSAGE])
         await impatient.close()

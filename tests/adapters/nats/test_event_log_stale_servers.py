@@ -1,4 +1,4 @@
-"""A server with an incomplete copy of a stream is never the reason to report a missing message."""
+"""Tests that an incomplete replica never causes mcs to report a message as missing."""
 
 import asyncio
 import contextlib
@@ -7,10 +7,10 @@ import json
 import pytest
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import status_of
-from mcs.adapters.nats.consumer_api import create_consumer, new_name
+from mcs.adapters.nats.connection import get_status_code
+from mcs.adapters.nats.consumer_api import create_consumer, generate_consumer_name
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.jetstream_api import MESSAGE_NOT_FOUND, StreamInfoResponse, stream_info
+from mcs.adapters.nats.jetstream_api import MESSAGE_NOT_FOUND, StreamInfoResponse, fetch_stream_info
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import AppendRejected, BadSettings, Unavailable, Uncertain
 from mcs.ports import Stream
@@ -42,14 +42,14 @@ async def wait_for_replicas(log):
     """Wait until the leader of OBSERVATIONS reports two current followers, and return them."""
 
     async def find_current():
-        replicas = (await stream_info(log.connection, OBS)).cluster.replicas
+        replicas = (await fetch_stream_info(log.connection, OBS)).cluster.replicas
         return len(replicas) == 2 and all(each.current for each in replicas) and replicas
 
     return await eventually(find_current, ignoring=(Unavailable,))
 
 
 async def store(log, data):
-    """Append a message on ``SUBJECT`` exactly once, and return it as it was stored."""
+    """Append a message on `SUBJECT` exactly once, and return it as it was stored."""
     before = (await retry(lambda: log.info(OBS))).last
 
     async def append():
@@ -60,8 +60,8 @@ async def store(log, data):
     return await eventually(append, ignoring=(Unavailable,))
 
 
-def answer_once(log, endpoint, response=None, headers=None):
-    """Answer the next request to an endpoint in place of the server, as a stale server would."""
+def respond_once(log, endpoint, response=None, headers=None):
+    """Intercept the next request to an endpoint, and respond as a stale server would."""
     request = log.connection.request
 
     async def intercept(subject, *arguments, **options):
@@ -107,7 +107,7 @@ async def test_a_replica_that_catches_up_just_after_a_read_hides_no_message(tmp_
 
         async def delay_empty_reply(future, subject, timeout_s=None):
             reply = await wait_for_reply(future, subject, timeout_s)
-            if "MSG.NEXT" in subject and status_of(reply):
+            if "MSG.NEXT" in subject and get_status_code(reply):
                 empty_replies.append(reply)
                 await wait_for_replicas(log)
             return reply
@@ -115,7 +115,7 @@ async def test_a_replica_that_catches_up_just_after_a_read_hides_no_message(tmp_
         async def read_from_new_replica():
             assert await log.get(OBS, known.sequence, SUBJECT) == known
             # If this process was slow, the replicas may be complete before any read reached them.
-            replicas = (await stream_info(log.connection, OBS)).cluster.replicas
+            replicas = (await fetch_stream_info(log.connection, OBS)).cluster.replicas
             return empty_replies or (len(replicas) == 2 and all(each.current for each in replicas))
 
         log.connection.wait_for_reply = delay_empty_reply
@@ -132,7 +132,12 @@ async def damage_follower(cluster, log, last_messages):
         return any(last_messages[-1].data in block.read_bytes() for block in blocks)
 
     async def gets_consumers():
-        return await create_consumer(log.connection, OBS, new_name(), start=1, subject="") == name
+        return (
+            await create_consumer(
+                log.connection, OBS, generate_consumer_name(), start=1, subject=""
+            )
+            == name
+        )
 
     await eventually(has_last_message)
     follower.stop()
@@ -167,7 +172,7 @@ async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path,
         assert await retry(lambda: log.get(OBS, lacked.sequence, "mcs.obs.c2.cluster")) is None
 
         def read_last_from_empty_replica():
-            answer_once(log, "DIRECT.GET", headers={"Status": "404"})
+            respond_once(log, "DIRECT.GET", headers={"Status": "404"})
             return log.last(OBS, SUBJECT)
 
         assert await retry(read_last_from_empty_replica) == last
@@ -177,7 +182,7 @@ async def test_a_damaged_follower_hides_no_message_that_the_leader_has(tmp_path,
 async def test_a_reader_does_not_back_off_from_replicas_that_catch_up(monkeypatch):
     # With a growing back-off, 25 attempts would take 40 seconds.
     complete = iter([False] * 25)
-    monkeypatch.setattr(StreamInfoResponse, "has_all", lambda *_, **__: next(complete, True))
+    monkeypatch.setattr(StreamInfoResponse, "has_caught_up", lambda *_, **__: next(complete, True))
     async with open_log() as log:
         stored = await store(log, b"1")
         assert await (await log.read(OBS)).next(timeout_s=30) == [stored]
@@ -199,14 +204,14 @@ async def test_the_credentials_of_a_cluster_suffice_to_confirm_that_a_message_is
 async def test_a_deposed_leader_hides_no_message():
     async with open_log() as log:
         sequence = await log.append([(SUBJECT, b"new")])
-        answer_once(log, "STREAM.MSG.GET", NOT_FOUND)
+        respond_once(log, "STREAM.MSG.GET", NOT_FOUND)
         assert await log.get(OBS, sequence) is not None
 
 
 async def test_a_deposed_leader_hides_no_snapshot():
     async with open_log() as log:
         await log.snapshots.save("base-1", b"state")
-        answer_once(log, "STREAM.MSG.GET", NOT_FOUND)
+        respond_once(log, "STREAM.MSG.GET", NOT_FOUND)
         assert await log.snapshots.load("base-1") == b"state"
 
 
@@ -214,7 +219,7 @@ async def test_a_rejection_by_a_deposed_leader_does_not_report_a_shorter_stream(
     async with open_log() as log:
         last = await log.append([("mcs.dec.a.b", b"1"), ("mcs.dec.a.b", b"2")])
         rejection = {"code": 400, "err_code": 10071, "description": "wrong last sequence: 1"}
-        answer_once(log, "mcs.dec.a.b", {"error": rejection})
+        respond_once(log, "mcs.dec.a.b", {"error": rejection})
         with pytest.raises(Uncertain):
             await log.append([("mcs.dec.a.b", b"3")], expected_last=last)
 
@@ -230,9 +235,9 @@ async def test_a_rejection_by_a_deposed_leader_does_not_report_a_shorter_stream(
 )
 async def test_only_an_established_leader_reports_an_empty_stream(cluster):
     async with open_log() as log:
-        answer_once(log, "STREAM.INFO", {"cluster": cluster})
+        respond_once(log, "STREAM.INFO", {"cluster": cluster})
         with pytest.raises(Unavailable):
             await log.info(DEC)
-        answer_once(log, "STREAM.INFO", {"cluster": cluster})
+        respond_once(log, "STREAM.INFO", {"cluster": cluster})
         with pytest.raises(Unavailable):
             await log.snapshots.names()

@@ -1,17 +1,17 @@
-"""Errors, messages and times in responses of the JetStream API."""
+"""Tests for decoding the errors, messages and timestamps in JetStream API responses."""
 
 import pytest
 
 from mcs.adapters.nats.jetstream_api import (
-    REJECTED,
+    REJECTED_CODES,
     ApiError,
-    Group,
+    RaftGroup,
     RawMessage,
     Replica,
-    actual_last,
-    append_error,
-    read_error,
-    time_ns,
+    parse_last_sequence,
+    parse_time_ns,
+    to_append_error,
+    to_read_error,
     to_stored,
 )
 from mcs.errors import LogFull, NoStream, TooLarge, Unavailable, Uncertain
@@ -34,23 +34,25 @@ DEC = Stream.DECISIONS
     ],
 )
 def test_the_code_of_an_append_error_decides_its_type(code, meaning):
-    error = append_error(ApiError(code=400, err_code=code, description="wrong last sequence"), DEC)
+    error = to_append_error(
+        ApiError(code=400, err_code=code, description="wrong last sequence"), DEC
+    )
     assert type(error) is meaning
     assert str(code) in str(error)
 
 
 def test_three_codes_mean_that_another_append_was_first():
-    assert sorted(REJECTED) == [10071, 10164, 10201]
+    assert sorted(REJECTED_CODES) == [10071, 10164, 10201]
 
 
 def test_a_missing_stream_differs_from_an_unavailable_server():
-    assert type(read_error(ApiError(err_code=10059), DEC)) is NoStream
-    assert type(read_error(ApiError(err_code=10008), DEC)) is Unavailable
+    assert type(to_read_error(ApiError(err_code=10059), DEC)) is NoStream
+    assert type(to_read_error(ApiError(err_code=10008), DEC)) is Unavailable
 
 
 def test_the_actual_last_sequence_is_read_from_the_error_text():
-    assert actual_last(ApiError(description="wrong last sequence: 42")) == 42
-    assert actual_last(ApiError(description="wrong last sequence")) is None
+    assert parse_last_sequence(ApiError(description="wrong last sequence: 42")) == 42
+    assert parse_last_sequence(ApiError(description="wrong last sequence")) is None
 
 
 @pytest.mark.parametrize(
@@ -63,24 +65,24 @@ def test_the_actual_last_sequence_is_read_from_the_error_text():
     ],
 )
 def test_times_keep_their_nanoseconds(text, expected):
-    assert time_ns(text) == expected
+    assert parse_time_ns(text) == expected
 
 
-def test_a_message_is_decoded():
+def test_a_raw_message_is_converted_to_a_stored_message():
     raw = RawMessage(subject="mcs.dec.a.b", seq=7, time="1970-01-01T00:00:00Z", data="AAE=")
     assert (to_stored(raw).sequence, to_stored(raw).data) == (7, b"\x00\x01")
 
 
 @pytest.mark.parametrize(
-    ("leader", "heard_s", "leads"),
+    ("leader", "last_contact_s", "has_quorum"),
     [
         ("", [], True),  # the only server
         ("nats-2", [0.2, 0.3], True),
         ("nats-2", [0.2, 60.0], True),
-        ("nats-2", [5.0, 5.0], False),  # it was cut off; the others may have gone on
+        ("nats-2", [5.0, 5.0], False),  # a leader that is cut off from its peers
         ("", [4.0, 0.0], False),  # a follower that knows no leader
     ],
 )
-def test_the_end_of_a_stream_is_believed_from_the_leader_of_a_majority(leader, heard_s, leads):
-    replicas = tuple(Replica(name="n", active=int(each * 1e9)) for each in heard_s)
-    assert Group(leader=leader, replicas=replicas).leads is leads
+def test_only_a_leader_in_contact_with_a_majority_has_a_quorum(leader, last_contact_s, has_quorum):
+    replicas = tuple(Replica(name="n", active=int(each * 1e9)) for each in last_contact_s)
+    assert RaftGroup(leader=leader, replicas=replicas).has_quorum is has_quorum

@@ -1,4 +1,4 @@
-"""The object store on a real server: compatibility, damage, a missing bucket, orphaned chunks."""
+"""Tests for the snapshot store on a real server: compatibility, damage and orphaned chunks."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from mcs.testing.nats_server import embedded_server
 pytestmark = pytest.mark.live
 
 
-async def test_the_client_of_nats_reads_our_objects(tmp_path):
+async def test_nats_py_can_read_the_objects_that_mcs_writes(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)

@@ -1,4 +1,4 @@
-"""Outstanding and confirmed messages of pull requests."""
+"""Tests for counting the outstanding and confirmed messages of pull requests."""
 
 from mcs.adapters.nats.pull_requests import PullRequests
 
@@ -21,7 +21,8 @@ def test_messages_of_an_ended_request_are_not_outstanding():
     pulls.add(3)
     pulls.add(3)
     pulls.subtract()
-    pulls.subtract(4)  # two of the first, two of the second
+    # This deducts two messages from the first request and two from the second.
+    pulls.subtract(4)
     assert (pulls.outstanding, pulls.confirmed) == (1, 1)
 
 

@@ -1,4 +1,4 @@
-"""Readers lose and repeat nothing while the server is killed, paused or trimmed."""
+"""Tests that readers lose and repeat nothing while the server is killed, paused or trimmed."""
 
 import asyncio
 
@@ -95,9 +95,8 @@ async def test_a_reader_survives_a_paused_server(tmp_path, monkeypatch):
         await read_to(reader, 1)
         first = reader._consumer
         server.pause()
-        await eventually(
-            lambda: reader._consumer is not first
-        )  # replaced, since it got no heartbeats
+        # The reader replaces the consumer, because it gets no heartbeats.
+        await eventually(lambda: reader._consumer is not first)
         server.resume()
         await log.append(batch(2, 3))
         assert [m.sequence for m in await read_to(reader, 4)] == [2, 3, 4]
@@ -134,13 +133,14 @@ async def test_a_message_lost_in_transit_is_read_again(tmp_path, monkeypatch, su
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         reader = await log.read(DEC, subject=subject)
-        await fill(log, 8)  # only a heartbeat reveals the loss of the last one
+        # If the last message is lost, only a heartbeat reveals that.
+        await fill(log, 8)
         assert [m.sequence for m in await read_to(reader, 8)] == list(range(1, 9))
         assert dropped
         await log.close()
 
 
-async def test_a_gap_in_the_stream_is_a_lost_log(tmp_path):
+async def test_a_gap_in_the_stream_raises_log_lost(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         manager = log.connection.client.jsm()
@@ -150,7 +150,7 @@ async def test_a_gap_in_the_stream_is_a_lost_log(tmp_path):
         await manager.delete_msg("DECISIONS", 3)
         reader = await log.read(DEC)
         assert [m.sequence for m in await read_to(reader, 2)] == [1, 2]
-        with pytest.raises(LogLost, match="misses messages after 2"):
+        with pytest.raises(LogLost, match="is missing messages after 2"):
             await reader.next(timeout_s=SOON_S)
         await log.close()
 
@@ -163,7 +163,7 @@ async def test_a_filtered_reader_detects_a_trim_of_unread_messages(tmp_path):
         for start in range(0, total, 100):
             frames = [[("mcs.obs.c1.cluster", b"%d" % n)] for n in range(start, start + 100)]
             await asyncio.gather(*map(log.append, frames))
-        await eventually(lambda: len(reader._buffer) == WINDOW)  # full
+        await eventually(lambda: len(reader._buffer) == WINDOW)
         request = {"seq": WINDOW + 150}
         assert (
             await call_api(log.connection, "STREAM.PURGE.OBSERVATIONS", ApiResponse, request)
@@ -214,7 +214,8 @@ async def test_the_buffer_is_limited_in_bytes(tmp_path):
             await log.append([("mcs.dec.a.b", b"x" * 900_000)])
         reader = await log.read(DEC)
         await eventually(lambda: reader._buffer)
-        await eventually(lambda: reader._consumer.pulls.outstanding == 0)  # it requests no more
+        # Wait until the reader stops requesting messages.
+        await eventually(lambda: reader._consumer.pulls.outstanding == 0)
         assert 8 * 2**20 < reader._buffer_bytes < 21 * 2**20
         assert [m.sequence for m in await read_to(reader, 60)] == list(range(1, 61))
         await log.close()

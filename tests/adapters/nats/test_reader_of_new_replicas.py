@@ -1,11 +1,11 @@
-"""While a new copy of a stream is not complete, readers use others, and nobody sees a loss."""
+"""Tests that readers avoid new replicas that are still catching up, and report no loss."""
 
 import asyncio
 
 import pytest
 
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.jetstream_api import stream_info
+from mcs.adapters.nats.jetstream_api import fetch_stream_info
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
@@ -18,7 +18,8 @@ from tools.servers.nats_cluster import NatsCluster
 pytestmark = pytest.mark.live
 
 OBS = Stream.OBSERVATIONS
-SLOW = {"jetstream": {"max_outstanding_catchup": 1}}  # as if the log were large
+# Slow down the catch-up, as a large log would.
+SLOW = {"jetstream": {"max_outstanding_catchup": 1}}
 COUNT = 60_000
 
 
@@ -28,11 +29,12 @@ async def fill(log):
         if number % 1000 == 999:
             await log.connection.flush()
     known = await log.append([("mcs.obs.c1.pod", b"known")])
-    await log.append([("mcs.obs.c1.pod", b"later")])  # so that members need a consumer to find it
+    # With a later message on the subject, members need a consumer to find the first one.
+    await log.append([("mcs.obs.c1.pod", b"later")])
     return known
 
 
-async def test_growing_from_one_server_to_three_loses_nothing_for_anybody(tmp_path):
+async def test_scaling_from_one_replica_to_three_causes_no_reported_loss(tmp_path):
     async with NatsCluster(tmp_path, configuration=SLOW) as cluster:
         log = await connect(cluster.url)
         await retry(lambda: apply_streams(log), ignoring=(Unavailable,))
@@ -42,14 +44,15 @@ async def test_growing_from_one_server_to_three_loses_nothing_for_anybody(tmp_pa
         incomplete = 0
         for number in range(12):
             copies = (
-                await retry(lambda: stream_info(log.connection, OBS), ignoring=(Unavailable,))
+                await retry(lambda: fetch_stream_info(log.connection, OBS), ignoring=(Unavailable,))
             ).cluster.replicas
             incomplete += not all(each.current for each in copies)
             subject = known.subject if number % 2 else ""
             mark = digest(known.subject, known.data)
             before = KnownLog(identity, known.sequence, mark, known.time_ns, known.subject)
             agent = CheckedLog(log, SystemClock(), reset="", partial=True, known={OBS: before})
-            await retry(agent.check, ignoring=(Unavailable,))  # it never raises LogLost
+            # The check must never raise LogLost.
+            await retry(agent.check, ignoring=(Unavailable,))
             reader = await log.read(OBS, after=known.sequence - 1, subject=subject)
             async with asyncio.timeout(30):
                 assert await reader.next(limit=1) == [known]

@@ -1,4 +1,4 @@
-"""A responder that has ended keeps nothing alive, on a real NATS server."""
+"""Tests on a real NATS server that a stopped responder releases its handler."""
 
 import asyncio
 import contextlib
@@ -20,7 +20,7 @@ SUBJECT = subjects.control("c1", "c2", "topic")
 
 
 class Term:
-    """Stands for the state of a leader term, which is reachable from its request handlers."""
+    """A stand-in for the state of a leader term, which its request handlers keep alive."""
 
     async def reply(self, _subject, data):
         return data

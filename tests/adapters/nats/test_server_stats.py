@@ -1,4 +1,4 @@
-"""Operators learn how full the servers are, what time they have, and with which certificate."""
+"""Tests for querying the disk usage, clocks and certificates of NATS servers."""
 
 import json
 import time
@@ -26,12 +26,12 @@ async def test_an_operator_gets_clock_and_disk_of_each_server(tmp_path):
     assert (account.used, account.limit) == (server.used, -1)
 
 
-async def test_others_get_no_answer(tmp_path):
+async def test_an_auditor_gets_no_server_statistics(tmp_path):
     async with running_server(tmp_path) as federation:
         assert await server_stats((await federation.connect(AUDITOR)).connection) == ()
 
 
-async def test_the_certificate_of_the_server_is_the_one_that_it_uses(tmp_path):
+async def test_the_certificate_that_the_server_presents_is_returned(tmp_path):
     async with running_server(tmp_path) as federation:
         found = served_certificate((await federation.connect(OPERATOR)).connection)
 

@@ -1,4 +1,4 @@
-"""Streams are created, compared, and corrected only where no data can be lost."""
+"""Tests that streams are created and validated, and corrected only if no data can be lost."""
 
 import asyncio
 
@@ -9,8 +9,8 @@ from mcs.adapters.nats.streams import (
     AppliedStream,
     AppliedStreams,
     apply_streams,
-    differences,
-    wanted_config,
+    build_required_config,
+    find_differences,
 )
 from mcs.errors import BadSettings, LogError
 from mcs.ports import Stream
@@ -55,8 +55,8 @@ async def test_the_object_store_is_created_compared_and_corrected(tmp_path):
         await log.close()
 
 
-async def test_consumers_that_nobody_uses_end_after_an_hour(tmp_path):
-    """Also durable ones; a stream of an earlier version is right, and gets the limit on request."""
+async def test_idle_consumers_are_deleted_after_an_hour(tmp_path):
+    """This includes durable consumers. Streams from earlier versions get the limit on request."""
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
         await apply_streams(log)
@@ -105,7 +105,7 @@ async def test_messages_are_deleted_only_from_the_beginning_of_a_stream(tmp_path
 
 
 async def foreign_stream(log):
-    """Create a stream with a foreign configuration."""
+    """Create a DECISIONS stream with a configuration that mcs would not choose."""
     await log.connection.client.jsm().add_stream(
         name="DECISIONS",
         subjects=["mcs.dec.>"],
@@ -171,7 +171,7 @@ async def test_a_server_without_jetstream_is_rejected_with_a_remedy(tmp_path):
 
 
 async def old_server(reader, writer):
-    """A NATS server that only accepts connections; its version is 2.11."""
+    """Act as a NATS server of version 2.11 that does nothing but accept connections."""
     writer.write(b'INFO {"version":"2.11.9","max_payload":1048576,"headers":true}\r\n')
     while line := await reader.readline():
         if line.startswith(b"PING"):
@@ -188,7 +188,7 @@ async def test_an_old_server_is_rejected():
         await log.close()
 
 
-async def test_a_silent_server_is_unavailable(tmp_path):
+async def test_apply_streams_fails_if_the_server_is_unresponsive(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url, request_timeout_s=0.2)
         server.pause()
@@ -200,19 +200,19 @@ async def test_a_silent_server_is_unavailable(tmp_path):
 
 @pytest.mark.parametrize(("found", "safe"), [(1, True), (5, False)])
 def test_more_replicas_are_safe_and_fewer_are_not(found, safe):
-    config = wanted_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
-    (difference,) = differences(config, config | {"num_replicas": found})
+    config = build_required_config(DEC, 3) | {"metadata": {"mcs.identity": "x"}}
+    (difference,) = find_differences(config, config | {"num_replicas": found})
     assert (difference.field, difference.safe) == ("num_replicas", safe)
 
 
 @pytest.mark.parametrize(("replicas", "compression"), [(1, "s2"), (3, "none")])
 def test_streams_with_replicas_are_not_compressed(replicas, compression):
-    assert wanted_config(DEC, replicas)["compression"] == compression
+    assert build_required_config(DEC, replicas)["compression"] == compression
 
 
-def test_a_field_that_the_server_omits_is_off():
-    config = wanted_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
+def test_a_field_that_the_server_omits_counts_as_false():
+    config = build_required_config(OBS, 1) | {"metadata": {"mcs.identity": "x"}}
     without = {field: value for field, value in config.items() if field != "allow_atomic"}
-    assert differences(config, without) == ()
+    assert find_differences(config, without) == ()
     store = AppliedStream(stream="mcs-snapshots", identity="y")
     assert AppliedStreams(server_version="", streams=(), snapshots=store).correct

@@ -1,4 +1,4 @@
-"""A failed TLS handshake with NATS ends with its cause and the remedy."""
+"""Tests that a failed TLS handshake with NATS reports its cause and a remedy."""
 
 import asyncio
 import datetime as dt
@@ -12,7 +12,7 @@ from mcs.adapters.nats import event_log
 from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.tls import tls_context
+from mcs.adapters.nats.tls import load_tls_context
 from mcs.deployment.nats_accounts import Member, Role
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
@@ -39,33 +39,34 @@ def test_an_expired_certificate_is_refused_before_it_is_used(tmp_path):
     own = federation(tmp_path, C1, at=now() - LIFE).login(C1).credentials
 
     with pytest.raises(BadSettings, match=r"expired on .* run `mcs nats renew`"):
-        tls_context(own.tls_ca, own.tls_cert, own.tls_key)
+        load_tls_context(own.tls_ca, own.tls_cert, own.tls_key)
 
 
 def test_a_certificate_that_expires_soon_is_reported(tmp_path, caplog):
     own = federation(tmp_path, C1, at=now() - LIFE + dt.timedelta(days=20)).login(C1).credentials
 
     with caplog.at_level(logging.WARNING):
-        tls_context(own.tls_ca, own.tls_cert, own.tls_key)
+        load_tls_context(own.tls_ca, own.tls_cert, own.tls_key)
 
     assert "run `mcs nats renew`" in caplog.text
 
 
 @pytest.mark.live
-async def test_each_wrong_credential_has_its_remedy(tmp_path):
+async def test_each_kind_of_wrong_client_credential_has_a_specific_remedy(tmp_path):
     home, other = federation(tmp_path / "home", C1), federation(tmp_path / "other", C1)
     own, foreign = home.login(C1).credentials, other.login(C1).credentials
     mixed = Credentials(tls_ca=own.tls_ca, tls_cert=foreign.tls_cert, tls_key=foreign.tls_key)
     async with serve(home) as server:
         for credentials, remedy in [
-            (foreign, "from an authority that mcs does not know.*--nats-dir"),
-            (Credentials(tls_ca=own.tls_ca), "admits members with a certificate only"),
-            (mixed, "does not accept the certificate of this member"),
+            (foreign, "signed by an unknown CA.*--nats-dir"),
+            (Credentials(tls_ca=own.tls_ca), "requires a client certificate"),
+            (mixed, "rejected the client certificate"),
         ]:
             with pytest.raises(BadSettings, match=remedy):
                 await connect(server.url, credentials=credentials)
-        home.update(now(), add=[C2])  # the server has not read this
-        with pytest.raises(BadSettings, match=r"does not know this member.*mcs nats add"):
+        # The server has not reloaded its configuration, so it does not know the new member.
+        home.update(now(), add=[C2])
+        with pytest.raises(BadSettings, match=r"rejected the credentials.*mcs nats add"):
             await connect(server.url, credentials=home.login(C2).credentials)
 
 
@@ -74,10 +75,10 @@ async def test_each_wrong_credential_has_its_remedy(tmp_path):
     ("host", "made", "remedy"),
     [
         ("127.0.0.1", LIFE, "has expired: run `mcs nats renew`"),
-        ("elsewhere", dt.timedelta(0), "certificate for other names.*mcs nats init --host"),
+        ("elsewhere", dt.timedelta(0), "certificate for other host names.*mcs nats init --host"),
     ],
 )
-async def test_a_wrong_certificate_of_the_server_has_its_remedy(tmp_path, host, made, remedy):
+async def test_an_invalid_server_certificate_has_a_specific_remedy(tmp_path, host, made, remedy):
     folder = federation(tmp_path, C1)
     authority = load_key_pair(*((tmp_path / name).read_bytes() for name in ("ca.crt", "ca.key")))
     wrong = issue(
@@ -103,7 +104,8 @@ async def test_a_renewed_certificate_is_used_for_the_next_connection(tmp_path):
         back = asyncio.Event()
         log.connection.on_change.append(lambda: log.connection.connected.is_set() and back.set())
         await server.stop()
-        shutil.rmtree(folder.path)  # another authority, server and member, all at the same place
+        # Replace the CA and all certificates, at the same paths.
+        shutil.rmtree(folder.path)
         federation(tmp_path, C1)
         await server.start()
         await asyncio.wait_for(back.wait(), 30)
@@ -111,17 +113,18 @@ async def test_a_renewed_certificate_is_used_for_the_next_connection(tmp_path):
 
 
 @pytest.mark.live
-async def test_a_connection_ends_without_the_servers_answer(tmp_path):
+async def test_closing_a_connection_does_not_wait_for_an_unresponsive_server(tmp_path):
     folder = federation(tmp_path, C1)
     async with serve(folder) as server:
         log = await connect(server.url, credentials=folder.login(C1).credentials)
         server.pause()
-        async with asyncio.timeout(15):  # asyncio itself waits 30 s
+        # Without the abort, asyncio would wait for 30 s.
+        async with asyncio.timeout(15):
             await log.close()
 
 
 @pytest.mark.live
-async def test_a_client_connects_again_after_a_silence(tmp_path, monkeypatch):
+async def test_a_client_reconnects_after_a_network_partition(tmp_path, monkeypatch):
     monkeypatch.setattr(event_log, "_PING_S", 0.1)
     folder = federation(tmp_path, C1)
     async with serve(folder) as server, SilentLink(server.port) as link:
@@ -140,7 +143,7 @@ async def test_a_client_connects_again_after_a_silence(tmp_path, monkeypatch):
 async def test_an_open_server_is_reported_unless_it_is_on_loopback(tmp_path, caplog):
     async with embedded_server(tmp_path) as server:
         await (await connect(server.url)).close()
-        assert "needs no login" not in caplog.text
+        assert "does not require authentication" not in caplog.text
         await (await connect(server.url.replace("127.0.0.1", "0.0.0.0"))).close()
 
     assert "`mcs nats init`" in caplog.text

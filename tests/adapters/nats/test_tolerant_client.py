@@ -1,6 +1,4 @@
-"""The client survives subjects and headers with invalid bytes, errors and silence, and ends when it
-is closed.
-"""
+"""Tests that the client survives invalid bytes and server errors, and closes promptly."""
 
 import asyncio
 import contextlib
@@ -52,7 +50,7 @@ async def test_a_malformed_message_and_the_next_one_are_read(tmp_path, line):
     assert all(stored.subject.encode() for stored in found)
 
 
-async def test_a_reconnect_that_lost_its_cancellation_ends_with_the_client():
+async def test_close_stops_a_reconnect_task_that_ignored_a_cancellation():
     async def reconnect():
         with contextlib.suppress(asyncio.CancelledError):
             await asyncio.Event().wait()
@@ -67,7 +65,7 @@ async def test_a_reconnect_that_lost_its_cancellation_ends_with_the_client():
 
 
 @pytest.mark.live
-async def test_a_client_connects_again_after_an_error_of_the_server(tmp_path):
+async def test_a_client_reconnects_after_a_server_error(tmp_path):
     conf = tmp_path / "nats.conf"
     conf.write_text("max_payload: 100000\njetstream { store_dir: js }\n")
     async with embedded_server(tmp_path / "store", config=conf) as server:
@@ -77,7 +75,8 @@ async def test_a_client_connects_again_after_an_error_of_the_server(tmp_path):
         os.kill(server.pid, signal.SIGHUP)
         large, small = ([("mcs.obs.c1.proxy", bytes(size))] for size in (80_000, 10))
         async with asyncio.timeout(30):
-            while not log.disconnects:  # until the server has read it
+            # Repeat until the server has reloaded its configuration and disconnects the client.
+            while not log.disconnects:
                 with contextlib.suppress(LogError):
                     await log.append(large)
             await log.connection.connected.wait()
@@ -95,7 +94,8 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
         match attempts[-1]:
             case 0:
                 raise RuntimeError("readline() called while another coroutine is already waiting")
-            case 1:  # it took another task's cancellation for its own
+            case 1:
+                # nats-py returns early if it mistakes another task's cancellation for its own.
                 return
             case _:
                 self._status = TolerantClient.CONNECTED
@@ -109,7 +109,7 @@ async def test_a_reconnect_that_fails_unexpectedly_is_repeated(monkeypatch):
 
 
 @pytest.mark.live
-async def test_a_client_ends_though_another_task_gave_up_waiting_for_that(tmp_path):
+async def test_close_succeeds_after_another_waiter_was_cancelled(tmp_path):
     async with embedded_server(tmp_path) as server:
         client = TolerantClient()
         await client.connect(server.url)
@@ -121,11 +121,12 @@ async def test_a_client_ends_though_another_task_gave_up_waiting_for_that(tmp_pa
     assert client.is_closed
 
 
-async def test_a_client_that_writes_to_a_silent_server_ends(tmp_path):
+async def test_close_succeeds_while_writes_to_an_unresponsive_server_are_blocked(tmp_path):
     async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
         log = await connect(f"nats://127.0.0.1:{link.port}")
         link.silence()
-        for _ in range(50):  # more than all buffers on the way hold
+        # Publish more data than all buffers along the way can hold.
+        for _ in range(50):
             await log.connection.publish("x", bytes(900_000))
         async with asyncio.timeout(15):
             await log.close()
