@@ -1,6 +1,6 @@
-"""Composition root: builds adapters from settings and passes them to services.
+"""The composition root, which builds adapters from settings and runs the processes of mcs.
 
-One module for each process that mcs runs (``scheduler``, ``agent`` with its ``webhook``), one for
-the log that all commands read (``log_source``), and one for what both processes share
-(``process``). Commands import them when they run.
+`scheduler`, `agent` and `cert_controller` each run one kind of process. `webhook` builds the
+agent's admission webhooks, `process` has the setup that all processes share, and `log_source` opens
+the event log for processes and commands. Commands import these modules only when they run.
 """

@@ -1,4 +1,4 @@
-"""Builds and runs ``mcs agent``."""
+"""Setup and startup of the `mcs agent` process."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from mcs.agent.cluster_properties import read_properties
 from mcs.agent.controllers import CONTROLLERS, open_namespaces
 from mcs.agent.leader_election import LeaderElector
 from mcs.agent.waiting import what_waits
-from mcs.app.availability import Availability
+from mcs.app.availability import SchedulerAvailability
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import (
     ProcessSettings,
-    lacking,
-    new_id,
+    describe_connection_problem,
+    generate_id,
     serve_metrics,
 )
-from mcs.app.webhook import Admission, WebhookSettings, start_webhook
+from mcs.app.webhook import AdmissionWebhooks, WebhookSettings, start_webhook
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.ports import Cluster
@@ -43,7 +43,9 @@ from mcs.runtime.counters import COUNTERS
 from mcs.runtime.workqueue import QUEUES
 from mcs.settings import SOURCE, AgentSettings
 
-_SEARCH_S: Final = 3.0  # NATS mostly answers sooner
+# The agent waits this long for NATS before it starts its webhooks without it. A healthy NATS server
+# responds sooner.
+_NATS_WAIT_S: Final = 3.0
 
 
 async def run_agent(
@@ -56,63 +58,82 @@ async def run_agent(
     kubeconfig: str = "",
     context: str = "",
 ) -> None:
-    """Run an agent until it is cancelled; it waits for NATS. ``servers``: where API servers reach
-    the virtual nodes, for ``kubectl logs`` and ``exec``.
+    """Run an agent until it is cancelled. It waits for NATS if NATS is unavailable.
+
+    Args:
+        source: The address of NATS and the credentials.
+        settings: The settings of the agent.
+        webhook: The settings of the admission webhooks.
+        process: The logging and metrics settings.
+        servers: The servers through which API servers reach virtual nodes, for `kubectl logs` and
+            `kubectl exec`.
+        kubeconfig: The path of the kubeconfig. The default is the same as for kubectl.
+        context: The kubeconfig context. The default is the current context.
 
     Raises:
-        BadSettings: no connection is possible.
-        LogLost: the log lost events.
+        BadSettings: The settings do not allow connecting to NATS or the API server.
+        LogLost: The log has lost events.
     """
     registry = CollectorRegistry()
-    admission: Admission | None = None
+    admission: AdmissionWebhooks | None = None
     agent: Agent | None = None
     connections: list[JetStream] = []
     vacant = asyncio.Event()
 
-    def missing() -> str:
-        # Kubernetes calls the webhooks of ready agents only. That for elected pods needs no NATS,
-        # but a new agent that never reached it must not replace one that works.
+    def get_unready_reason() -> str:
+        # Kubernetes sends webhook requests only to ready agents. The webhook for elected pods works
+        # without NATS, but a new agent that has never reached NATS must not replace a working
+        # agent. It therefore becomes ready without NATS only if no other agent is the leader.
         if admission is None:
             return "the webhook has not started yet"
         if not connections and (SOURCE not in settings.roles or not vacant.is_set()):
-            return "NATS does not answer yet"
+            return "not connected to NATS yet"
         return admission.registration.missing()
 
-    def placements() -> Json:
-        away = "" if connections else "NATS does not answer yet"
+    def describe_placements() -> Json:
+        unavailable_reason = "" if connections else "not connected to NATS yet"
         context = agent.context if agent else None
-        return what_waits(context, missing() or away or lacking(connections))
+        return what_waits(
+            context,
+            get_unready_reason() or unavailable_reason or describe_connection_problem(connections),
+        )
 
     async with contextlib.AsyncExitStack() as stack:
         meter_certificate(source, registry)
         await serve_metrics(
-            *(stack, process, registry, missing),
+            *(stack, process, registry, get_unready_reason),
             connections=connections,
-            waiting=placements,
+            waiting=describe_placements,
         )
-        access = await connect(kubeconfig, context)
-        stack.push_async_callback(access.close)
-        cluster = instrument_cluster(access, registry)
-        labels = _read_labels(stack, cluster, settings)
-        away = Availability(connections).missing
-        admission = await start_webhook(stack, cluster, settings, webhook, away=away, labels=labels)
+        api_client = await connect(kubeconfig, context)
+        stack.push_async_callback(api_client.close)
+        cluster = instrument_cluster(api_client, registry)
+        labels = _start_reading_labels(stack, cluster, settings)
+        check_availability = SchedulerAvailability(connections).get_unavailable_reason
+        admission = await start_webhook(
+            stack, cluster, settings, webhook, check_availability=check_availability, labels=labels
+        )
         waiting = functools.partial(_wait_for_vacancy, cluster, settings, vacant)
-        finding = wait_for_log(stack, source, f"mcs agent {settings.cluster}")
-        log = await _meanwhile([admission.webhook.run, waiting], finding)
+        connecting = wait_for_log(stack, source, f"mcs agent {settings.cluster}")
+        log = await _serve_while_connecting([admission.webhook.run, waiting], connecting)
         connections.append(log)
         admission.evictions.requests = log
+        # Streams such as `kubectl logs` use a second connection, so that they cannot delay the
+        # event log.
         name = f"mcs agent {settings.cluster} streams"
         connections.append(await wait_for_log(stack, source, name))
         settings = msgspec.structs.replace(settings, labels=await labels())
-        agent = _agent(settings, cluster, connections, admission, registry, servers=servers)
-        await _run(agent)
+        agent = _build_agent(settings, cluster, connections, admission, registry, servers=servers)
+        await _run_until_cancelled(agent)
 
 
-def _read_labels(
+def _start_reading_labels(
     stack: contextlib.AsyncExitStack, cluster: Cluster, settings: AgentSettings
 ) -> Callable[[], Coroutine[Any, Any, dict[str, str]]]:
-    """What waits for the cluster's labels and returns them. They are read meanwhile, so that a slow
-    API server does not delay the webhook.
+    """Start reading the cluster's labels, and return a function that awaits them.
+
+    The labels are read in the background, so that a slow API server does not delay the start of the
+    webhooks.
     """
     reading = asyncio.create_task(read_properties(cluster, SystemClock()))
     stack.callback(reading.cancel)
@@ -126,8 +147,11 @@ def _read_labels(
 async def _wait_for_vacancy(
     cluster: Cluster, settings: AgentSettings, vacant: asyncio.Event
 ) -> None:
-    """Set ``vacant`` once no agent leads this cluster: one without NATS is better than none."""
-    keys, identity = Keys(settings.domain), f"{settings.cluster}-{new_id()}"
+    """Set `vacant` as soon as no other agent is the leader of this cluster.
+
+    In that case, an agent without NATS is better than no agent at all.
+    """
+    keys, identity = Keys(settings.domain), f"{settings.cluster}-{generate_id()}"
     lease = LeaderElector(cluster, SystemClock(), keys, settings.lease, identity)
     try:
         await lease.acquire()
@@ -136,33 +160,34 @@ async def _wait_for_vacancy(
         await lease.release()
 
 
-async def _meanwhile(
+async def _serve_while_connecting(
     serve: Sequence[Callable[[], Coroutine[Any, Any, None]]],
-    finding: Coroutine[Any, Any, JetStream],
+    connecting: Coroutine[Any, Any, JetStream],
 ) -> JetStream:
-    """Find the log; if that takes long, ``serve`` until it is found.
+    """Wait for the connection to the log, and run the `serve` tasks if it takes long.
 
-    Not at once: the agent first checks in the log whether this is the cluster that it is meant for.
+    The tasks do not start immediately, because the agent should first check in the log that it is
+    running in the intended cluster. They are cancelled once the log is available.
     """
-    search = asyncio.create_task(finding)
+    connect_task = asyncio.create_task(connecting)
     try:
-        await asyncio.wait({search}, timeout=_SEARCH_S)
-        serving = [] if search.done() else [asyncio.create_task(each()) for each in serve]
+        await asyncio.wait({connect_task}, timeout=_NATS_WAIT_S)
+        serving = [] if connect_task.done() else [asyncio.create_task(start()) for start in serve]
         try:
-            return await search
+            return await connect_task
         finally:
             for task in serving:
                 task.cancel()
             await asyncio.gather(*serving, return_exceptions=True)
     finally:
-        search.cancel()
+        connect_task.cancel()
 
 
-def _agent(
+def _build_agent(
     settings: AgentSettings,
     cluster: Cluster,
     connections: Sequence[JetStream],
-    admission: Admission,
+    admission: AdmissionWebhooks,
     registry: CollectorRegistry,
     *,
     servers: NodeServers | None,
@@ -179,14 +204,14 @@ def _agent(
         servers=servers,
         sealing=HpkeSealing(),
         clock=clock,
-        draw_id=new_id,
+        draw_id=generate_id,
         controllers=[(settings.roles[0], open_namespaces), *CONTROLLERS],
         always=[admission.webhook.run],
     )
 
 
-async def _run(agent: Agent) -> None:
-    """Run the agent; when this is cancelled, it leaves the federation in good order."""
+async def _run_until_cancelled(agent: Agent) -> None:
+    """Run the agent, and let it leave the federation gracefully when this task is cancelled."""
     freeze_gc()
     running = asyncio.create_task(agent.run())
     try:

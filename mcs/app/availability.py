@@ -1,4 +1,8 @@
-"""Whether mcs can decide about a new pod. If not, one that may run in its own cluster does so."""
+"""Check of whether mcs can currently schedule new pods.
+
+While it cannot, the webhook lets an elected pod run in its source cluster, if the pod is allowed to
+run there.
+"""
 
 from __future__ import annotations
 
@@ -11,31 +15,41 @@ from mcs.adapters.nats.event_log import JetStream
 from mcs.errors import LogError
 from mcs.ports import Stream
 
-_PATIENCE_S: Final = 1.0  # a short interruption is waited for; API servers wait for three seconds
-_SILENCE_S: Final = 20.0  # schedulers write every five seconds, and standbys need some to take over
-_KNOWN_S: Final = 2.0  # the pods of a burst ask once
+# The check waits this long for NATS, to ride out short interruptions. The API server waits three
+# seconds for the webhook.
+_TIMEOUT_S: Final = 1.0
+# No scheduler is considered active after this long without a decision. A scheduler writes every
+# five seconds, and a standby needs several seconds to take over.
+_SCHEDULER_TIMEOUT_S: Final = 20.0
+# The result is cached for this long, so that a burst of pods causes only one request to NATS.
+_CACHE_S: Final = 2.0
 
 
-class Availability:
-    """``connections``: to the log, once there are any."""
+class SchedulerAvailability:
+    """A check of whether NATS is reachable and a scheduler is active.
+
+    Args:
+        connections: The agent's connections to NATS. The list is empty at first, and is filled when
+            the agent connects.
+    """
 
     def __init__(self, connections: Sequence[JetStream]) -> None:
         self._connections = connections
-        self._decided = ""
-        self._asked_s = -_KNOWN_S
+        self._cached_reason = ""
+        self._checked_s = -_CACHE_S
 
-    async def missing(self) -> str:
-        """Why nothing could be decided about a new pod; empty if nothing is missing."""
+    async def get_unavailable_reason(self) -> str:
+        """Return why mcs cannot schedule a new pod right now, or an empty string if it can."""
         if not self._connections:
             return "this cluster's agent has not reached NATS yet"
         log = self._connections[0]
         try:
-            async with asyncio.timeout(_PATIENCE_S):
+            async with asyncio.timeout(_TIMEOUT_S):
                 await log.connection.connected.wait()
-                if time.monotonic() - self._asked_s >= _KNOWN_S:
-                    late = await log.get_idle_s(Stream.DECISIONS) >= _SILENCE_S
-                    self._decided = "no scheduler of mcs is active" if late else ""
-                    self._asked_s = time.monotonic()
+                if time.monotonic() - self._checked_s >= _CACHE_S:
+                    is_stale = await log.get_idle_s(Stream.DECISIONS) >= _SCHEDULER_TIMEOUT_S
+                    self._cached_reason = "no mcs scheduler is active" if is_stale else ""
+                    self._checked_s = time.monotonic()
         except (TimeoutError, LogError):
-            return log.connection.missing or "the log does not answer"
-        return self._decided
+            return log.connection.missing or "the event log is not responding"
+        return self._cached_reason

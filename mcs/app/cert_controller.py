@@ -1,4 +1,4 @@
-"""Builds and runs ``mcs cert-controller``."""
+"""Setup and startup of the `mcs cert-controller` process."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.app.process import ProcessSettings, serve_metrics
-from mcs.app.webhook import WebhookSettings, webhook_registration
+from mcs.app.webhook import WebhookSettings, build_webhook_registration
 from mcs.deployment.rights import AGENT
 from mcs.settings import AgentSettings
 
@@ -23,15 +23,17 @@ async def run_cert_controller(
     kubeconfig: str = "",
     context: str = "",
 ) -> None:
-    """Keep the certificate and the registration of the agents' webhooks until cancelled.
+    """Keep the webhook certificate and the webhook configurations up to date until cancelled.
 
     Raises:
-        BadSettings: no connection is possible.
+        BadSettings: The settings do not allow connecting to the API server.
     """
     async with contextlib.AsyncExitStack() as stack:
         cluster = await connect(kubeconfig, context)
         stack.push_async_callback(cluster.close)
-        certificates, registration = webhook_registration(cluster, settings, webhook, agents=AGENT)
+        certificates, registration = build_webhook_registration(
+            cluster, settings, webhook, agents=AGENT
+        )
         controller = WebhookController(None, certificates, registration, SystemClock())
         await serve_metrics(stack, process, CollectorRegistry(), registration.missing)
         await controller.run()

@@ -1,4 +1,4 @@
-"""What ``mcs scheduler`` and ``mcs agent`` share: log output, signals, metrics and probes."""
+"""Setup that all long-running mcs processes share: logging, signals, metrics and probes."""
 
 from __future__ import annotations
 
@@ -14,12 +14,19 @@ from prometheus_client import CollectorRegistry, disable_created_metrics
 from mcs.adapters.http.health_server import serve_health
 from mcs.adapters.process.lifecycle import configure_logging, run_until_signalled
 
-if TYPE_CHECKING:  # `mcs cert-controller` needs no NATS
+# `mcs cert-controller` does not use NATS, so it should not import the client.
+if TYPE_CHECKING:
     from mcs.adapters.nats.event_log import JetStream
 
 
 class ProcessSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """Log output and metrics of a process. ``metrics_port`` 0 serves none."""
+    """The logging and metrics settings of a process.
+
+    Attributes:
+        metrics_port: The port for metrics and health probes, or 0 to disable them.
+        log_format: The format of log lines, either `plain` or `json`.
+        log_level: The lowest level that is logged.
+    """
 
     metrics_port: int = 0
     log_format: str = "plain"
@@ -32,8 +39,10 @@ def run_process(
     component: str,
     cluster: str = "",
 ) -> None:
-    """Run ``work`` in an event loop. The first SIGTERM or Ctrl-C cancels it, so that an agent can
-    append ``ClusterLeft``; the second ends the process at once.
+    """Configure logging, and run a coroutine in a new event loop.
+
+    The first SIGTERM or Ctrl-C cancels the coroutine, which gives an agent time to append
+    `ClusterLeft`. A second signal exits the process immediately.
     """
     configure_logging(
         form=process.log_format, level=process.log_level, component=component, cluster=cluster
@@ -50,32 +59,40 @@ async def serve_metrics(
     connections: Sequence[JetStream] = (),
     waiting: Callable[[], Mapping[str, object]] | None = None,
 ) -> None:
-    """Serve /metrics, /healthz and /readyz. ``ready`` returns what is missing, or nothing.
-    ``connections`` to NATS may be added later: /readyz names the broken ones, and /healthz fails
-    if one gives up. ``waiting``: what /debug/placements shows.
+    """Start serving /metrics, /healthz and /readyz, if a metrics port is configured.
+
+    Args:
+        stack: The exit stack that stops the server when it closes.
+        process: The settings with the metrics port.
+        registry: The metrics to serve.
+        ready: Returns why the process is not ready, or an empty string if it is.
+        connections: The connections to NATS, which the caller may add later. /readyz reports a
+            broken connection, and /healthz fails if a connection stops reconnecting.
+        waiting: Returns the content of /debug/placements.
     """
 
-    def broken() -> str:
-        return next(filter(None, (each.connection.fatal_reason for each in connections)), "")
+    def get_fatal_reason() -> str:
+        return next(filter(None, (log.connection.fatal_reason for log in connections)), "")
 
     if process.metrics_port:
-        disable_created_metrics()  # type: ignore[no-untyped-call]  # no …_created beside counters
+        # Omit the `_created` series that the library adds to each counter.
+        disable_created_metrics()  # type: ignore[no-untyped-call]
         server = serve_health(
             process.metrics_port,
             registry,
             unready_reason=ready,
-            degraded_reason=lambda: lacking(connections),
-            fatal_reason=broken,
+            degraded_reason=lambda: describe_connection_problem(connections),
+            fatal_reason=get_fatal_reason,
             describe_placements=waiting,
         )
         await stack.enter_async_context(server)
 
 
-def lacking(connections: Sequence[JetStream]) -> str:
-    """Why a connection to NATS does not work; empty if all do."""
-    return next(filter(None, (each.connection.missing for each in connections)), "")
+def describe_connection_problem(connections: Sequence[JetStream]) -> str:
+    """Return why a connection to NATS is down, or an empty string if all of them are up."""
+    return next(filter(None, (log.connection.missing for log in connections)), "")
 
 
-def new_id() -> str:
-    """A random id."""
+def generate_id() -> str:
+    """Generate a random ID of 32 hexadecimal digits."""
     return uuid.uuid4().hex

@@ -1,4 +1,4 @@
-"""Builds and runs ``mcs scheduler``."""
+"""Setup and startup of the `mcs scheduler` process."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from mcs.adapters.process.metrics import (
     register_state_metrics,
 )
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
-from mcs.app.process import ProcessSettings, new_id, serve_metrics
+from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
 from mcs.planning.forecast import quick_forecasts
 from mcs.projections.state import State
@@ -31,36 +31,36 @@ _logger = logging.getLogger(__name__)
 async def run_scheduler(
     source: LogSource, settings: SchedulerSettings, process: ProcessSettings
 ) -> None:
-    """Run a scheduler until it is cancelled; it waits for NATS.
+    """Run a scheduler until it is cancelled. It waits for NATS if NATS is unavailable.
 
     Raises:
-        BadSettings: no connection is possible.
-        LogLost: the log lost events.
+        BadSettings: The settings do not allow connecting to NATS.
+        LogLost: The log has lost events.
     """
     if kernel.library is None:
         _logger.info(
-            "this mcs was installed without a C compiler, so placement takes longer: "
-            "install gcc or clang, then mcs again"
+            "mcs was installed without a C compiler, so placement is slower: install gcc or "
+            "clang, then reinstall mcs"
         )
     registry, clock, empty = CollectorRegistry(), SystemClock(), State()
     scheduler: Scheduler | None = None
     connections: list[JetStream] = []
 
-    def state() -> State:
+    def get_state() -> State:
         return scheduler.state if scheduler else empty
 
-    def missing() -> str:
+    def get_unready_reason() -> str:
         if scheduler is None:
-            return "NATS does not answer yet"
+            return "not connected to NATS yet"
         return connections[0].connection.missing or ("" if scheduler.state.term else "starting")
 
     async with contextlib.AsyncExitStack() as stack:
-        register_state_metrics(state, clock, registry)
+        register_state_metrics(get_state, clock, registry)
         register_log_size_metrics(
             lambda: scheduler.log_bytes if scheduler else {}, settings.log_limit_bytes, registry
         )
         meter_certificate(source, registry)
-        await serve_metrics(stack, process, registry, missing, connections=connections)
+        await serve_metrics(stack, process, registry, get_unready_reason, connections=connections)
         log = await wait_for_log(stack, source, "mcs scheduler")
         connections.append(log)
         scheduler = Scheduler(
@@ -68,7 +68,7 @@ async def run_scheduler(
             log,
             clock,
             settings,
-            draw_id=new_id,
+            draw_id=generate_id,
             snapshots=log.snapshots,
             fork=ProcessFork(),
             storage=log,
@@ -80,14 +80,21 @@ async def run_scheduler(
 
 
 async def run_rehearsal(source: LogSource, score: str, process: ProcessSettings) -> None:
-    """Rehearse a policy until it is cancelled; it waits for NATS. Raises: as ``run_scheduler``."""
+    """Try out a scoring policy on the live log without writing decisions, until cancelled.
+
+    Raises:
+        BadSettings: The settings do not allow connecting to NATS.
+        LogLost: The log has lost events.
+    """
     connections: list[JetStream] = []
 
-    def missing() -> str:
-        return connections[0].connection.missing if connections else "NATS does not answer yet"
+    def get_unready_reason() -> str:
+        return connections[0].connection.missing if connections else "not connected to NATS yet"
 
     async with contextlib.AsyncExitStack() as stack:
-        await serve_metrics(stack, process, CollectorRegistry(), missing, connections=connections)
+        await serve_metrics(
+            stack, process, CollectorRegistry(), get_unready_reason, connections=connections
+        )
         log = await wait_for_log(stack, source, "mcs scheduler --rehearse")
         connections.append(log)
         await rehearse(log, log.snapshots, SystemClock(), score)

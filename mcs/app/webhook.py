@@ -1,4 +1,4 @@
-"""Builds an agent's admission webhooks: server, certificate and registration."""
+"""Setup of an agent's admission webhooks: the server, its certificate and its registration."""
 
 from __future__ import annotations
 
@@ -37,11 +37,19 @@ from mcs.settings import TARGET, AgentSettings
 
 
 class WebhookSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """How API servers reach the webhook (``url``, else ``service`` in the agent's namespace), its
-    port, and the Secret with its certificate. ``own_certificate``: this process writes both the
-    Secret and the registration. ``log_budget``: bytes that the pods of a namespace may add to the
-    log in an hour; 0 for no limit. ``refuse_while_away``: refuse elected pods that may run in this
-    cluster while no agent answers.
+    """The settings of an agent's admission webhooks.
+
+    Attributes:
+        url: The URL at which the API server reaches the webhooks. If it is empty, `service` is
+            used.
+        service: The name of the webhooks' Service, in the agent's namespace.
+        port: The port that the webhook server listens on.
+        secret: The name of the Secret that holds the serving certificate.
+        own_certificate: Whether this process writes the Secret and the webhook configurations.
+        log_budget: The bytes per hour that the pods of one namespace may add to the log, or 0 for
+            no limit.
+        refuse_while_away: Whether to reject elected pods while no agent responds, even if they
+            could run in this cluster.
     """
 
     url: str = ""
@@ -53,8 +61,8 @@ class WebhookSettings(msgspec.Struct, frozen=True, kw_only=True):
     refuse_while_away: bool = False
 
 
-class Admission(NamedTuple):
-    """The webhooks of a cluster."""
+class AdmissionWebhooks(NamedTuple):
+    """The components of a cluster's admission webhooks that the agent needs after startup."""
 
     evictions: EvictionReviewer
     webhook: WebhookController
@@ -67,55 +75,81 @@ async def start_webhook(
     settings: AgentSettings,
     webhook: WebhookSettings,
     *,
-    away: Callable[[], Awaitable[str]],
+    check_availability: Callable[[], Awaitable[str]],
     labels: Callable[[], Awaitable[Mapping[str, str]]],
-) -> Admission:
-    """Start the webhooks' server, and build what registers it. ``away`` returns why new pods would
-    wait for mcs, or nothing; ``labels``, those of the cluster. Raises BadSettings.
+) -> AdmissionWebhooks:
+    """Set up the webhook server, and build the controller for its certificate and registration.
+
+    Args:
+        stack: The exit stack that stops the server when it closes.
+        cluster: The client for the API server.
+        settings: The settings of the agent.
+        webhook: The settings of the webhooks.
+        check_availability: Returns why mcs cannot schedule new pods, or an empty string if it can.
+        labels: Returns the labels of the cluster.
+
+    Raises:
+        BadSettings: The webhook URL is invalid.
     """
     keys, budget = Keys(settings.domain), LogBudget(SystemClock(), webhook.log_budget)
-    home = _home(settings)
+    local_target = _get_local_target(settings)
 
     async def admit(body: bytes) -> tuple[int, bytes]:
-        why = "" if webhook.refuse_while_away else await away()
-        return review(body, keys, budget.refusal, home=home, labels=await labels(), away=why)
+        unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
+        return review(
+            body,
+            keys,
+            budget.refusal,
+            home=local_target,
+            labels=await labels(),
+            away=unavailable_reason,
+        )
 
-    async def own_result(body: bytes) -> tuple[int, bytes]:
+    async def review_result(body: bytes) -> tuple[int, bytes]:
         return result_review(body)
 
-    async def hint(body: bytes) -> tuple[int, bytes]:
+    async def review_hints(body: bytes) -> tuple[int, bytes]:
         return hint_review(body, keys)
 
     evictions = EvictionReviewer(settings.cluster, cluster, keys)
     workloads = WorkloadReviewer(settings.cluster, cluster, settings.joined_networks, keys)
-    answers = {
+    handlers = {
         PATH: admit,
         EVICTION_PATH: evictions.answer,
-        RESULTS_PATH: own_result,
+        RESULTS_PATH: review_result,
         WORKLOADS_PATH: workloads.answer,
-        HINTS_PATH: hint,
+        HINTS_PATH: review_hints,
     }
-    certificates, registration = webhook_registration(cluster, settings, webhook)
-    server = WebhookServer(answers, registration.is_registered, port=webhook.port)
+    certificates, registration = build_webhook_registration(cluster, settings, webhook)
+    server = WebhookServer(handlers, registration.is_registered, port=webhook.port)
     await stack.enter_async_context(server)
     controller = WebhookController(server, certificates, registration, SystemClock())
-    return Admission(evictions, controller, registration)
+    return AdmissionWebhooks(evictions, controller, registration)
 
 
-def webhook_registration(
+def build_webhook_registration(
     cluster: Cluster,
     settings: AgentSettings,
     webhook: WebhookSettings,
     *,
     agents: str = "",
 ) -> tuple[CertificateSecret, Registration]:
-    """The certificate and the registration of the webhooks. ``agents``: the Deployment that serves
-    them; none: this process does. Raises BadSettings.
+    """Build the managers of the webhook certificate and the webhook configurations.
+
+    Args:
+        cluster: The client for the API server.
+        settings: The settings of the agent.
+        webhook: The settings of the webhooks.
+        agents: The name of the Deployment that serves the webhooks, or an empty string if this
+            process serves them.
+
+    Raises:
+        BadSettings: The webhook URL is invalid.
     """
     namespace, clock, writes = settings.lease.namespace, SystemClock(), webhook.own_certificate
     service = Service(namespace=namespace, name=webhook.service)
-    at: Url | Service = Url(webhook.url) if webhook.url else service
-    hosts = (_host(webhook.url),) if webhook.url else service.hosts
+    endpoint: Url | Service = Url(webhook.url) if webhook.url else service
+    hosts = (_parse_host(webhook.url),) if webhook.url else service.hosts
     issuer = CertificateAuthority(hosts) if writes else None
     certificates = CertificateSecret(
         cluster, clock, issuer, namespace=namespace, name=webhook.secret
@@ -124,24 +158,25 @@ def webhook_registration(
         cluster,
         Keys(settings.domain),
         clock,
-        at=at,
+        at=endpoint,
         roles=settings.roles,
-        home="" if webhook.refuse_while_away else _home(settings),
+        home="" if webhook.refuse_while_away else _get_local_target(settings),
         writes=writes,
         agents=(namespace, agents) if agents else None,
     )
     return certificates, registration
 
 
-def _home(settings: AgentSettings) -> str:
-    """The cluster's name, if elected pods may run in it."""
+def _get_local_target(settings: AgentSettings) -> str:
+    """Return the cluster's name if elected pods may run in it, and an empty string otherwise."""
     return settings.cluster if TARGET in settings.roles else ""
 
 
-def _host(url: str) -> str:
+def _parse_host(url: str) -> str:
     parts = urlsplit(url)
     if parts.scheme != "https" or not parts.hostname:
         raise BadSettings(
-            f"--webhook-url {url!r}: use https://HOST:PORT, as the API server reaches it"
+            f"--webhook-url {url!r} is invalid: use https://HOST:PORT, with an address that the "
+            "API server can reach"
         )
     return parts.hostname

@@ -1,4 +1,4 @@
-"""The probes of an agent, and of its connections to NATS."""
+"""Tests for the health probes of an agent, with and without a connection to NATS."""
 
 import asyncio
 import contextlib
@@ -37,7 +37,7 @@ LEASE = LeaseSettings(namespace="default", duration_s=2, renew_s=1.5, retry_s=0.
 
 
 class Running:
-    """An agent on a cluster in memory."""
+    """An agent that runs against an in-memory cluster."""
 
     def __init__(self, monkeypatch, url):
         self.cluster = MemoryCluster("c1", SystemClock())
@@ -64,8 +64,8 @@ class Running:
         self.port.release()
         self._webhook.release()
 
-    async def looks(self, count):
-        """Wait until the Lease was read or written so often."""
+    async def wait_for_lease_requests(self, count):
+        """Wait until the Lease has been read or written `count` times."""
         enough = asyncio.Event()
 
         async def look(request):
@@ -77,8 +77,8 @@ class Running:
         self.cluster.before = look
         await asyncio.wait_for(enough.wait(), 60)
 
-    async def says(self, path, status, text):
-        """Wait for this answer, and return its whole text."""
+    async def wait_for_response(self, path, status, text):
+        """Wait until a path responds with a status and contains a text, and return the body."""
 
         async def fetch():
             assert not self.task.done(), self.task
@@ -94,24 +94,25 @@ class Running:
         return body
 
 
-async def test_a_new_agent_without_nats_is_ready_only_if_no_other_one_leads(monkeypatch):
-    monkeypatch.setattr(agent, "_SEARCH_S", 0.0)
+async def test_a_new_agent_without_nats_is_ready_only_if_no_other_agent_is_the_leader(monkeypatch):
+    monkeypatch.setattr(agent, "_NATS_WAIT_S", 0.0)
     nobody = reserve_port()
     running = Running(monkeypatch, f"nats://127.0.0.1:{nobody.port}")
     other = LeaderElector(running.cluster, SystemClock(), Keys("m.example"), LEASE, "c1-other")
     await other.acquire()
     has_quorum = asyncio.create_task(other.renew())
     async with running:
-        await running.says("/readyz", 503, "NATS does not answer yet")
-        await running.looks(30)  # for longer than a Lease that is not renewed
-        await running.says("/readyz", 503, "NATS does not answer yet")
+        await running.wait_for_response("/readyz", 503, "not connected to NATS yet")
+        # This takes longer than an unrenewed Lease needs to expire.
+        await running.wait_for_lease_requests(30)
+        await running.wait_for_response("/readyz", 503, "not connected to NATS yet")
         has_quorum.cancel()
-        await running.says("/readyz", 200, "ok")
-        await running.says("/healthz", 200, "ok")
+        await running.wait_for_response("/readyz", 200, "ok")
+        await running.wait_for_response("/healthz", 200, "ok")
     nobody.release()
 
 
-async def test_an_agent_has_the_labels_that_its_cluster_states(monkeypatch):
+async def test_an_agent_gets_its_labels_from_cluster_properties(monkeypatch):
     found = asyncio.get_running_loop().create_future()
 
     async def start_webhook(*_, labels, **_others):
@@ -129,7 +130,7 @@ async def test_an_agent_has_the_labels_that_its_cluster_states(monkeypatch):
 
 
 @pytest.mark.live
-async def test_a_ready_agent_names_a_silent_nats_and_fails_if_nothing_connects_again(
+async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_stops(
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
@@ -138,23 +139,26 @@ async def test_a_ready_agent_names_a_silent_nats_and_fails_if_nothing_connects_a
         await apply_streams(log)
         await log.close()
         async with Running(monkeypatch, f"nats://127.0.0.1:{link.port}") as running:
-            await running.says("/readyz", 200, "ok\n")
+            await running.wait_for_response("/readyz", 200, "ok\n")
             link.silence()
-            await running.says("/readyz", 200, f"127.0.0.1:{link.port} does not answer")
-            await running.says("/healthz", 200, "ok\n")
+            await running.wait_for_response("/readyz", 200, f"127.0.0.1:{link.port} is unreachable")
+            await running.wait_for_response("/healthz", 200, "ok\n")
             link.heal(forget=True)
-            await running.says("/readyz", 200, "ok\n")
+            await running.wait_for_response("/readyz", 200, "ok\n")
             link.silence()
-            monkeypatch.setattr(  # a defect: it gives up
+            # Simulate a bug that makes the client stop reconnecting.
+            monkeypatch.setattr(
                 "mcs.adapters.nats.tolerant_client.TolerantClient._attempt_reconnect",
                 functools.partialmethod(give_up),
             )
-            await running.says("/healthz", 503, "nothing tries to connect again")
+            await running.wait_for_response("/healthz", 503, "has stopped reconnecting")
             link.heal()
 
 
 @pytest.mark.live
-async def test_an_agent_says_over_http_what_waits_also_while_nats_is_silent(tmp_path, monkeypatch):
+async def test_debug_placements_lists_pending_placements_even_while_nats_is_unreachable(
+    tmp_path, monkeypatch
+):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
     monkeypatch.setattr("mcs.agent.controllers.whoami", user_name)
     decided = msgspec.structs.replace(placed(target="c1"), source="c9")
@@ -177,16 +181,20 @@ async def test_an_agent_says_over_http_what_waits_also_while_nats_is_silent(tmp_
         opted_in = {"metadata": {"labels": OPEN_NAMESPACE}}
         await running.cluster.patch(NAMESPACES, "default", opted_in)
         async with running:
-            text = await running.says("/debug/placements", 200, "cluster c9 is asked for the pod")
+            text = await running.wait_for_response(
+                "/debug/placements", 200, "cluster c9 is asked for the pod"
+            )
             shown = json.loads(text)
             assert shown["waits_for"] == ""
             assert shown["placements"][ID]["pod"] == "default/a"
             assert shown["queues"]["executor"] == {"depth": 0, "oldest": "", "waited_s": 0.0}
-            await running.says("/metrics", 200, 'mcs_workqueue_depth{queue="executor"} 0.0')
+            await running.wait_for_response(
+                "/metrics", 200, 'mcs_workqueue_depth{queue="executor"} 0.0'
+            )
 
             link.silence()
-            away = f"127.0.0.1:{link.port} does not answer"
-            shown = json.loads(await running.says("/debug/placements", 200, away))
+            away = f"127.0.0.1:{link.port} is unreachable"
+            shown = json.loads(await running.wait_for_response("/debug/placements", 200, away))
             assert away in shown["waits_for"]
             assert ID in shown["placements"]
             link.heal()

@@ -1,4 +1,4 @@
-"""`mcs scheduler` and `mcs agent` start in any order, and stop while they wait for NATS."""
+"""Tests that mcs processes can start before NATS, and can be stopped while they wait for it."""
 
 import re
 import sys
@@ -18,73 +18,75 @@ from tools.servers.nats import NatsServer
 pytestmark = pytest.mark.live
 
 
-def program(tmp_path, name, *arguments, said):
-    """An `mcs` process; it is ready when its log holds ``said``."""
+def program(tmp_path, name, *arguments, ready_pattern):
+    """Return an `mcs` process that counts as ready once its log matches `ready_pattern`."""
     log = tmp_path / f"{name}.log"
     return Process(
         name,
         [sys.executable, "-m", "mcs", *arguments],
         log=log,
-        ready=lambda: log.exists() and re.search(said, log.read_text()) is not None,
+        ready=lambda: log.exists() and re.search(ready_pattern, log.read_text()) is not None,
     )
 
 
-async def says(process, text):
+async def wait_for_output(process, text):
     await eventually(lambda: text in process.tail() or not process.running, details=process.tail)
     assert text in process.tail()
 
 
 async def test_a_scheduler_waits_for_nats_and_its_streams_and_then_begins(tmp_path):
     server = NatsServer(tmp_path / "nats")
-    process = program(tmp_path, "scheduler", "scheduler", "--nats", server.url, said="waiting for")
+    process = program(
+        tmp_path, "scheduler", "scheduler", "--nats", server.url, ready_pattern="waiting for"
+    )
     try:
         await process.start()
         await server.start()
-        await says(process, "there is no stream")
+        await wait_for_output(process, "there is no stream")
         log = await connect(server.url)
         await apply_streams(log)
         await log.close()
-        await says(process, "active: term 1")
+        await wait_for_output(process, "active: term 1")
     finally:
         process.kill()
         server.close()
 
 
-def answer(port, path):
-    """The status of an HTTP server on loopback, and its text."""
+def http_get(port, path):
+    """Send a GET request to a loopback port, and return the status and the body."""
     reply = urllib3.request("GET", f"http://127.0.0.1:{port}{path}", retries=False, timeout=30.0)
     return reply.status, reply.data.decode()
 
 
-def first_news(port):
-    """What the page shows first."""
+def read_first_update(port):
+    """Return the first update that the web UI sends to a browser."""
     live = f"http://127.0.0.1:{port}/api/live"
     with urllib3.request("GET", live, preload_content=False, timeout=30.0) as news:
         assert news.readline() == b"event: now\n"
         return news.readline().decode()
 
 
-async def test_the_page_of_a_cluster_waits_for_nats_and_names_the_auditor_who_reads(tmp_path):
+async def test_the_web_ui_waits_for_nats_and_shows_whose_credentials_it_uses(tmp_path):
     members = Members(tmp_path / "members", [])
     login = str(members.folder.place(Member(Role.AUDITOR, "default")))
     server = NatsServer(tmp_path / "nats", configuration=members.configuration())
     metrics, page = reserve_port(), reserve_port()
     listen = ("--listen", f"127.0.0.1:{page.port}", "--metrics-port", str(metrics.port))
     where = ("--nats", server.url.replace("nats:", "tls:"), "--nats-dir", login)
-    process = program(tmp_path, "ui", "ui", *where, *listen, said="waiting for")
+    process = program(tmp_path, "ui", "ui", *where, *listen, ready_pattern="waiting for")
     try:
         await process.start()
-        assert answer(metrics.port, "/healthz") == (200, "ok\n")
-        assert answer(metrics.port, "/readyz") == (503, "NATS does not answer yet\n")
+        assert http_get(metrics.port, "/healthz") == (200, "ok\n")
+        assert http_get(metrics.port, "/readyz") == (503, "NATS does not answer yet\n")
         await server.start()
         log = await connect(where[1], credentials=members.credentials)
         await apply_streams(log)
         await log.close()
-        await says(process, "in a browser")
+        await wait_for_output(process, "in a browser")
 
-        assert answer(metrics.port, "/readyz") == (200, "ok\n")
-        assert answer(page.port, "/")[0] == 200
-        assert '"reader":"auditor default"' in first_news(page.port)
+        assert http_get(metrics.port, "/readyz") == (200, "ok\n")
+        assert http_get(page.port, "/")[0] == 200
+        assert '"reader":"auditor default"' in read_first_update(page.port)
         process.stop(timeout_s=60.0)
         assert process.exit_code == 0
     finally:
@@ -105,13 +107,13 @@ current-context: x
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "ready_pattern"),
     [
-        ("scheduler", "waiting for NATS: no NATS server answers"),
+        ("scheduler", "waiting for NATS: cannot connect to NATS"),
         ("agent", "the webhook's certificate or registration"),
     ],
 )
-async def test_one_that_waits_for_a_server_can_be_stopped(tmp_path, command, said):
+async def test_a_process_that_waits_for_a_server_can_be_stopped(tmp_path, command, ready_pattern):
     (tmp_path / "kubeconfig").write_text(KUBECONFIG)
     cluster = ["--cluster", "c1", "--kubeconfig", str(tmp_path / "kubeconfig")]
     lease = reserve_port()
@@ -121,7 +123,7 @@ async def test_one_that_waits_for_a_server_can_be_stopped(tmp_path, command, sai
         command,
         *("--nats", f"nats://127.0.0.1:{lease.port}"),
         *(cluster if command == "agent" else ()),
-        said=said,
+        ready_pattern=ready_pattern,
     )
     try:
         await process.start()
@@ -135,7 +137,7 @@ async def test_one_that_waits_for_a_server_can_be_stopped(tmp_path, command, sai
 
 
 async def test_a_wrong_nats_url_ends_the_process_at_once(tmp_path):
-    process = program(tmp_path, "scheduler", "scheduler", "--nats", "nats://[", said="URL")
+    process = program(tmp_path, "scheduler", "scheduler", "--nats", "nats://[", ready_pattern="URL")
     try:
         process.spawn()
         process._child.wait(timeout=60)

@@ -1,4 +1,4 @@
-"""`mcs scheduler --rehearse` runs in a Deployment like that of a scheduler, with its probes."""
+"""Tests that `mcs scheduler --rehearse` serves the same health probes as a scheduler."""
 
 import asyncio
 
@@ -11,7 +11,7 @@ from tools.process.free_ports import reserve_port
 
 
 @pytest.mark.real_time
-async def test_a_rehearsal_answers_the_probes_of_its_pod(monkeypatch):
+async def test_a_rehearsal_serves_health_probes_while_it_waits_for_nats(monkeypatch):
     waits = asyncio.Event()
 
     async def wait_for_log(*_):
