@@ -46,6 +46,7 @@ from mcs.settings import SOURCE, AgentSettings
 # The agent waits this long for NATS before it starts its webhooks without it. A healthy NATS server
 # responds sooner.
 _NATS_WAIT_S: Final = 3.0
+_NOT_CONNECTED: Final = "not connected to NATS yet"
 
 
 async def run_agent(
@@ -59,6 +60,10 @@ async def run_agent(
     context: str = "",
 ) -> None:
     """Run an agent until it is cancelled. It waits for NATS if NATS is unavailable.
+
+    Kubernetes sends webhook requests only to ready agents. The webhook for elected pods works
+    without NATS, but a new agent that has never reached NATS must not replace a working agent. An
+    agent therefore becomes ready without NATS only if no other agent is the leader.
 
     Args:
         source: The address of NATS and the credentials.
@@ -81,22 +86,16 @@ async def run_agent(
     vacant = asyncio.Event()
 
     def get_unready_reason() -> str:
-        # Kubernetes sends webhook requests only to ready agents. The webhook for elected pods works
-        # without NATS, but a new agent that has never reached NATS must not replace a working
-        # agent. It therefore becomes ready without NATS only if no other agent is the leader.
         if admission is None:
             return "the webhook has not started yet"
         if not connections and (SOURCE not in settings.roles or not vacant.is_set()):
-            return "not connected to NATS yet"
+            return _NOT_CONNECTED
         return admission.registration.missing()
 
     def describe_placements() -> Json:
-        unavailable_reason = "" if connections else "not connected to NATS yet"
+        nats_problem = describe_connection_problem(connections) if connections else _NOT_CONNECTED
         context = agent.context if agent else None
-        return what_waits(
-            context,
-            get_unready_reason() or unavailable_reason or describe_connection_problem(connections),
-        )
+        return what_waits(context, get_unready_reason() or nats_problem)
 
     async with contextlib.AsyncExitStack() as stack:
         meter_certificate(source, registry)

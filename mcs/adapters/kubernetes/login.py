@@ -72,7 +72,7 @@ class KubeconfigAuthenticator(KubeConfigLoader):
         if self.provider not in {None, "gcp", "oidc"}:
             raise BadSettings(
                 f"{self._source}: user {self._user_name!r} uses auth-provider {self.provider}, "
-                "which kubectl no longer supports: use a credential plugin (exec)"
+                "which was removed from kubectl: use a credential plugin (exec)"
             )
         # This is the Unix time at which the token expires. Until then, requests do not wait for a
         # renewal.
