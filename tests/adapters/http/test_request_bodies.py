@@ -1,4 +1,4 @@
-"""Half-sent requests cost a bounded amount of memory, and delay no other."""
+"""Tests that half-sent requests use a bounded amount of memory and do not delay other requests."""
 
 import asyncio
 import contextlib
@@ -13,7 +13,7 @@ PART = 100_000
 
 @contextlib.asynccontextmanager
 async def half_sent(url, tls, count):
-    """Requests that send half of their bodies; yields their readers."""
+    """Start requests that send only half of their bodies, and yield their stream readers."""
     port, opened = int(url.rpartition(":")[2]), []
     try:
         for _ in range(count):
@@ -38,12 +38,13 @@ async def test_the_oldest_unfinished_requests_give_way_to_others():
     ):
         for reader in readers[:8]:
             assert b" 408 " in await reader.readline()
-            await reader.read()  # the connection is closed
+            # This read returns only when the server closes the connection.
+            await reader.read()
         assert await post(f"{url}/mutate", b"x" * PART, tls) == (200, b"x" * PART)
 
 
 class SlowRequest:
-    """Its body never ends."""
+    """A fake request whose body never ends."""
 
     @property
     def content(self):
@@ -54,7 +55,7 @@ class SlowRequest:
         await asyncio.Event().wait()
 
 
-async def test_a_body_that_does_not_arrive_in_time_is_given_up():
+async def test_reading_a_body_that_never_ends_times_out():
     bodies = RequestBodies(10, 10, read_s=0.01)
 
     with pytest.raises(Exception, match="Request Timeout"):
