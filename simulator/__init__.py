@@ -1,14 +1,20 @@
-"""Deterministic simulation testing: mcs in a simulated federation, with faults injected from a
-seed.
+"""Deterministic simulation testing of mcs, with faults that are generated from a seed.
 
-    python -m simulator    runs seeds, shrinks what fails, prints traces
-    plan plan_generator    what a seed means: clusters, workload, faults; data only
-    runner                 a fault phase, then recovery, then the final checks
-    world                  clusters, NATS and the processes of mcs, on virtual time
-    users fault_injector   carry out the plan's workload and faults
-    process_log faulty_log adapter_log faulty_cluster    connections of a process, which fail
-    nats                   a NATS server in memory, below the product's own adapter
-    checkers               invariants I1 to I11, checked from outside
+The schedulers and agents run unchanged, while time, NATS and Kubernetes are simulated. The main
+modules are:
 
-Nothing in ``mcs`` imports it, and it is not in the wheel.
+    __main__               runs seeds, shrinks failing plans and prints traces
+    plan, plan_generator   the clusters, workload and faults that a seed stands for
+    runner                 runs a plan: the fault phase, recovery, and the final checks
+    world                  the clusters, NATS and the mcs processes, in virtual time
+    users                  carries out the workload of a plan
+    fault_injector         injects the faults of a plan
+    process_log            base class of a process's connection to NATS
+    faulty_log             a faulty connection to the in-memory event log
+    adapter_log            a faulty connection through the real NATS adapter
+    faulty_cluster         a faulty connection to an API server
+    nats                   an in-memory NATS server for the real NATS adapter
+    checkers               independent checks of the invariants I1 to I11
+
+The `mcs` package never imports the simulator, and the wheel does not contain it.
 """

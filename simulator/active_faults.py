@@ -1,4 +1,4 @@
-"""The faults that are active now: set by the fault injector, read by the connections."""
+"""The currently active faults, which the fault injector sets and the connections read."""
 
 from __future__ import annotations
 
@@ -7,20 +7,32 @@ from collections import Counter
 
 
 class ActiveFaults:
-    """Rates are percentages. ``counts``: how often each kind of fault happened."""
+    """The failure rates and delays that currently apply to the simulated connections.
+
+    Attributes:
+        appends: The percentage of appends that fail, by process.
+        delivery_s: The maximum delay of the messages that are read from the log, by process.
+        losses: The percentage of NATS messages that are lost, duplicated or delayed, by process.
+        silent_until: The time until which all NATS traffic is dropped, by process.
+        requests: The percentage of requests between processes that are lost or duplicated.
+        api: The percentage of API server requests that fail, by cluster.
+        no_pods: The clusters in which requests to create a pod fail. The value says whether the pod
+            is created despite the error.
+        counts: How often each kind of fault has occurred. The keys are stored in campaign journals.
+    """
 
     def __init__(self) -> None:
-        self.appends: dict[str, int] = {}  # by process
-        self.delivery_s: dict[str, float] = {}  # by process: the longest
-        self.losses: dict[str, int] = {}  # by process: single messages to and from NATS
-        self.silent_until: dict[str, float] = {}  # by process
+        self.appends: dict[str, int] = {}
+        self.delivery_s: dict[str, float] = {}
+        self.losses: dict[str, int] = {}
+        self.silent_until: dict[str, float] = {}
         self.requests = 0
-        self.api: dict[str, int] = {}  # by cluster
-        self.no_pods: dict[str, bool] = {}  # by cluster: whether the pod is stored all the same
+        self.api: dict[str, int] = {}
+        self.no_pods: dict[str, bool] = {}
         self.counts: Counter[str] = Counter()
 
-    def silence_s(self, process: str) -> float:
-        """How long nothing will pass between this process and NATS."""
+    def remaining_silence_s(self, process: str) -> float:
+        """Return for how many more seconds all traffic between a process and NATS is dropped."""
         if process not in self.silent_until:
             return 0.0
         return max(0.0, self.silent_until[process] - asyncio.get_running_loop().time())

@@ -1,7 +1,7 @@
-"""A simulated cluster: its API server in memory, its nodes, and the controllers of Kubernetes.
+"""A simulated cluster, with an in-memory API server, nodes and Kubernetes controllers.
 
-Kubelets, the kube-scheduler, pod garbage collection and eviction reach the API server directly.
-Only the processes of mcs have faulty connections.
+The kubelets, the kube-scheduler, pod garbage collection and eviction access the API server
+directly. Only the mcs processes have faulty connections.
 """
 
 from __future__ import annotations
@@ -28,29 +28,45 @@ from mcs.testing.webhook import admission
 from simulator.plan import ClusterPlan
 
 NAMESPACE: Final = "work"
-HOME: Final = "mcs-system"
-PASSWORD: Final = "password"  # noqa: S105 (the name of a Secret)
-SECRET: Final = "bm9ib2R5LW1heS1zZWUtdGhpcw=="  # noqa: S105 (planted, to be found)
-"""The content of that Secret, in every cluster. It may appear only in Secrets (I10)."""
+"""The namespace in which users create their pods."""
+SYSTEM_NAMESPACE: Final = "mcs-system"
+"""The namespace in which the agents run."""
+SECRET_NAME: Final = "password"  # noqa: S105 (the name of a Secret)
+"""The name of the Secret that some pods use."""
+SECRET: Final = "bm9ib2R5LW1heS1zZWUtdGhpcw=="  # noqa: S105 (a marker for leak detection)
+"""The content of the Secret in every cluster. It must not appear outside of Secrets (I10)."""
 
-PRIVATE: Final = "what-a-pod-alone-knows"
-"""In the environment, arguments and annotations of every pod. It may appear only in pods (I10)."""
+POD_MARKER: Final = "what-a-pod-alone-knows"
+"""A marker in every pod's environment, arguments and annotations, which must not leak (I10)."""
 
-CLAIM: Final = "data"  # each cluster has one with its own data
-URGENT: Final = "urgent"
-URGENT_PRIORITY: Final = 1000
-MACHINE_MILLI: Final = 1000
-MACHINE: Final = {"cpu": f"{MACHINE_MILLI}m", "memory": "4Gi", "pods": "20"}
-"""What an autoscaler adds."""
+CLAIM_NAME: Final = "data"
+"""The name of a PersistentVolumeClaim that exists in every cluster, each with different data."""
+HIGH_PRIORITY_CLASS: Final = "urgent"
+"""The name of the PriorityClass of high-priority pods."""
+HIGH_PRIORITY: Final = 1000
+NEW_NODE_MILLI: Final = 1000
+NEW_NODE_RESOURCES: Final = {"cpu": f"{NEW_NODE_MILLI}m", "memory": "4Gi", "pods": "20"}
+"""The allocatable resources of a node that an autoscaler adds."""
 
-NOTICE_S: Final = 1.0  # kube-scheduler's delay where nodes are added: its pods back off
-LOOK_S: Final = 1.0
-ORPHAN_S: Final = 5.0
-"""Delay of the garbage collection of a pod whose node is gone (kube-controller-manager: 40 s)."""
+KUBE_SCHEDULER_DELAY_S: Final = 1.0
+"""Delay of the kube-scheduler in a cluster with an autoscaler, which models pod back-off."""
+CLEANUP_INTERVAL_S: Final = 1.0
+"""Interval between two rounds of pod garbage collection and eviction."""
+ORPHAN_GC_DELAY_S: Final = 5.0
+"""Delay before a pod on a deleted node is garbage collected. Kubernetes waits 40 seconds."""
 
 
 class SimulatedCluster:
-    """One cluster; ``run`` until cancelled."""
+    """A Kubernetes cluster that is simulated in memory.
+
+    Attributes:
+        api: The API server.
+        sizes: The CPU in millicores of every node that was ever added, by name.
+        nodes: The names of the nodes that have a running kubelet.
+        machines: The node pool of the autoscaler.
+        on_scale_up: A callback for each node that the autoscaler provisions. It receives the name
+            of the node and the pod that triggered the scale-up.
+    """
 
     def __init__(self, plan: ClusterPlan, clock: Clock, keys: Keys, random: Random) -> None:
         self.plan, self.name = plan, plan.name
@@ -58,103 +74,124 @@ class SimulatedCluster:
         self._keys = keys
         self.upgrade_webhook()
         self.sizes: dict[str, int] = {}
-        self.nodes: set[str] = set()  # nodes with a kubelet
+        self.nodes: set[str] = set()
         self.kubelet = Kubelet(self.api, clock, self.nodes)
-        self.machines = Machines(f"{self.name}-pool", MACHINE, plan.machines, boot_s=plan.boot_s)
-        self.ordered: Callable[[str, Pod], None] = lambda _node, _pod: None
+        self.machines = Machines(
+            f"{self.name}-pool", NEW_NODE_RESOURCES, plan.machines, boot_s=plan.boot_s
+        )
+        self.on_scale_up: Callable[[str, Pod], None] = lambda _node, _pod: None
         self._clock = clock
-        self._bad_since: dict[str, float] = {}  # nodes that are not ready or gone
+        # For each node that is not ready or was deleted, this is the time when that was detected.
+        self._unhealthy_since: dict[str, float] = {}
 
     def upgrade_webhook(self, *, schema: int = SCHEMA) -> None:
-        """Admit pods as agents of this event schema do. Before 3, none ran at home itself."""
-        home = self.name if "target" in self.plan.roles and schema >= HOMES else ""
-        self.api.mutators[:] = [_prioritize, admission(self._keys, home=home)]
+        """Install the admission webhook of an agent that uses the given event schema.
+
+        Before schema 3, an elected pod never ran as its own delegate. It had a separate delegate
+        even in
+        its source cluster.
+        """
+        local_cluster = self.name if "target" in self.plan.roles and schema >= HOMES else ""
+        self.api.mutators[:] = [_prioritize, admission(self._keys, home=local_cluster)]
 
     async def set_up(self) -> None:
-        """Create namespaces, a Secret, a claim and the nodes."""
-        await self.api.create(NAMESPACES, {"metadata": {"name": HOME}})
+        """Create the cluster's namespaces, Secret, volume claim, PriorityClass and nodes."""
+        await self.api.create(NAMESPACES, {"metadata": {"name": SYSTEM_NAMESPACE}})
         metadata = {"name": NAMESPACE, "labels": OPEN_NAMESPACE}
         await self.api.create(NAMESPACES, {"metadata": metadata})
-        secret = {"metadata": {"name": PASSWORD}, "data": {"password": SECRET}}
+        secret = {"metadata": {"name": SECRET_NAME}, "data": {"password": SECRET}}
         await self.api.create(SECRETS, secret, namespace=NAMESPACE)
-        await self.api.create(CLAIMS, {"metadata": {"name": CLAIM}}, namespace=NAMESPACE)
+        await self.api.create(CLAIMS, {"metadata": {"name": CLAIM_NAME}}, namespace=NAMESPACE)
         if self.plan.urgent:
-            urgent = {"metadata": {"name": URGENT}, "value": URGENT_PRIORITY}
+            urgent = {"metadata": {"name": HIGH_PRIORITY_CLASS}, "value": HIGH_PRIORITY}
             await self.api.create(PRIORITY_CLASSES, urgent)
         for number, milli in enumerate(self.plan.nodes):
             await self.add_node(f"{self.name}-n{number + 1}", milli)
 
     async def add_node(self, name: str, milli: int, pool: str = "") -> None:
-        """Another machine. Raises ClusterError."""
+        """Add a node with `milli` millicores of CPU and a running kubelet.
+
+        Raises:
+            ClusterError: The API server is down or rejected the node.
+        """
         allocatable = {"cpu": f"{milli}m", "memory": "4Gi", "pods": f"{self.plan.pods}"}
         self.sizes[name] = milli
         self.nodes.add(name)
         await add_node(self.api, name, allocatable, clock=self._clock, pool=pool)
 
     async def remove_node(self, name: str) -> None:
-        """Remove a node with its kubelet. Raises ClusterError."""
+        """Stop the kubelet of a node, and delete the node.
+
+        Raises:
+            ClusterError: The API server is down or the node does not exist.
+        """
         self.nodes.discard(name)
         await self.api.delete(NODES, name)
 
     async def run(self) -> None:
-        """Run all controllers."""
+        """Run the kubelets and all controllers until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.kubelet.run())
             kube_scheduler = KubeScheduler(self.api, self._clock)
             tasks.create_task(kube_scheduler.run())
-            tasks.create_task(self._control())
+            tasks.create_task(self._run_pod_cleanup())
             if self.plan.machines:
-                kube_scheduler.delay_s = NOTICE_S
-                tasks.create_task(self._grow())
+                kube_scheduler.delay_s = KUBE_SCHEDULER_DELAY_S
+                tasks.create_task(self._run_autoscaler())
 
-    async def _grow(self) -> None:
-        """Run an autoscaler, whose cloud may have no machines at first."""
+    async def _run_autoscaler(self) -> None:
+        """Run the autoscaler, whose scale-ups fail until the plan's `sold_out_s` has passed."""
         machines = self.machines
 
         async def add(name: str) -> None:
-            await self.add_node(name, MACHINE_MILLI, machines.pool)
+            await self.add_node(name, NEW_NODE_MILLI, machines.pool)
 
-        scaler = Autoscaler(self.api, self._clock, machines, add, ordered=self.ordered)
+        scaler = Autoscaler(self.api, self._clock, machines, add, ordered=self.on_scale_up)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(scaler.run())
             machines.refusal = "out of stock" if self.plan.sold_out_s else ""
             await self._clock.sleep(self.plan.sold_out_s)
             machines.refusal = ""
 
-    async def _control(self) -> None:
-        """Garbage collection and eviction, as in kube-controller-manager.
+    async def _run_pod_cleanup(self) -> None:
+        """Garbage collect and evict pods periodically, as the kube-controller-manager does.
 
-        It reads objects as they are stored: decoding them each second would cost a run more than
-        that.
+        This reads the stored objects directly, because decoding them every second would slow down a
+        run.
         """
-        looked_at = 0
+        checked_revision = 0
         while True:
-            await self._clock.sleep(LOOK_S)
+            await self._clock.sleep(CLEANUP_INTERVAL_S)
             if self.api.stopped:
                 continue
-            if self.api.revision == looked_at and not self._bad_since:
+            # Skip the round if no object has changed and no eviction is pending.
+            if self.api.revision == checked_revision and not self._unhealthy_since:
                 continue
-            looked_at = self.api.revision
-            nodes = {each["metadata"]["name"]: each for each in self.api.objects(NODES)}
+            checked_revision = self.api.revision
+            nodes = {node["metadata"]["name"]: node for node in self.api.objects(NODES)}
             for pod in self.api.objects(PODS):
                 try:
                     await self._evict_or_collect(pod, nodes)
                 except ClusterError:
-                    break  # the API server is down: try again later
+                    # The API server is down, so try again in the next round.
+                    break
 
     async def _evict_or_collect(self, pod: Json, nodes: dict[str, Json]) -> None:
+        """Delete a pod if its node has been missing or not ready for too long."""
         name = pod["spec"].get("nodeName")
         if not name:
             return
         node = nodes.get(name)
-        if node is not None and _ready(node):
-            self._bad_since.pop(name, None)
+        if node is not None and _is_ready(node):
+            self._unhealthy_since.pop(name, None)
             return
-        for_s = self._clock.monotonic() - self._bad_since.setdefault(name, self._clock.monotonic())
+        unhealthy_s = self._clock.monotonic() - self._unhealthy_since.setdefault(
+            name, self._clock.monotonic()
+        )
         if node is None:
-            if for_s >= ORPHAN_S:
+            if unhealthy_s >= ORPHAN_GC_DELAY_S:
                 await self._delete(pod, grace_s=0)
-        elif "deletionTimestamp" not in pod["metadata"] and for_s >= _tolerated_s(pod):
+        elif "deletionTimestamp" not in pod["metadata"] and unhealthy_s >= _get_toleration_s(pod):
             await self._delete(pod, grace_s=None)
 
     async def _delete(self, pod: Json, *, grace_s: int | None) -> None:
@@ -166,23 +203,25 @@ class SimulatedCluster:
 
 
 async def _prioritize(pod: Json, _namespace: object) -> list[Json]:
-    """Give urgent pods their priority, as the plugin Priority of API servers does."""
-    if pod["spec"].get("priorityClassName") != URGENT:
+    """Set the priority of a high-priority pod, as the Priority admission plugin does."""
+    if pod["spec"].get("priorityClassName") != HIGH_PRIORITY_CLASS:
         return []
-    return [{"op": "replace", "path": "/spec/priority", "value": URGENT_PRIORITY}]
+    return [{"op": "replace", "path": "/spec/priority", "value": HIGH_PRIORITY}]
 
 
-def _ready(node: Json) -> bool:
+def _is_ready(node: Json) -> bool:
     conditions = node.get("status", {}).get("conditions") or ()
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+    return any(
+        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
+    )
 
 
-def _tolerated_s(pod: Json) -> float:
-    """How long a pod tolerates a node that is not ready."""
-    waits = [
-        float(item.get("tolerationSeconds", "inf"))
-        for item in pod["spec"].get("tolerations") or ()
-        if item.get("key") in {None, "", NOT_READY}
-        and item.get("effect") in {None, "", "NoExecute"}
+def _get_toleration_s(pod: Json) -> float:
+    """Return for how many seconds a pod tolerates a node that is not ready."""
+    durations_s = [
+        float(toleration.get("tolerationSeconds", "inf"))
+        for toleration in pod["spec"].get("tolerations") or ()
+        if toleration.get("key") in {None, "", NOT_READY}
+        and toleration.get("effect") in {None, "", "NoExecute"}
     ]
-    return min(waits, default=0.0)
+    return min(durations_s, default=0.0)

@@ -1,4 +1,4 @@
-"""Agents of earlier versions."""
+"""Emulation of agents from older versions of mcs, for testing upgrades."""
 
 from __future__ import annotations
 
@@ -8,11 +8,12 @@ from mcs.agent.context import AgentContext, Controller
 from mcs.agent.controllers import CONTROLLERS
 
 
-def earlier(schema: int) -> tuple[tuple[str, Controller], ...]:
-    """The controllers of an agent that publishes events of ``schema``, after its first resync."""
+def create_older_controllers(schema: int) -> tuple[tuple[str, Controller], ...]:
+    """Return the controllers of an agent that uses an older schema after its first resync."""
 
     async def publish(context: AgentContext) -> None:
         await context.observer.complete.wait()
+        # Replace the agent's own subscriber, which would switch to the schema of the scheduler.
         context.cluster_status.subscribe_schema(lambda _newer: None)
         context.publisher.set_schema(schema)
         await asyncio.Event().wait()

@@ -1,4 +1,7 @@
-"""Generates the faults of a plan."""
+"""Random generation of the faults of a plan.
+
+The order of the random draws defines what a seed means, so it must not change.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,8 @@ from random import Random
 from typing import Final
 
 from simulator.plan import (
-    BAD_FRAMES,
-    FORGED,
+    BAD_FRAME_KINDS,
+    FORGED_KINDS,
     ApiDown,
     ApiErrors,
     BadAppends,
@@ -26,139 +29,191 @@ from simulator.plan import (
     Pause,
     Silence,
     SlowDelivery,
-    process_names,
+    list_process_names,
 )
 
-_BAD_FIRST: Final = 0.1  # share of processes whose appends fail from their first start on
-_BAD_AGAIN: Final = 0.4  # and of killed processes, from their restart on
+_FIRST_START_FAILURE_RATE: Final = 0.1
+"""Probability that a process's appends fail right after its first start."""
+_RESTART_FAILURE_RATE: Final = 0.4
+"""Probability that a killed process's appends fail right after its restart."""
 
 
 class FaultGenerator:
-    """Generates faults: few or many, short or longer than every time-out."""
+    """A generator of random faults, which range from very brief to longer than the timeouts."""
 
     def __init__(
-        self, random: Random, clusters: tuple[ClusterPlan, ...], schedulers: int, act_s: float
+        self,
+        random: Random,
+        clusters: tuple[ClusterPlan, ...],
+        schedulers: int,
+        fault_phase_s: float,
     ) -> None:
-        self._random, self._act_s = random, act_s
-        self._names = [cluster.name for cluster in clusters]
-        self.processes = process_names(clusters, schedulers)
+        self._random, self._fault_phase_s = random, fault_phase_s
+        self._cluster_names = [cluster.name for cluster in clusters]
+        self.processes = list_process_names(clusters, schedulers)
 
-    def all(self) -> list[Fault]:
-        """Faults of all kinds but a loss of acknowledged messages."""
+    def generate_common_faults(self) -> list[Fault]:
+        """Generate between 1 and 20 faults of the common kinds, which lose no acknowledged data."""
         random = self._random
+        # A kind that is listed several times is chosen more often.
         kinds: list[Callable[[], Fault]] = [
-            *(self._kill, self._kill, self._kill, self._pause, self._partition, self._partition),
-            *(self._nats_down, self._bad_appends, self._bad_appends, self._slow_delivery),
-            *(self._bad_requests, self._bad_frame, self._bad_frame, self._api_errors),
-            *(self._api_errors, self._api_down, self._break_watches),
+            *(
+                self._draw_kill,
+                self._draw_kill,
+                self._draw_kill,
+                self._draw_pause,
+                self._draw_partition,
+                self._draw_partition,
+            ),
+            *(
+                self._draw_nats_down,
+                self._draw_bad_appends,
+                self._draw_bad_appends,
+                self._draw_slow_delivery,
+            ),
+            *(
+                self._draw_bad_requests,
+                self._draw_bad_frame,
+                self._draw_bad_frame,
+                self._draw_api_errors,
+            ),
+            *(self._draw_api_errors, self._draw_api_down, self._draw_break_watches),
         ]
         return [random.choice(kinds)() for _ in range(random.choice((1, 3, 6, 12, 20)))]
 
-    def lose_tail(self) -> Fault:
-        """A loss of acknowledged messages, late in the fault phase."""
+    def generate_data_loss(self) -> Fault:
+        """Generate a loss of acknowledged messages that occurs late in the fault phase."""
         random = self._random
         return LoseTail(
-            at_s=round(random.uniform(self._act_s * 0.4, self._act_s * 0.9), 2),
+            at_s=round(random.uniform(self._fault_phase_s * 0.4, self._fault_phase_s * 0.9), 2),
             stream=random.choice(("OBSERVATIONS", "DECISIONS")),
             count=random.randint(1, 5),
             for_s=round(random.uniform(0.1, 3.0), 2),
         )
 
-    def no_pods(self) -> Fault:
-        """A target that creates no pods, for long enough that some leave it."""
+    def generate_pod_creation_failure(self) -> Fault:
+        """Generate a failure to create pods that is long enough to move pods to other targets."""
         return NoPods(
-            at_s=round(self._random.uniform(0.5, self._act_s / 3), 2),
-            cluster=self._cluster(),
-            for_s=round(self._act_s * self._random.uniform(0.2, 1), 2),
+            at_s=round(self._random.uniform(0.5, self._fault_phase_s / 3), 2),
+            cluster=self._draw_cluster(),
+            for_s=round(self._fault_phase_s * self._random.uniform(0.2, 1), 2),
             stored=self._random.random() < 0.3,
         )
 
-    def lossy_connections(self) -> list[Fault]:
-        """Losses of single messages between a process and NATS."""
-        return [self._lossy_connection() for _ in range(self._random.choice((1, 2, 4)))]
+    def generate_lossy_connections(self) -> list[Fault]:
+        """Generate faults that drop, duplicate or delay the NATS messages of single processes."""
+        return [self._draw_lossy_connection() for _ in range(self._random.choice((1, 2, 4)))]
 
-    def silences(self) -> list[Fault]:
-        """Silences between processes and NATS."""
-        return [self._silence() for _ in range(self._random.choice((1, 2, 4)))]
+    def generate_silences(self) -> list[Fault]:
+        """Generate faults that drop a process's NATS traffic without closing its connection."""
+        return [self._draw_silence() for _ in range(self._random.choice((1, 2, 4)))]
 
-    def _at_s(self) -> float:
-        return round(self._random.uniform(0.5, self._act_s * 0.95), 2)
+    def _draw_start_s(self) -> float:
+        return round(self._random.uniform(0.5, self._fault_phase_s * 0.95), 2)
 
-    def _for_s(self) -> float:
+    def _draw_duration_s(self) -> float:
         random = self._random
         return round(random.choice((0.3, 2.0, 6.0, 12.0)) * random.uniform(0.5, 2.0), 2)
 
-    def _process(self) -> str:
+    def _draw_process(self) -> str:
         return self._random.choice(self.processes)
 
-    def _cluster(self) -> str:
-        return self._random.choice(self._names)
+    def _draw_cluster(self) -> str:
+        return self._random.choice(self._cluster_names)
 
-    def _kill(self) -> Fault:
+    def _draw_kill(self) -> Fault:
         random = self._random
         down_s = round(random.choice((0.1, 1.0, 10.0)) * random.uniform(0.5, 2), 2)
         calls = random.randint(0, 12)
-        return Kill(at_s=self._at_s(), process=self._process(), calls=calls, down_s=down_s)
+        return Kill(
+            at_s=self._draw_start_s(), process=self._draw_process(), calls=calls, down_s=down_s
+        )
 
-    def _pause(self) -> Fault:
-        return Pause(at_s=self._at_s(), process=self._process(), for_s=self._for_s())
+    def _draw_pause(self) -> Fault:
+        return Pause(
+            at_s=self._draw_start_s(), process=self._draw_process(), for_s=self._draw_duration_s()
+        )
 
-    def _partition(self) -> Fault:
-        who = self._random.choice((self._process(), self._cluster()))
-        return Partition(at_s=self._at_s(), who=who, for_s=self._for_s())
+    def _draw_partition(self) -> Fault:
+        who = self._random.choice((self._draw_process(), self._draw_cluster()))
+        return Partition(at_s=self._draw_start_s(), who=who, for_s=self._draw_duration_s())
 
-    def _silence(self) -> Fault:
-        return Silence(at_s=self._at_s(), process=self._process(), for_s=self._for_s())
+    def _draw_silence(self) -> Fault:
+        return Silence(
+            at_s=self._draw_start_s(), process=self._draw_process(), for_s=self._draw_duration_s()
+        )
 
-    def _nats_down(self) -> Fault:
-        return NatsDown(at_s=self._at_s(), for_s=self._for_s())
+    def _draw_nats_down(self) -> Fault:
+        return NatsDown(at_s=self._draw_start_s(), for_s=self._draw_duration_s())
 
-    def _bad_appends(self) -> Fault:
+    def _draw_bad_appends(self) -> Fault:
         rate = self._random.choice((5, 20, 60))
-        who = self._process()
-        return BadAppends(at_s=self._at_s(), process=who, for_s=2 * self._for_s(), rate=rate)
+        process = self._draw_process()
+        return BadAppends(
+            at_s=self._draw_start_s(), process=process, for_s=2 * self._draw_duration_s(), rate=rate
+        )
 
-    def _slow_delivery(self) -> Fault:
+    def _draw_slow_delivery(self) -> Fault:
         delay_s = self._random.choice((0.05, 0.5, 3.0))
-        who = self._process()
-        return SlowDelivery(at_s=self._at_s(), process=who, for_s=self._for_s(), delay_s=delay_s)
+        process = self._draw_process()
+        return SlowDelivery(
+            at_s=self._draw_start_s(),
+            process=process,
+            for_s=self._draw_duration_s(),
+            delay_s=delay_s,
+        )
 
-    def _lossy_connection(self) -> Fault:
+    def _draw_lossy_connection(self) -> Fault:
         rate = self._random.choice((2, 10, 40))
-        who = self._process()
-        return LossyConnection(at_s=self._at_s(), process=who, for_s=2 * self._for_s(), rate=rate)
+        process = self._draw_process()
+        return LossyConnection(
+            at_s=self._draw_start_s(), process=process, for_s=2 * self._draw_duration_s(), rate=rate
+        )
 
-    def _bad_requests(self) -> Fault:
+    def _draw_bad_requests(self) -> Fault:
         rate = self._random.choice((20, 60))
-        return BadRequests(at_s=self._at_s(), for_s=self._for_s(), rate=rate)
+        return BadRequests(at_s=self._draw_start_s(), for_s=self._draw_duration_s(), rate=rate)
 
-    def _bad_frame(self) -> Fault:
-        # Forged frames more often: they get further than unreadable ones.
-        kind = self._random.choice((*range(BAD_FRAMES), *FORGED, *FORGED))
-        return BadFrame(at_s=self._at_s(), cluster=self._cluster(), kind=kind)
+    def _draw_bad_frame(self) -> Fault:
+        # Prefer forged frames, because they pass decoding and so exercise more code.
+        kind = self._random.choice((*range(BAD_FRAME_KINDS), *FORGED_KINDS, *FORGED_KINDS))
+        return BadFrame(at_s=self._draw_start_s(), cluster=self._draw_cluster(), kind=kind)
 
-    def _api_errors(self) -> Fault:
+    def _draw_api_errors(self) -> Fault:
         rate = self._random.choice((5, 20, 50))
-        where = self._cluster()
-        return ApiErrors(at_s=self._at_s(), cluster=where, for_s=self._for_s(), rate=rate)
+        cluster = self._draw_cluster()
+        return ApiErrors(
+            at_s=self._draw_start_s(), cluster=cluster, for_s=self._draw_duration_s(), rate=rate
+        )
 
-    def _api_down(self) -> Fault:
-        return ApiDown(at_s=self._at_s(), cluster=self._cluster(), for_s=self._for_s())
+    def _draw_api_down(self) -> Fault:
+        return ApiDown(
+            at_s=self._draw_start_s(), cluster=self._draw_cluster(), for_s=self._draw_duration_s()
+        )
 
-    def _break_watches(self) -> Fault:
+    def _draw_break_watches(self) -> Fault:
         compact = self._random.random() < 0.5
-        return BreakWatches(at_s=self._at_s(), cluster=self._cluster(), compact=compact)
+        return BreakWatches(
+            at_s=self._draw_start_s(), cluster=self._draw_cluster(), compact=compact
+        )
 
 
-def bad_starts(
-    random: Random, faults: list[Fault], processes: list[str], act_s: float
+def generate_startup_faults(
+    random: Random, faults: list[Fault], processes: list[str], fault_phase_s: float
 ) -> list[Fault]:
-    """Failing appends at the start of processes: their first frames are what all others build
-    on.
+    """Generate append failures that begin when a process starts or restarts.
+
+    These failures are especially revealing, because all later frames of a process depend on its
+    first
+    frames.
     """
-    starts = [(process, 0.0) for process in processes if random.random() < _BAD_FIRST]
+    starts = [
+        (process, 0.0) for process in processes if random.random() < _FIRST_START_FAILURE_RATE
+    ]
     kills = (item for item in faults if isinstance(item, Kill))
-    starts += [(k.process, k.at_s + k.down_s) for k in kills if random.random() < _BAD_AGAIN]
+    starts += [
+        (k.process, k.at_s + k.down_s) for k in kills if random.random() < _RESTART_FAILURE_RATE
+    ]
     return [
         BadAppends(
             at_s=round(at_s, 2),
@@ -167,5 +222,5 @@ def bad_starts(
             rate=random.choice((40, 80)),
         )
         for process, at_s in starts
-        if at_s < act_s * 0.95
+        if at_s < fault_phase_s * 0.95
     ]

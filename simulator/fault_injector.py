@@ -1,4 +1,4 @@
-"""Injects the faults of a plan."""
+"""Injection of a plan's faults into the simulated federation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final, TypeVar, assert_never
 
 import msgspec
 
-from mcs.errors import BadFrame as Unreadable
+from mcs.errors import BadFrame as BadFrameError
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced
 from mcs.events.event import LogPosition
@@ -19,9 +19,9 @@ from simulator import hostile_member
 from simulator.checkers.journal import STRAY
 from simulator.fault_phase import FaultPhase
 from simulator.hostile_member import HostileMember
-from simulator.losses import Loss
+from simulator.losses import MessageLoss
 from simulator.plan import (
-    FORGED,
+    FORGED_KINDS,
     ApiDown,
     ApiErrors,
     BadAppends,
@@ -45,21 +45,23 @@ from simulator.world import World
 
 T = TypeVar("T")
 
-NOTICED_S: Final = 9.0
-"""After so much silence, a process gives up its connection."""
+SILENCE_TIMEOUT_S: Final = 9.0
+"""Time without any traffic after which a process closes its connection to NATS."""
 
 
 class FaultInjector:
-    """Acts on ``world``; faults end with the fault phase at the latest. ``losses``: losses of
-    acknowledged messages so far.
+    """An injector that applies faults to a `World`, and ends them by the end of the fault phase.
+
+    Attributes:
+        losses: The losses of acknowledged messages that have been injected so far.
     """
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
-        self.losses: list[Loss] = []
+        self.losses: list[MessageLoss] = []
         self._world, self._fault_phase = world, fault_phase
 
     async def inject(self, item: Fault) -> None:
-        """Inject one fault, and end it after its time."""
+        """Start a fault, wait for its duration, and end it."""
         world, faults = self._world, self._world.faults
         faults.counts[type(item).__name__] += 1
         match item:
@@ -70,23 +72,25 @@ class FaultInjector:
                 await self._fault_phase.wait(item.for_s)
                 world.resume(item.process)
             case Partition() | NatsDown():
-                await self._cut_off(item.who if isinstance(item, Partition) else "", item.for_s)
+                await self._partition(item.who if isinstance(item, Partition) else "", item.for_s)
             case Silence():
-                await self._silence(item)
+                await self._drop_traffic(item)
             case LoseTail():
                 await self._lose_tail(item)
             case BadAppends():
-                await self._during(faults.appends, item.process, item.rate, item.for_s)
+                await self._set_temporarily(faults.appends, item.process, item.rate, item.for_s)
             case SlowDelivery():
-                await self._during(faults.delivery_s, item.process, item.delay_s, item.for_s)
+                await self._set_temporarily(
+                    faults.delivery_s, item.process, item.delay_s, item.for_s
+                )
             case LossyConnection():
-                await self._during(faults.losses, item.process, item.rate, item.for_s)
+                await self._set_temporarily(faults.losses, item.process, item.rate, item.for_s)
             case BadRequests():
                 faults.requests = item.rate
                 await self._fault_phase.wait(item.for_s)
                 faults.requests = 0
             case BadFrame() | StrayDecision():
-                store_wrong_messages(item, world.broker)
+                store_invalid_message(item, world.broker)
             case ApiErrors() | NoPods() | ApiDown():
                 await self._fail_requests(item)
             case BreakWatches():
@@ -95,97 +99,110 @@ class FaultInjector:
                     cluster.compact()
                 cluster.break_watches()
             case Hostile():
-                await self._admit_hostile(item)
+                await self._run_hostile_member(item)
             case _:
                 assert_never(item)
 
-    async def _admit_hostile(self, item: Hostile) -> None:
+    async def _run_hostile_member(self, item: Hostile) -> None:
+        """Run a malicious cluster for the duration of the fault, and then remove the cluster."""
         world = self._world
-        member = HostileMember(world.broker, sorted(world.clusters), world.random("hostile"))
-        acting = asyncio.create_task(member.run())
+        member = HostileMember(world.broker, sorted(world.clusters), world.create_random("hostile"))
+        task = asyncio.create_task(member.run())
         await self._fault_phase.wait(item.for_s)
-        acting.cancel()
-        await asyncio.wait({acting})
-        world.command(Verb.REMOVE, hostile_member.NAME)
+        task.cancel()
+        await asyncio.wait({task})
+        world.append_command(Verb.REMOVE, hostile_member.NAME)
 
-    async def _cut_off(self, who: str, for_s: float) -> None:
-        self._world.cut(who)
+    async def _partition(self, target: str, for_s: float) -> None:
+        self._world.disconnect(target)
         await self._fault_phase.wait(for_s)
-        self._world.mend(who)
+        self._world.reconnect(target)
 
-    async def _silence(self, item: Silence) -> None:
+    async def _drop_traffic(self, item: Silence) -> None:
+        """Drop a process's NATS traffic, and disconnect the process once it would detect that."""
         loop, until = asyncio.get_running_loop(), self._world.faults.silent_until
-        until[item.process] = loop.time() + min(item.for_s, NOTICED_S)
-        await self._fault_phase.wait(min(item.for_s, NOTICED_S))
-        if item.for_s > NOTICED_S:
-            await self._cut_off(item.process, item.for_s - NOTICED_S)
+        until[item.process] = loop.time() + min(item.for_s, SILENCE_TIMEOUT_S)
+        await self._fault_phase.wait(min(item.for_s, SILENCE_TIMEOUT_S))
+        if item.for_s > SILENCE_TIMEOUT_S:
+            await self._partition(item.process, item.for_s - SILENCE_TIMEOUT_S)
 
     async def _fail_requests(self, item: ApiErrors | NoPods | ApiDown) -> None:
-        """Let an API server fail some or all requests for a while."""
+        """Make an API server fail some or all requests for the duration of the fault."""
         faults, cluster = self._world.faults, self._world.clusters[item.cluster].api
         match item:
             case ApiErrors():
-                await self._during(faults.api, item.cluster, item.rate, item.for_s)
+                await self._set_temporarily(faults.api, item.cluster, item.rate, item.for_s)
             case NoPods():
-                await self._during(faults.no_pods, item.cluster, item.stored, item.for_s)
+                await self._set_temporarily(faults.no_pods, item.cluster, item.stored, item.for_s)
             case ApiDown():
                 cluster.stop()
                 await self._fault_phase.wait(item.for_s)
                 cluster.start()
 
     async def _lose_tail(self, item: LoseTail) -> None:
+        """Stop NATS, remove the last messages of a stream, and start NATS again."""
         world, name = self._world, Stream(item.stream)
-        world.cut("")
+        world.disconnect("")
         await self._fault_phase.wait(item.for_s / 2)
         last = max(0, world.broker.streams[name].last - item.count)
-        self.losses.append(Loss(world, name, last))
-        world.mark_behind(name, last)
+        # Record the evidence of the loss while the lost messages are still in the stream.
+        self.losses.append(MessageLoss(world, name, last))
+        world.mark_ahead_of_log(name, last)
         world.broker.lose_tail(name, last)
         await self._fault_phase.wait(item.for_s / 2)
-        world.mend("")
+        world.reconnect("")
 
-    async def _during(self, rates: dict[str, T], key: str, value: T, for_s: float) -> None:
+    async def _set_temporarily(self, rates: dict[str, T], key: str, value: T, for_s: float) -> None:
+        """Set `rates[key]` to `value` for `for_s` seconds."""
         rates[key] = value
         await self._fault_phase.wait(for_s)
         rates.pop(key, None)
 
 
-def store_wrong_messages(item: BadFrame | StrayDecision, broker: MemoryBroker) -> None:
-    """Store what no member with the right credentials would write."""
+def store_invalid_message(item: BadFrame | StrayDecision, broker: MemoryBroker) -> None:
+    """Store an unreadable, forged or stray message that no correct process would write."""
     if isinstance(item, BadFrame):
-        broker.store([forged(item, broker) or bad_frame(item)])
-    elif messages := stray(item, broker):
+        broker.store([forge_frame(item, broker) or build_bad_frame(item)])
+    elif messages := build_stray_decision(item, broker):
         broker.store(messages)
 
 
-def stray(item: StrayDecision, broker: MemoryBroker) -> list[tuple[str, bytes]]:
-    """A decision on the subject of an earlier one: that one with all its pods placed again, or the
-    removal of a cluster. None if there are no decisions yet.
+def build_stray_decision(item: StrayDecision, broker: MemoryBroker) -> list[tuple[str, bytes]]:
+    """Build a decision that is not in the digest chain, on the subject of an earlier decision.
+
+    The decision places the pods of the earlier decision a second time. If the earlier decision
+    placed
+    no pods, the new decision removes a cluster.
+
+    Returns:
+        The subject and data of the message in a list, which is empty if the log has no decisions
+        yet.
     """
-    earlier = broker.streams[Stream.DECISIONS].messages
-    if not earlier:
+    decisions = broker.streams[Stream.DECISIONS].messages
+    if not decisions:
         return []
-    places = [each for each in earlier if b"pod.placed" in each.data] or earlier
-    stored = places[item.number % len(places)]
+    candidates = [message for message in decisions if b"pod.placed" in message.data] or decisions
+    stored = candidates[item.number % len(candidates)]
     frame, _ = codec.decode_decision(stored.subject, stored.data)
     events: tuple[Decision, ...] = tuple(
         msgspec.structs.replace(event, placement=f"{event.uid}.9", delegate="stray")
         for event in frame.events
         if isinstance(event, PodPlaced)
     )
-    wrong = msgspec.structs.replace(
+    stray_frame = msgspec.structs.replace(
         frame,
         previous="0" * 32,
         previous_on_subject=LogPosition(sequence=stored.sequence, digest="0" * 32),
         state_digest=STRAY,
         events=events or (ClusterRemoved(cluster="c1"),),
     )
-    return [(stored.subject, codec.encode(wrong))]
+    return [(stored.subject, codec.encode(stray_frame))]
 
 
-def bad_frame(item: BadFrame) -> tuple[str, bytes]:
-    """Subject and bytes of a message that no agent of this version would write."""
-    # Each channel has different readers: the scheduler, the cluster's own agent, all agents.
+def build_bad_frame(item: BadFrame) -> tuple[str, bytes]:
+    """Return the subject and data of a message that is malformed or has an unknown epoch."""
+    # Vary the channel, because each has different readers: the scheduler, the cluster's own agent,
+    # or all agents.
     channels = subjects.CAPACITY, subjects.delegate_channel(item.cluster), subjects.CLUSTER
     subject = subjects.observation(item.cluster, channels[item.kind % len(channels)])
     foreign = ObservationFrame(
@@ -202,39 +219,47 @@ def bad_frame(item: BadFrame) -> tuple[str, bytes]:
     return subject, samples[item.kind % len(samples)]
 
 
-def forged(item: BadFrame, broker: MemoryBroker) -> tuple[str, bytes] | None:
-    """A frame made from real ones: a cluster's last frame again, the same with a number that does
-    not follow, or another cluster's next frame on this one's subject. None: the fault is of another
-    kind, or there is no frame yet.
+def forge_frame(item: BadFrame, broker: MemoryBroker) -> tuple[str, bytes] | None:
+    """Forge a frame on a cluster's capacity subject from the real frames in the log.
+
+    Depending on the kind of the fault, the result is a duplicate of the cluster's last frame, that
+    frame with a number that leaves a gap, or the next frame of another cluster.
+
+    Returns:
+        The subject and data, or None if the fault is not a forgery or the log has no suitable
+        frame.
     """
-    mine = subjects.observation(item.cluster, subjects.CAPACITY)
-    spoken: dict[str, tuple[ObservationFrame, str]] = {}
+    subject = subjects.observation(item.cluster, subjects.CAPACITY)
+    last_frames: dict[str, tuple[ObservationFrame, str]] = {}
     for stored in broker.streams[Stream.OBSERVATIONS].messages:
         try:
             frame, _ = codec.decode_observation(stored.subject, stored.data)
-        except Unreadable:
+        except BadFrameError:
             continue
+        # A real epoch is the sequence of an earlier join. This excludes the injected frames that
+        # have an invented epoch.
         if frame.channel == subjects.CAPACITY and frame.epoch < stored.sequence:
-            spoken[stored.subject] = frame, digest(stored.subject, stored.data)
-    if item.kind not in FORGED:
+            last_frames[stored.subject] = frame, digest(stored.subject, stored.data)
+    if item.kind not in FORGED_KINDS:
         return None
-    kind = FORGED.index(item.kind)
-    last, _ = spoken.pop(mine, (None, ""))
+    kind = FORGED_KINDS.index(item.kind)
+    last, _ = last_frames.pop(subject, (None, ""))
     if kind == 0 and last is not None:
-        return mine, codec.encode(last)
+        return subject, codec.encode(last)
     if kind == 1 and last is not None:
-        # Most harmful would be a frame that begins a resync.
-        begins = last.number % 2 == 0 or isinstance(last.events[0], ResyncStarted)
-        events = (ResyncStarted(reason="forged"),) if begins else last.events
-        beyond = msgspec.structs.replace(last, number=last.number + 5, events=events)
-        return mine, codec.encode(beyond)
-    if kind == 2 and spoken:
-        other, before = spoken[min(spoken)]
-        next_one = msgspec.structs.replace(
+        # A forged frame that starts a resync can do the most harm. The checkers recognize such a
+        # frame by the reason "forged".
+        starts_resync = last.number % 2 == 0 or isinstance(last.events[0], ResyncStarted)
+        events = (ResyncStarted(reason="forged"),) if starts_resync else last.events
+        after_gap = msgspec.structs.replace(last, number=last.number + 5, events=events)
+        return subject, codec.encode(after_gap)
+    if kind == 2 and last_frames:
+        other, previous_digest = last_frames[min(last_frames)]
+        next_frame = msgspec.structs.replace(
             other,
             number=other.number + 1,
-            previous=before,
+            previous=previous_digest,
             events=(ResyncStarted(reason="forged"),),
         )
-        return mine, codec.encode(next_one)
+        return subject, codec.encode(next_frame)
     return None

@@ -1,4 +1,4 @@
-"""The first phase of a run, in which faults are injected."""
+"""The first phase of a run, during which faults are injected."""
 
 from __future__ import annotations
 
@@ -6,13 +6,17 @@ import asyncio
 
 
 class FaultPhase:
-    """``over`` is set when recovery begins: faults that are still active end then."""
+    """A timer that ends the waits of all faults and operations when recovery begins.
+
+    Attributes:
+        over: The event that is set when the fault phase ends.
+    """
 
     def __init__(self) -> None:
         self.over = asyncio.Event()
 
     async def wait(self, seconds: float) -> None:
-        """Wait for these seconds, or until the phase is over."""
+        """Wait for `seconds`, or until the fault phase ends if that is sooner."""
         try:
             async with asyncio.timeout(seconds):
                 await self.over.wait()

@@ -1,6 +1,7 @@
-"""The connection of a process to its cluster's API server: slow, faulty, and dead with its process.
+"""A process's connection to its API server, with latency and injected faults.
 
-Requests are refused, or carried out without an answer; watches break.
+Requests can fail before they are executed, responses can be lost, and watches can fail to start.
+The connection stops while its process is paused, and ends when the process is killed.
 """
 
 from __future__ import annotations
@@ -23,14 +24,14 @@ from simulator.process_log import ProcessObserver
 _WRITES: Final = frozenset({"create", "patch", "delete"})
 
 
-def faulty_cluster(
+def connect_faulty_cluster(
     instance: ProcessInstance,
     api: MemoryCluster,
     faults: ActiveFaults,
     observer: ProcessObserver,
     process: str,
 ) -> Cluster:
-    """``api`` as this instance of a process reaches it."""
+    """Wrap an API server in the faulty connection that one process instance uses."""
     return cast(Cluster, _FaultyCluster(instance, api, faults, observer, process))
 
 
@@ -48,48 +49,60 @@ class _FaultyCluster(Intercepted):
         self._observer, self._process = observer, process
 
     async def intercept(self, call: Call) -> Any:
-        """Send a request that may fail before or after the API server carries it out."""
-        writes = call.method in _WRITES
-        before = self._fault(Conflict("the object has been modified", code=409) if writes else None)
-        after = self._answer_lost() if before is None else None
-        if _creates_pod(call) and (stored := self._faults.no_pods.get(self._api.name)) is not None:
+        """Send a request that may fail before or after the API server executes it."""
+        is_write = call.method in _WRITES
+        error_before = self._draw_error(
+            Conflict("the object has been modified", code=409) if is_write else None
+        )
+        error_after = self._draw_lost_response() if error_before is None else None
+        if (
+            _is_pod_creation(call)
+            and (stored := self._faults.no_pods.get(self._api.name)) is not None
+        ):
             self._faults.counts["pod not created"] += 1
-            webhook = Unreachable('failed calling webhook "gone"', code=500)
-            before, after = (None, Unreachable("connection reset")) if stored else (webhook, None)
+            webhook_error = Unreachable('failed calling webhook "gone"', code=500)
+            error_before, error_after = (
+                (None, Unreachable("connection reset")) if stored else (webhook_error, None)
+            )
 
-        async def carry_out() -> Any:
-            if before is not None:
-                raise before
-            answer = await call.proceed()
-            if writes:
-                self._observer.wrote_object(self._process, self._api.name, _request(call))
-            if after is not None:
-                raise after
-            return answer
+        async def execute() -> Any:
+            if error_before is not None:
+                raise error_before
+            response = await call.proceed()
+            # Report the write even if its response is lost, because it has taken effect.
+            if is_write:
+                self._observer.on_object_write(self._process, self._api.name, _to_request(call))
+            if error_after is not None:
+                raise error_after
+            return response
 
-        return await self._instance.request(carry_out)
+        return await self._instance.request(execute)
 
     @asynccontextmanager
     async def watch(
         self, kind: Kind[Any], **options: Any
     ) -> AsyncIterator[AsyncIterator[Watched[Any]]]:
-        """See ``mcs.ports.Cluster.watch``."""
-        await self._instance.until_running()
-        await asyncio.sleep(self._instance.latency_s())
-        if (error := self._fault(Expired("too old resource version", code=410))) is not None:
+        """Start a watch that may fail, and that delivers no events while the process is paused."""
+        await self._instance.wait_until_running()
+        await asyncio.sleep(self._instance.draw_latency_s())
+        if (error := self._draw_error(Expired("too old resource version", code=410))) is not None:
             raise error
         async with self._api.watch(kind, **options) as events:
-            yield self._while_running(events)
+            yield self._relay_while_running(events)
 
-    async def _while_running(
+    async def _relay_while_running(
         self, events: AsyncIterator[Watched[Any]]
     ) -> AsyncIterator[Watched[Any]]:
         async for event in events:
-            await self._instance.until_running()
+            await self._instance.wait_until_running()
             yield event
 
-    def _fault(self, specific: ClusterError | None) -> ClusterError | None:
-        """An error of any kind, or of the one that only such requests get; or none."""
+    def _draw_error(self, specific: ClusterError | None) -> ClusterError | None:
+        """Choose the error with which a request fails, or return None if it succeeds.
+
+        Args:
+            specific: An additional possible error that only this kind of request can get.
+        """
         random, rate = self._instance.random, self._faults.api.get(self._api.name, 0)
         if not rate or random.randrange(100) >= rate:
             return None
@@ -104,7 +117,8 @@ class _FaultyCluster(Intercepted):
         self._faults.counts[f"api {type(fault).__name__}"] += 1
         return fault
 
-    def _answer_lost(self) -> ClusterError | None:
+    def _draw_lost_response(self) -> ClusterError | None:
+        """Return an error if the response is lost, which happens at a third of the failure rate."""
         random, rate = self._instance.random, self._faults.api.get(self._api.name, 0)
         if not rate or random.randrange(300) >= rate:
             return None
@@ -112,8 +126,8 @@ class _FaultyCluster(Intercepted):
         return Unreachable("no answer in time")
 
 
-def _creates_pod(call: Call) -> bool:
-    """Whether a call creates a pod."""
+def _is_pod_creation(call: Call) -> bool:
+    """Return whether a call creates a pod, rather than a subresource such as a binding."""
     return (
         call.method == "create"
         and call.arguments[0] is PODS
@@ -121,8 +135,8 @@ def _creates_pod(call: Call) -> bool:
     )
 
 
-def _request(call: Call) -> Request:
-    """The write that a call asked for."""
+def _to_request(call: Call) -> Request:
+    """Describe a write call as a `Request` for the checkers."""
     kind, *rest = call.arguments
     creates = call.method == "create"
     return Request(

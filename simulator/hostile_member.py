@@ -1,8 +1,8 @@
-"""A member that sends whatever its rights allow: on its own subjects, and as requests to others.
+"""A malicious member of the federation, which sends anything that its NATS permissions allow.
 
-It writes lies about others' pods, random events, damaged and repeated frames, and wrong numbers; it
-asks nonsense, and answers with nonsense. No other member may lose, delay or double anything because
-of it.
+On its own subjects, it writes false reports about other clusters' pods, random events, corrupted
+and repeated frames, and frames with wrong numbers. It also sends malformed requests and responses.
+None of this may cause a pod of another cluster to be lost, delayed or run twice.
 """
 
 from __future__ import annotations
@@ -27,44 +27,64 @@ from mcs.testing.event_log import MemoryBroker
 NAME: Final = "x1"
 TOPICS: Final = ("resync", "results", "dependency", "evict", "manifests", "alive", "new")
 _CHANNELS: Final = (subjects.CAPACITY, subjects.PROXY, subjects.CLUSTER)
-_ABOUT_DELEGATES: Final = (DelegateObserved, DelegateGone, DelegateRejected)
+_DELEGATE_EVENTS: Final = (DelegateObserved, DelegateGone, DelegateRejected)
 _NUMBERS: Final = (0, 1, -1, 7, 100, 2**31, 2**53, 2**63 - 1, 2**63, 2**64, 10**40)
 _TEXTS: Final = (
     *("", "a", "n1", "default", "work", "a..b", "../../x", "a/b", "*", "_", "é", "x" * 5000),
     *("\x1b[2J\x1b]0;owned\x07", "\u202e", "\x00", "2026-01-01T00:00:00Z", "cpu", "{}"),
 )
 
-_type_info = cache(msgspec.inspect.type_info)  # half of a run's time
+# Without this cache, inspecting the event types takes half of the time of a run.
+_type_info = cache(msgspec.inspect.type_info)
 
 
 class HostileMember:
-    """Acts on ``broker`` as cluster ``x1``, a source; ``clusters`` are the others."""
+    """A malicious source cluster named `x1`, which writes directly to the in-memory broker.
+
+    `clusters` contains the names of the other members of the federation.
+    """
 
     def __init__(self, broker: MemoryBroker, clusters: list[str], random: Random) -> None:
         self._broker, self._clusters, self._random = broker, clusters, random
         self._channels = (*_CHANNELS, *map(subjects.delegate_channel, (*clusters, NAME)))
         self._connection = broker.connect()
         self._epoch = 0
-        self._lasts: dict[str, tuple[int, str]] = {}
-        self._accepted: set[str] = set()  # channels without a gap
+        # This holds the number and the digest of the last frame on each channel.
+        self._last_frames: dict[str, tuple[int, str]] = {}
+        # These channels have no gap in their frame numbers, so the scheduler accepts their frames.
+        self._accepted: set[str] = set()
         self._ids = itertools.count()
         self._uids: list[str] = []
-        self._read = 0  # messages in which uids were searched
+        # This many messages have already been searched for the UIDs of proxies.
+        self._searched = 0
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
-        """Act until cancelled."""
+        """Join the federation, and send harmful messages until cancelled."""
         for topic in TOPICS:
-            await self._connection.answer(subjects.control(NAME, "*", topic), self._answer)
-        acts: list[Callable[[], None]] = [
-            *(self._lie, self._lie, self._lie, self._invent, self._invent, self._invent),
-            *(self._repeat, self._damage, self._ask, self._resync, self._join),
+            await self._connection.answer(subjects.control(NAME, "*", topic), self._respond)
+        actions: list[Callable[[], None]] = [
+            *(
+                self._send_false_report,
+                self._send_false_report,
+                self._send_false_report,
+                self._send_random_events,
+                self._send_random_events,
+                self._send_random_events,
+            ),
+            *(
+                self._send_copied_frame,
+                self._send_corrupted_frame,
+                self._send_malformed_request,
+                self._resync,
+                self._join,
+            ),
         ]
         try:
             self._join()
             while True:
                 for _ in range(self._random.choice((1, 1, 3, 10))):
-                    self._random.choice(acts)()
+                    self._random.choice(actions)()
                 await asyncio.sleep(self._random.choice((0.05, 0.5, 1.5)))
         finally:
             self._connection.cut()
@@ -78,35 +98,41 @@ class HostileMember:
             "uid": self._random.choice((NAME, NAME, NAME, "another")),
             "roles": ["source"],
         }
-        self._lasts.clear()
+        self._last_frames.clear()
         self._accepted = {subjects.CLUSTER}
         self._epoch = self._write(subjects.CLUSTER, [join], epoch=0)
 
     def _resync(self) -> None:
         channel = self._random.choice(self._channels)
         started = self._write(channel, [{"type": "resync.started"}])
-        self._write(channel, [self._event(), {"type": "resync.completed", "started": started}])
+        self._write(
+            channel, [self._generate_event(), {"type": "resync.completed", "started": started}]
+        )
 
-    def _lie(self) -> None:
-        """Report on a pod that was placed elsewhere, or will be."""
-        about = _type_info(self._random.choice(_ABOUT_DELEGATES))
-        event = self._value(about)
-        if victims := self._victims():
+    def _send_false_report(self) -> None:
+        """Report a false delegate status for a placement that belongs to another cluster."""
+        event_type = _type_info(self._random.choice(_DELEGATE_EVENTS))
+        event = self._generate_value(event_type)
+        if victims := self._find_victims():
             event["placement"] = f"{self._random.choice(victims)}.{self._random.choice((1, 1, 2))}"
         channel = subjects.delegate_channel(self._random.choice(self._clusters))
         self._write(channel, [event])
 
-    def _invent(self) -> None:
+    def _send_random_events(self) -> None:
+        """Append a frame of random events, sometimes with a wrong epoch or number."""
         self._write(
-            self._random.choice(self._channels), [self._event() for _ in range(3)], wrong=True
+            self._random.choice(self._channels),
+            [self._generate_event() for _ in range(3)],
+            wrong=True,
         )
 
-    def _repeat(self) -> None:
-        """Store a real message again, on a subject of its own."""
+    def _send_copied_frame(self) -> None:
+        """Copy a real message from the log to one of this member's subjects."""
         stored = self._random.choice(self._broker.streams[Stream.OBSERVATIONS].messages)
         self._store(self._random.choice(self._channels), stored.data)
 
-    def _damage(self) -> None:
+    def _send_corrupted_frame(self) -> None:
+        """Copy a real message, put this member's name into it, and corrupt up to three bytes."""
         stored = self._random.choice(self._broker.streams[Stream.OBSERVATIONS].messages)
         cluster = stored.subject.split(".")[2]
         data = bytearray(stored.data.replace(f'"{cluster}"'.encode(), f'"{NAME}"'.encode()))
@@ -115,10 +141,11 @@ class HostileMember:
                 data[self._random.randrange(len(data))] = self._random.randrange(256)
         self._store(self._random.choice(self._channels), bytes(data))
 
-    def _ask(self) -> None:
-        asked = self._random.choice((*self._clusters, "_scheduler"))
-        subject = subjects.control(asked, NAME, self._random.choice(TOPICS))
-        task = asyncio.create_task(self._request(subject, self._nonsense()))
+    def _send_malformed_request(self) -> None:
+        """Send a malformed request to an agent or to the scheduler."""
+        recipient = self._random.choice((*self._clusters, "_scheduler"))
+        subject = subjects.control(recipient, NAME, self._random.choice(TOPICS))
+        task = asyncio.create_task(self._request(subject, self._generate_garbage()))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
@@ -126,11 +153,11 @@ class HostileMember:
         with suppress(LogError):
             await self._connection.ask(subject, data)
 
-    async def _answer(self, _subject: str, _data: bytes) -> bytes:
+    async def _respond(self, _subject: str, _data: bytes) -> bytes:
         await asyncio.sleep(self._random.choice((0.0, 0.1, 5.0)))
-        return self._nonsense()
+        return self._generate_garbage()
 
-    def _nonsense(self) -> bytes:
+    def _generate_garbage(self) -> bytes:
         random = self._random
         parts = (b"", b"\xff" * 100, b"proxy", b"{}", msgspec.msgpack.encode([1, b"x" * 100]))
         numbers = msgspec.msgpack.encode([str(next(self._ids)), random.randrange(100), b"question"])
@@ -144,8 +171,16 @@ class HostileMember:
         epoch: int | None = None,
         wrong: bool = False,
     ) -> int:
-        """Append a frame, mostly with the right number; returns its sequence."""
-        number, previous = self._lasts.get(channel, (-1, ""))
+        """Append a frame of events to a channel, and return its sequence number.
+
+        Args:
+            channel: The channel to write to.
+            events: The events, as JSON objects.
+            epoch: The epoch of the frame. By default, the epoch of the last join.
+            wrong: Whether the frame sometimes gets an invalid epoch or number.
+        """
+        number, previous = self._last_frames.get(channel, (-1, ""))
+        # A new or broken channel must start with a resync, or the scheduler ignores the frame.
         if channel not in self._accepted and epoch is None:
             events = [{"type": "resync.started"}, *events]
             self._accepted.add(channel)
@@ -162,33 +197,35 @@ class HostileMember:
             frame[self._random.choice(("epoch", "number"))] = self._random.choice(_NUMBERS)
             self._accepted.discard(channel)
         data = msgspec.json.encode(frame)
-        self._lasts[channel] = number + 1, digest(subjects.observation(NAME, channel), data)
+        self._last_frames[channel] = number + 1, digest(subjects.observation(NAME, channel), data)
         return self._store(channel, data)
 
     def _store(self, channel: str, data: bytes) -> int:
         return self._broker.store([(subjects.observation(NAME, channel), data)])
 
-    def _victims(self) -> list[str]:
-        """Uids of others' proxies, which it may know as it was their target once."""
+    def _find_victims(self) -> list[str]:
+        """Return the UIDs of other clusters' proxies, which a former target could know."""
         messages = self._broker.streams[Stream.OBSERVATIONS].messages
-        for stored in messages[self._read :]:
+        for stored in messages[self._searched :]:
             if stored.subject in {f"mcs.obs.{each}.proxy" for each in self._clusters}:
                 events = msgspec.json.decode(stored.data)["events"]
                 self._uids += [each["uid"] for each in events if each["type"] == "proxy.observed"]
-        self._read = len(messages)
+        self._searched = len(messages)
         return self._uids
 
-    def _event(self) -> dict[str, Any]:
+    def _generate_event(self) -> dict[str, Any]:
         kind = self._random.choice(get_args(Observation))
-        event: dict[str, Any] = self._value(_type_info(kind))
+        event: dict[str, Any] = self._generate_value(_type_info(kind))
         if event["type"] == "cluster.joined":
-            event["roles"] = ["source"]  # a target may do with its pods what it likes
-        elif event["type"].startswith("proxy.") and (victims := self._victims()):
+            # Never join as a target, because mcs cannot protect a pod from the cluster that runs
+            # it.
+            event["roles"] = ["source"]
+        elif event["type"].startswith("proxy.") and (victims := self._find_victims()):
             event["uid"] = self._random.choice((event["uid"], self._random.choice(victims)))
         return event
 
-    def _value(self, kind: Any) -> Any:  # noqa: PLR0911 (a table)
-        """A random value of a type as msgspec describes it."""
+    def _generate_value(self, kind: Any) -> Any:  # noqa: PLR0911 (one return for each type)
+        """Generate a random JSON value for a type that `msgspec.inspect` describes."""
         random = self._random
         match kind:
             case msgspec.inspect.IntType() | msgspec.inspect.FloatType():
@@ -198,13 +235,17 @@ class HostileMember:
             case msgspec.inspect.EnumType():
                 return random.choice(list(kind.cls)).value
             case msgspec.inspect.VarTupleType() | msgspec.inspect.ListType():
-                return [self._value(kind.item_type) for _ in range(random.choice((0, 1, 3)))]
+                return [
+                    self._generate_value(kind.item_type) for _ in range(random.choice((0, 1, 3)))
+                ]
             case msgspec.inspect.DictType():
-                return {random.choice(_TEXTS): self._value(kind.value_type) for _ in range(2)}
+                return {
+                    random.choice(_TEXTS): self._generate_value(kind.value_type) for _ in range(2)
+                }
             case msgspec.inspect.UnionType():
-                return self._value(random.choice(kind.types))
+                return self._generate_value(random.choice(kind.types))
             case msgspec.inspect.StructType():
-                fields = {each.encode_name: self._value(each.type) for each in kind.fields}
+                fields = {each.encode_name: self._generate_value(each.type) for each in kind.fields}
                 return fields | ({kind.tag_field: kind.tag} if kind.tag_field else {})
             case msgspec.inspect.NoneType():
                 return None

@@ -1,8 +1,11 @@
-"""The plan of a run: clusters, the workload of their users, and faults. Data only.
+"""The plan of a simulation run: its clusters, workload and faults.
 
-A plan is generated from a seed, and made smaller when it fails. Times are seconds of virtual time.
-Pods and nodes are numbers, modulo those that exist at that time, so that an event keeps a meaning
-when others are left out.
+A plan is plain data. It is generated from a seed, and shrunk if its run fails. Times are in seconds
+of virtual time. An item selects a pod or a node by a number, modulo the count of those that exist
+at that time. This keeps the item valid when shrinking removes other items.
+
+The class names and field names of items are data. They appear in traces and in encoded plans, and
+the journal of a campaign counts faults by class name.
 """
 
 from __future__ import annotations
@@ -11,17 +14,27 @@ from typing import Any, Final
 
 import msgspec
 
-BAD_FRAMES: Final = 9
-"""Number of kinds of bad frames."""
+BAD_FRAME_KINDS: Final = 9
+"""Number of different kinds of `BadFrame`."""
 
-FORGED: Final = range(6, BAD_FRAMES)
-"""The kinds made from real frames."""
+FORGED_KINDS: Final = range(6, BAD_FRAME_KINDS)
+"""The kinds of `BadFrame` that are forged from real frames in the log."""
 
 
 class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster: millicores of each node, pods per node, number of competing agents, and when it
-    joins. ``machines``: how many nodes its autoscaler can add, which boot for ``boot_s``; until
-    ``sold_out_s`` the cloud has none. ``urgent``: it has the PriorityClass of urgent pods.
+    """The configuration of one simulated cluster.
+
+    Attributes:
+        name: The name of the cluster.
+        nodes: The allocatable CPU of each node, in millicores.
+        pods: The maximum number of pods on each node.
+        agents: The number of agent processes, which compete in a leader election.
+        roles: Whether the cluster is a source, a target, or both.
+        begins_s: The time at which the agents start and the cluster joins the federation.
+        machines: The number of nodes that the cluster's autoscaler can add.
+        boot_s: The time that a new node takes to boot.
+        sold_out_s: The time until which scale-ups fail because the cloud is out of stock.
+        urgent: Whether the cluster has the PriorityClass that high-priority pods use.
     """
 
     name: str
@@ -37,28 +50,38 @@ class ClusterPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Item(msgspec.Struct, frozen=True, kw_only=True, tag=str.lower):
-    """An event at ``at_s``."""
+    """Base class of the workload operations and faults of a plan, which start at time `at_s`."""
 
     at_s: float
 
     def __str__(self) -> str:
         fields = msgspec.structs.asdict(self)
         at_s = fields.pop("at_s")
-        words = " ".join(f"{name}={value}" for name, value in fields.items() if value != "")
-        return f"{at_s:7.2f} s  {type(self).__name__} {words}"
+        details = " ".join(f"{name}={value}" for name, value in fields.items() if value != "")
+        return f"{at_s:7.2f} s  {type(self).__name__} {details}"
 
 
 # -- workload ------------------------------------------------------------------------------------
 
 
 class Burst(Item, frozen=True, kw_only=True):
-    """``count`` elected pods are created at once in ``cluster``; each runs for ``run_s`` seconds.
+    """An operation that creates several identical pods at once.
 
-    ``pin``: the only allowed cluster; ``selector``: require a node label that no node has;
-    ``gate_s``: how long a scheduling gate holds them; ``stay_s``: how long they tolerate a node
-    that is not ready; ``signal_s``: they end only after an annotation that they get so much later;
-    ``claim``: they use the claim that each cluster has of its own; ``plain``: they are not elected;
-    ``urgent``: they preempt others.
+    Attributes:
+        cluster: The source cluster.
+        name: The prefix of the pod names.
+        count: The number of pods.
+        milli: The CPU request of each pod, in millicores.
+        run_s: How long each pod runs.
+        exit_code: The exit code of each pod.
+        pin: The only cluster in which the pods may run, or empty to allow all clusters.
+        selector: Whether the pods have a node selector that no node matches.
+        gate_s: How long a user's scheduling gate blocks the pods, or 0 for no gate.
+        stay_s: How long the pods tolerate a node that is not ready.
+        signal_s: If not 0, the pods keep running until a user annotates them after this delay.
+        claim: Whether the pods mount the PersistentVolumeClaim of their source cluster.
+        plain: Whether the pods are ordinary pods instead of elected pods.
+        urgent: Whether the pods have a high priority and can preempt other pods.
     """
 
     cluster: str
@@ -78,9 +101,14 @@ class Burst(Item, frozen=True, kw_only=True):
 
 
 class Gang(Burst, frozen=True, kw_only=True):
-    """A burst of which ``size`` pods are placed all or none, in one cluster or ``spread``. The last
-    ``late`` ones are created ``late_s`` after the others; every second one requests
-    ``other_milli``.
+    """A burst of pods that form a pod group, which is placed completely or not at all.
+
+    Attributes:
+        size: The number of pods that must be placed together.
+        spread: Whether the group may span clusters.
+        late: The number of pods that are created later than the others.
+        late_s: The delay before the late pods are created.
+        other_milli: If not 0, the CPU request of every second pod, in millicores.
     """
 
     size: int
@@ -91,8 +119,16 @@ class Gang(Burst, frozen=True, kw_only=True):
 
 
 class Job(Item, frozen=True, kw_only=True):
-    """A Job of ``completions`` elected pods, of which ``failures`` exit with 1 before one succeeds;
-    deleted and failed pods are replaced. ``size``: a gang of this size.
+    """An operation that acts like a Kubernetes Job, and replaces its failed and deleted pods.
+
+    Attributes:
+        cluster: The source cluster.
+        name: The prefix of the pod names.
+        completions: The number of elected pods that must succeed. They run in parallel.
+        failures: For each completion, the number of pods that fail before a pod succeeds.
+        milli: The CPU request of each pod, in millicores.
+        run_s: How long each pod runs.
+        size: If not 0, the pods form a pod group of this size.
     """
 
     cluster: str
@@ -105,21 +141,21 @@ class Job(Item, frozen=True, kw_only=True):
 
 
 class DeletePod(Item, frozen=True, kw_only=True):
-    """A user deletes an elected pod."""
+    """An operation in which a user deletes an elected pod."""
 
     number: int
     grace_s: int | None = None
 
 
 class DeleteDelegate(Item, frozen=True, kw_only=True):
-    """A user deletes a delegate in its target cluster."""
+    """An operation in which a user deletes a delegate in its target cluster."""
 
     number: int
     grace_s: int | None = None
 
 
 class CordonNode(Item, frozen=True, kw_only=True):
-    """A node (or a ``virtual`` one) is cordoned for a while."""
+    """An operation that cordons a real node, or a `virtual` node, for `for_s` seconds."""
 
     cluster: str
     number: int
@@ -128,7 +164,7 @@ class CordonNode(Item, frozen=True, kw_only=True):
 
 
 class RemoveNode(Item, frozen=True, kw_only=True):
-    """A node disappears with its pods; a new one of the same size comes after ``for_s``."""
+    """An operation that deletes a node, and adds a node of the same size after `for_s` seconds."""
 
     cluster: str
     number: int
@@ -136,21 +172,24 @@ class RemoveNode(Item, frozen=True, kw_only=True):
 
 
 class CordonCluster(Item, frozen=True, kw_only=True):
-    """``mcs cluster cordon``, and ``uncordon`` after a while."""
+    """An operation that runs `mcs cluster cordon`, and `uncordon` after `for_s` seconds."""
 
     cluster: str
     for_s: float
 
 
 class CloseNamespace(Item, frozen=True, kw_only=True):
-    """A cluster's namespace is not enabled for a while: delegates are rejected there."""
+    """An operation that makes a cluster reject delegates by disabling its namespace for a while."""
 
     cluster: str
     for_s: float
 
 
 class BreakStarts(Item, frozen=True, kw_only=True):
-    """No pod can start in a cluster for a while; ``trouble``: why (``Trouble``)."""
+    """An operation that prevents the kubelets of a cluster from starting pods for a while.
+
+    `trouble` is a value of `mcs.testing.kubelet.Trouble`, and selects how the pods fail.
+    """
 
     cluster: str
     trouble: str
@@ -158,28 +197,33 @@ class BreakStarts(Item, frozen=True, kw_only=True):
 
 
 class StopAgents(Item, frozen=True, kw_only=True):
-    """A cluster's agents are stopped gracefully, and started again after a while."""
+    """An operation that stops a cluster's agents gracefully, and restarts them after a while."""
 
     cluster: str
     for_s: float
 
 
 class ReleasePod(Item, frozen=True, kw_only=True):
-    """A user deletes an elected pod, and runs ``mcs release`` at once."""
+    """An operation in which a user deletes an elected pod and immediately runs `mcs release`."""
 
     number: int
 
 
 class OpenGate(Item, frozen=True, kw_only=True):
-    """A user removes the scheduling gate of mcs from a waiting pod: it runs in its own cluster."""
+    """An operation in which a user removes the mcs scheduling gate, so that a pod runs locally."""
 
     number: int
 
 
 class Upgrade(Item, frozen=True, kw_only=True):
-    """The schedulers are replaced one by one, each ``for_s`` after the one before; until then they
-    know only the event schema before today's. Then the agents, if they begin with an older one:
-    ``agents``.
+    """A rolling upgrade, first of the schedulers and then of the agents.
+
+    Until it is upgraded, a scheduler uses the event schema before the current schema.
+
+    Attributes:
+        for_s: The delay between the restarts of two processes.
+        agents: The event schema of the agents before the upgrade, or 0 if the agents already use
+            the current schema.
     """
 
     for_s: float
@@ -187,8 +231,13 @@ class Upgrade(Item, frozen=True, kw_only=True):
 
 
 class RemoveCluster(Item, frozen=True, kw_only=True):
-    """A cluster's agents are killed, or (``cut``) lose their connection to NATS. After ``silent_s``
-    an administrator runs ``mcs cluster remove``; ``for_s`` later the cluster returns.
+    """An operation that removes an unresponsive cluster from the federation until it rejoins.
+
+    Attributes:
+        cluster: The cluster to remove.
+        cut: Whether its agents are disconnected from NATS. Otherwise they are killed.
+        silent_s: How long it is unresponsive before an administrator runs `mcs cluster remove`.
+        for_s: The time from the removal until its agents return.
     """
 
     cluster: str
@@ -201,7 +250,7 @@ class RemoveCluster(Item, frozen=True, kw_only=True):
 
 
 class Kill(Item, frozen=True, kw_only=True):
-    """A process is killed ``calls`` requests after ``at_s``, and restarted after ``down_s``."""
+    """A fault that kills a process after `calls` more requests, and restarts it after `down_s`."""
 
     process: str
     calls: int
@@ -209,22 +258,26 @@ class Kill(Item, frozen=True, kw_only=True):
 
 
 class Pause(Item, frozen=True, kw_only=True):
-    """A process is paused for a while, like by SIGSTOP."""
+    """A fault that pauses a process for `for_s` seconds, as SIGSTOP does."""
 
     process: str
     for_s: float
 
 
 class Partition(Item, frozen=True, kw_only=True):
-    """A process, or all agents of a cluster, cannot reach NATS for a while."""
+    """A fault that disconnects a process, or all agents of a cluster, from NATS for a while.
+
+    `who` is the name of the process or of the cluster.
+    """
 
     who: str
     for_s: float
 
 
 class Silence(Item, frozen=True, kw_only=True):
-    """Nothing passes between a process and NATS for a while, in either direction, and nobody is
-    told: the process gives up its connection by itself, if it lasts long enough.
+    """A fault that drops all traffic between a process and NATS without closing the connection.
+
+    If the fault lasts long enough, the process detects it and closes the connection itself.
     """
 
     process: str
@@ -232,15 +285,13 @@ class Silence(Item, frozen=True, kw_only=True):
 
 
 class NatsDown(Item, frozen=True, kw_only=True):
-    """NATS restarts; no process can reach it for a while."""
+    """A fault that restarts NATS, so that no process can reach it for `for_s` seconds."""
 
     for_s: float
 
 
 class LoseTail(Item, frozen=True, kw_only=True):
-    """NATS restarts and has lost the last messages of a stream, although it had acknowledged
-    them.
-    """
+    """A fault in which NATS restarts and loses a stream's last `count` acknowledged messages."""
 
     stream: str
     count: int
@@ -248,8 +299,11 @@ class LoseTail(Item, frozen=True, kw_only=True):
 
 
 class BadAppends(Item, frozen=True, kw_only=True):
-    """``rate`` percent of a process's appends are not sent, lost, stored without an answer, or
-    stored long after the process has stopped waiting.
+    """A fault that makes `rate` percent of a process's appends to the log fail.
+
+    A failed append is not sent, is lost, is stored without an acknowledgement, or is stored long
+    after
+    the process has timed out.
     """
 
     process: str
@@ -258,7 +312,7 @@ class BadAppends(Item, frozen=True, kw_only=True):
 
 
 class SlowDelivery(Item, frozen=True, kw_only=True):
-    """Messages of either stream reach a process up to ``delay_s`` late."""
+    """A fault that delays the log messages that a process reads by up to `delay_s` seconds."""
 
     process: str
     for_s: float
@@ -266,8 +320,9 @@ class SlowDelivery(Item, frozen=True, kw_only=True):
 
 
 class LossyConnection(Item, frozen=True, kw_only=True):
-    """``rate`` percent of the messages between a process and NATS are lost, duplicated or late;
-    only in runs with the NATS adapter.
+    """A fault that drops, duplicates or delays `rate` percent of a process's NATS messages.
+
+    It only has an effect in runs that use the real NATS adapter.
     """
 
     process: str
@@ -276,22 +331,25 @@ class LossyConnection(Item, frozen=True, kw_only=True):
 
 
 class BadRequests(Item, frozen=True, kw_only=True):
-    """``rate`` percent of the requests between processes are lost or duplicated."""
+    """A fault that drops or duplicates `rate` percent of the requests between processes."""
 
     for_s: float
     rate: int
 
 
 class BadFrame(Item, frozen=True, kw_only=True):
-    """An unreadable or forged message is stored on a subject of ``cluster``."""
+    """A fault that stores an unreadable or forged message on a subject of `cluster`."""
 
     cluster: str
     kind: int
 
 
 class ApiErrors(Item, frozen=True, kw_only=True):
-    """``rate`` percent of a cluster's answers to mcs are 409, 410, 429 or 500, or are lost after
-    the request was carried out.
+    """A fault that makes an API server fail `rate` percent of the requests from mcs.
+
+    A request fails with status 409, 410, 429 or 500, or with a refused connection. In addition,
+    some
+    responses are lost after the server has executed the request.
     """
 
     cluster: str
@@ -300,15 +358,17 @@ class ApiErrors(Item, frozen=True, kw_only=True):
 
 
 class ApiDown(Item, frozen=True, kw_only=True):
-    """An API server is down for a while."""
+    """A fault that stops a cluster's API server for `for_s` seconds."""
 
     cluster: str
     for_s: float
 
 
 class NoPods(Item, frozen=True, kw_only=True):
-    """Each create of a pod by mcs fails in a cluster for a while: at a webhook, before it is stored
-    or, if ``stored``, after that.
+    """A fault that makes every request of mcs to create a pod in a cluster fail for a while.
+
+    If `stored` is true, the pod is created and then the connection is reset. Otherwise an admission
+    webhook fails before the pod is created.
     """
 
     cluster: str
@@ -317,8 +377,9 @@ class NoPods(Item, frozen=True, kw_only=True):
 
 
 class BreakWatches(Item, frozen=True, kw_only=True):
-    """All watches of a cluster break; with ``compact`` their resource versions have expired,
-    too.
+    """A fault that ends all watches of a cluster.
+
+    If `compact` is true, the resource versions of the watches also expire, which forces a new list.
     """
 
     cluster: str
@@ -326,13 +387,13 @@ class BreakWatches(Item, frozen=True, kw_only=True):
 
 
 class StrayDecision(Item, frozen=True, kw_only=True):
-    """A decision that is not in the chain is stored: an old one again, with other events."""
+    """A fault that stores a modified copy of an old decision, which is not in the digest chain."""
 
     number: int
 
 
 class Hostile(Item, frozen=True, kw_only=True):
-    """Another member sends for a while what its rights allow, and is then removed."""
+    """A fault in which a malicious cluster joins, sends harmful messages, and is then removed."""
 
     for_s: float
 
@@ -370,8 +431,18 @@ Fault = (
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """A whole run. Faults end at ``fault_phase_s``. ``adapter``: processes use the product's NATS
-    adapter. ``trims``: schedulers trim the log every few seconds.
+    """The complete description of a simulation run.
+
+    Attributes:
+        seed: The seed of all random generators of the run.
+        clusters: The clusters of the federation.
+        schedulers: The number of scheduler processes.
+        lost_after_s: How long a cluster may be unresponsive before the scheduler marks it as lost.
+        fault_phase_s: The time at which all faults end and recovery begins.
+        workload: The operations of users and administrators.
+        faults: The faults to inject.
+        adapter: Whether the processes use the real NATS adapter instead of the in-memory log.
+        trims: Whether the schedulers compact and trim the log every few seconds.
     """
 
     seed: int
@@ -386,15 +457,16 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def loses_data(self) -> bool:
-        """Whether NATS loses acknowledged messages; processes must report this and stop."""
+        """Whether NATS loses acknowledged messages, which the processes must report by exiting."""
         return any(isinstance(item, LoseTail) for item in self.faults)
 
     @property
-    def unaffected(self) -> frozenset[str]:
-        """Clusters whose pods no fault may delay (I8): all faults concern other clusters."""
-        harmed: set[str] = set()
+    def unaffected_clusters(self) -> frozenset[str]:
+        """The clusters that no fault targets, whose pods must therefore not be delayed (I8)."""
+        affected: set[str] = set()
         for item in (*self.faults, *self.workload):
             match item:
+                # mcs must tolerate these faults without delaying the pods of any cluster.
                 case BadFrame() | BadRequests() | Hostile() | StrayDecision():
                     pass
                 case (
@@ -407,11 +479,11 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
                     | RemoveNode()
                     | RemoveCluster()
                 ):
-                    harmed.add(item.cluster)
+                    affected.add(item.cluster)
                 case (
                     Kill() | Pause() | Silence() | BadAppends() | SlowDelivery() | LossyConnection()
                 ) if "agent" in item.process:
-                    harmed.add(item.process.split("-")[1])
+                    affected.add(item.process.split("-")[1])
                 case (
                     Kill()
                     | Pause()
@@ -423,21 +495,23 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
                     | LoseTail()
                     | Upgrade()
                 ):
+                    # A fault of a scheduler or of NATS can delay the pods of every cluster.
                     return frozenset()
                 case Partition():
                     if "scheduler" in item.who:
                         return frozenset()
-                    harmed.add(item.who.removeprefix("agent-").split("-")[0])
+                    affected.add(item.who.removeprefix("agent-").split("-")[0])
                 case _:
-                    pass  # other operations delay no other pod
-        return frozenset(each.name for each in self.clusters) - harmed
+                    # The remaining operations do not delay unrelated pods.
+                    pass
+        return frozenset(cluster.name for cluster in self.clusters) - affected
 
-    def only(self, **changes: Any) -> Plan:
-        """A copy with other values of some fields."""
+    def replace(self, **changes: Any) -> Plan:
+        """Return a copy of the plan with the given fields replaced."""
         return msgspec.structs.replace(self, **changes)
 
 
-def process_names(clusters: tuple[ClusterPlan, ...], schedulers: int) -> list[str]:
-    """Names of all processes of a plan."""
+def list_process_names(clusters: tuple[ClusterPlan, ...], schedulers: int) -> list[str]:
+    """Return the names of all scheduler and agent processes of a plan."""
     agents = [f"agent-{c.name}-{n + 1}" for c in clusters for n in range(c.agents)]
     return [f"scheduler-{n + 1}" for n in range(schedulers)] + agents

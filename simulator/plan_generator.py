@@ -1,7 +1,8 @@
-"""Generates a plan from a seed: a small federation, a varied workload, and faults close together.
+"""Generation of a plan from a seed: a small federation, a varied workload, and faults.
 
-Each purpose has its own random generator, named by a text: to rename one changes the meaning of all
-seeds, but a change in one leaves the others as they are.
+Each part of a plan has its own random generator, so that changing one part does not affect the
+others. A generator is seeded with the seed and a purpose string. These strings are data, and
+changing one changes the plan of every seed.
 """
 
 from __future__ import annotations
@@ -11,78 +12,79 @@ from typing import Final
 
 import msgspec
 
-from simulator.fault_generator import FaultGenerator, bad_starts
+from simulator.fault_generator import FaultGenerator, generate_startup_faults
 from simulator.hotspots import Hotspots
 from simulator.plan import ClusterPlan, Fault, Hostile, Plan, StrayDecision
 from simulator.workload_generator import (
     WorkloadGenerator,
-    with_rivals,
-    with_signals,
-    with_two_sizes,
-    with_urgency,
+    add_competing_pods,
+    add_exit_signals,
+    add_high_priority_pods,
+    mix_gang_requests,
 )
 
-HOSTILE: Final = 10_000_000
-"""The first seed with a hostile member."""
+FIRST_HOSTILE_SEED: Final = 10_000_000
+"""The first seed whose plan has a malicious member cluster."""
 
-_LOSES_DATA: Final = 40  # one plan in 40 loses acknowledged messages
-_WITHOUT_FAULTS: Final = 25  # one in 25 has no faults
-_WITH_HOTSPOTS: Final = 0.4  # share of plans with hotspots
-_WITH_SILENCE: Final = 0.3  # share of plans in which NATS falls silent for single processes
-_NO_PODS: Final = 0.15  # share of plans in which a cluster creates no pods for long
-_GROWING: Final = 0.1  # share of plans whose clusters can grow
-_ADAPTER: Final = 0.05  # share of plans that use the NATS adapter
+# Every 40th seed loses acknowledged messages, and every 25th seed has no faults at all.
+_DATA_LOSS_PERIOD: Final = 40
+_NO_FAULTS_PERIOD: Final = 25
+
+# Each rate is the fraction of plans that have the feature.
+_HOTSPOT_RATE: Final = 0.4
+_SILENCE_RATE: Final = 0.3
+_POD_CREATION_FAILURE_RATE: Final = 0.15
+_AUTOSCALER_RATE: Final = 0.1
+_NATS_ADAPTER_RATE: Final = 0.05
 
 
 def generate_plan(seed: int) -> Plan:
-    """The plan of a seed; the same one as long as the simulator is the same. From ``HOSTILE`` on,
-    it is a small federation with a hostile member.
+    """Generate the plan of a seed, which is always the same for one version of the simulator.
+
+    Seeds from `FIRST_HOSTILE_SEED` on produce a small federation with a malicious member.
     """
-    if seed >= HOSTILE:
-        return _with_hostile_member(seed)
-    shape = _random(seed, "shape")
-    clusters = _growing(_random(seed, "new machines"), _clusters(shape, _random(seed, "pods")))
+    if seed >= FIRST_HOSTILE_SEED:
+        return _generate_hostile_plan(seed)
+    shape = _create_random(seed, "shape")
+    clusters = _add_autoscalers(
+        _create_random(seed, "new machines"),
+        _generate_clusters(shape, _create_random(seed, "pods")),
+    )
     schedulers = shape.choice((1, 2, 2, 3))
     fault_phase_s = shape.uniform(20, 45)
 
     def generator(purpose: str) -> WorkloadGenerator:
-        return WorkloadGenerator(_random(seed, purpose), clusters, fault_phase_s)
+        return WorkloadGenerator(_create_random(seed, purpose), clusters, fault_phase_s)
 
-    gangs = generator("gangs").gangs()
+    gangs = generator("gangs").generate_gangs()
     workload = [
-        *with_signals(_random(seed, "signals"), generator("work").all()),
-        *with_two_sizes(_random(seed, "gang shapes"), gangs),
-        *generator("grouped jobs").grouped(),
-        *generator("starts").broken_starts(),
-        *generator("gates").opened_gates(),
-        *generator("versions").upgrades(),
+        *add_exit_signals(
+            _create_random(seed, "signals"), generator("work").generate_common_operations()
+        ),
+        *mix_gang_requests(_create_random(seed, "gang shapes"), gangs),
+        *generator("grouped jobs").generate_gang_job(),
+        *generator("starts").generate_start_failures(),
+        *generator("gates").generate_gate_removals(),
+        *generator("versions").generate_upgrade(),
     ]
-    random = _random(seed, "crowd")
-    hotspots = Hotspots(random, fault_phase_s) if random.random() < _WITH_HOTSPOTS else None
+    random = _create_random(seed, "crowd")
+    hotspots = Hotspots(random, fault_phase_s) if random.random() < _HOTSPOT_RATE else None
     if hotspots is not None:
         workload = hotspots.gather(workload)
-    workload = with_rivals(_random(seed, "rivals"), workload, clusters)
-    workload, clusters = with_urgency(_random(seed, "urgency"), workload, clusters)
-    random = _random(seed, "wires")
-    adapter = random.random() < _ADAPTER
+    workload = add_competing_pods(_create_random(seed, "rivals"), workload, clusters)
+    workload, clusters = add_high_priority_pods(_create_random(seed, "urgency"), workload, clusters)
+    random = _create_random(seed, "wires")
+    adapter = random.random() < _NATS_ADAPTER_RATE
     faults: list[Fault] = []
-    if seed % _WITHOUT_FAULTS:
-        found = FaultGenerator(_random(seed, "accidents"), clusters, schedulers, fault_phase_s)
-        faults = found.all()
-        if hotspots is not None:
-            faults = hotspots.gather(faults)
-        if not seed % _LOSES_DATA:
-            faults.append(found.lose_tail())
-        if adapter:
-            lossy = FaultGenerator(random, clusters, schedulers, fault_phase_s)
-            faults += lossy.lossy_connections()
-        random = _random(seed, "silence")
-        if random.random() < _WITH_SILENCE:
-            faults += FaultGenerator(random, clusters, schedulers, fault_phase_s).silences()
-        random = _random(seed, "creates")
-        if random.random() < _NO_PODS:
-            faults.append(FaultGenerator(random, clusters, schedulers, fault_phase_s).no_pods())
-        faults += bad_starts(_random(seed, "starts"), faults, found.processes, fault_phase_s)
+    if seed % _NO_FAULTS_PERIOD:
+        faults = _generate_faults(
+            seed,
+            clusters,
+            schedulers,
+            fault_phase_s,
+            hotspots=hotspots,
+            adapter_random=random if adapter else None,
+        )
     return Plan(
         seed=seed,
         clusters=clusters,
@@ -95,13 +97,51 @@ def generate_plan(seed: int) -> Plan:
     )
 
 
-def _with_hostile_member(seed: int) -> Plan:
-    shape = _random(seed, "shape")
+def _generate_faults(
+    seed: int,
+    clusters: tuple[ClusterPlan, ...],
+    schedulers: int,
+    fault_phase_s: float,
+    *,
+    hotspots: Hotspots | None,
+    adapter_random: Random | None,
+) -> list[Fault]:
+    """Generate all faults of a plan.
+
+    `adapter_random` generates the faults that need the real NATS adapter. It is None if the plan
+    does not use the adapter.
+    """
+    common = FaultGenerator(_create_random(seed, "accidents"), clusters, schedulers, fault_phase_s)
+    faults = common.generate_common_faults()
+    if hotspots is not None:
+        faults = hotspots.gather(faults)
+    if not seed % _DATA_LOSS_PERIOD:
+        faults.append(common.generate_data_loss())
+    if adapter_random is not None:
+        lossy = FaultGenerator(adapter_random, clusters, schedulers, fault_phase_s)
+        faults += lossy.generate_lossy_connections()
+    random = _create_random(seed, "silence")
+    if random.random() < _SILENCE_RATE:
+        faults += FaultGenerator(random, clusters, schedulers, fault_phase_s).generate_silences()
+    random = _create_random(seed, "creates")
+    if random.random() < _POD_CREATION_FAILURE_RATE:
+        creations = FaultGenerator(random, clusters, schedulers, fault_phase_s)
+        faults.append(creations.generate_pod_creation_failure())
+    faults += generate_startup_faults(
+        _create_random(seed, "starts"), faults, common.processes, fault_phase_s
+    )
+    return faults
+
+
+def _generate_hostile_plan(seed: int) -> Plan:
+    """Generate a plan with two small clusters, a malicious member, and stray decisions."""
+    shape = _create_random(seed, "shape")
     nodes = tuple(shape.choice((500, 1000, 2000)) for _ in range(2))
     clusters = tuple(ClusterPlan(name=f"c{n + 1}", nodes=(size,)) for n, size in enumerate(nodes))
     fault_phase_s = shape.uniform(10, 20)
-    generator = WorkloadGenerator(_random(seed, "work"), clusters, fault_phase_s)
-    workload = sorted((*generator.all(), *generator.gangs()), key=lambda item: item.at_s)
+    generator = WorkloadGenerator(_create_random(seed, "work"), clusters, fault_phase_s)
+    operations = (*generator.generate_common_operations(), *generator.generate_gangs())
+    workload = sorted(operations, key=lambda item: item.at_s)
     return Plan(
         seed=seed,
         clusters=clusters,
@@ -119,33 +159,34 @@ def _with_hostile_member(seed: int) -> Plan:
     )
 
 
-def _random(seed: int, what: str) -> Random:
-    return Random(f"{seed}/{what}")  # noqa: S311 (repeatable, not secret)
+def _create_random(seed: int, purpose: str) -> Random:
+    return Random(f"{seed}/{purpose}")  # noqa: S311 (repeatable, not secret)
 
 
-def _growing(random: Random, clusters: tuple[ClusterPlan, ...]) -> tuple[ClusterPlan, ...]:
-    """The clusters; in some plans they begin with one node, and have autoscalers."""
-    if random.random() >= _GROWING:
+def _add_autoscalers(random: Random, clusters: tuple[ClusterPlan, ...]) -> tuple[ClusterPlan, ...]:
+    """Return the clusters, in some plans reduced to one node each and given an autoscaler."""
+    if random.random() >= _AUTOSCALER_RATE:
         return clusters
     return tuple(
         msgspec.structs.replace(
-            each,
-            nodes=each.nodes[:1],
+            cluster,
+            nodes=cluster.nodes[:1],
             machines=random.choice((3, 9)),
             boot_s=random.uniform(5, 20),
             sold_out_s=random.choice((0, 0, 20)),
         )
-        for each in clusters
+        for cluster in clusters
     )
 
 
-def _clusters(random: Random, limits: Random) -> tuple[ClusterPlan, ...]:
-    found = []
+def _generate_clusters(random: Random, limits: Random) -> tuple[ClusterPlan, ...]:
+    """Generate one to three clusters, of which the first is both a source and a target."""
+    clusters = []
     for number in range(random.choice((1, 2, 2, 2, 3))):
         roles: tuple[str, ...] = ("source", "target")
         if number:
             roles = random.choice((roles, roles, ("target",), ("source",)))
-        found.append(
+        clusters.append(
             ClusterPlan(
                 name=f"c{number + 1}",
                 nodes=tuple(random.choice((500, 1000, 2000)) for _ in range(random.randint(1, 3))),
@@ -155,4 +196,4 @@ def _clusters(random: Random, limits: Random) -> tuple[ClusterPlan, ...]:
                 begins_s=random.uniform(5, 15) if number and random.random() < 0.15 else 0.0,
             )
         )
-    return tuple(found)
+    return tuple(clusters)

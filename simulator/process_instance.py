@@ -1,7 +1,7 @@
-"""One instance of a process: from its start until it ends. It can be paused and killed.
+"""One instance of a simulated process, from its start until it exits or is killed.
 
-A killed process does nothing more, no clean-up either: all of its connections are dead. A request
-that it had sent still arrives, as on a real network.
+A killed instance cannot do anything, not even clean up, because all of its connections are dead. A
+request that it has already sent still arrives, as on a real network.
 """
 
 from __future__ import annotations
@@ -15,13 +15,15 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 LATENCY_S: Final = (0.0003, 0.003)
-"""Shortest and longest time of a message, one way."""
+"""Minimum and maximum one-way latency of a message."""
 
 
 class Network:
-    """Carries requests. They belong to no process: they arrive even if their sender is dead.
+    """A simulated network, which delivers a request even if its sender has been killed.
 
-    Timers and callbacks, not tasks that sleep: requests are most of the work of a run.
+    It uses timers and callbacks instead of sleeping tasks, because requests account for most of the
+    CPU
+    time of a run.
     """
 
     def __init__(self) -> None:
@@ -31,95 +33,113 @@ class Network:
     def send(
         self, work: Callable[[], Coroutine[Any, Any, T]], latency_s: Callable[[], float]
     ) -> asyncio.Future[T]:
-        """Carry out ``work`` after one latency, and return its answer after another."""
+        """Run `work` after one network delay, and resolve the returned future after another."""
         loop = asyncio.get_running_loop()
-        answer: asyncio.Future[T] = loop.create_future()
+        response: asyncio.Future[T] = loop.create_future()
 
         def arrive() -> None:
             task = loop.create_task(work(), context=self._context)
             self._tasks.add(task)
-            task.add_done_callback(go_back, context=self._context)
+            task.add_done_callback(respond, context=self._context)
 
-        def go_back(task: asyncio.Task[T]) -> None:
+        def respond(task: asyncio.Task[T]) -> None:
             self._tasks.discard(task)
             if task.cancelled():
-                answer.cancel()
+                response.cancel()
                 return
-            task.exception()  # marks it as retrieved: the sender may be dead
-            loop.call_later(latency_s(), _answer, answer, task, context=self._context)
+            # Retrieve the exception so that asyncio does not log it if the sender was killed.
+            task.exception()
+            loop.call_later(latency_s(), _deliver_response, response, task, context=self._context)
 
         loop.call_later(latency_s(), arrive, context=self._context)
-        return answer
+        return response
 
 
 class ProcessInstance:
-    """``random`` determines the latency of its requests."""
+    """One execution of a simulated process, which can be paused, resumed and killed.
+
+    Attributes:
+        name: The name of the process and the number of this instance, such as `scheduler-1#2`.
+        random: The random generator for the latencies and faults of its connections.
+        dead: Whether the instance has exited or was killed.
+        requests: The number of requests that it has made.
+    """
 
     def __init__(self, name: str, network: Network, random: Random) -> None:
         self.name, self.random = name, random
         self.dead = False
         self.requests = 0
-        self.on_request: Callable[[], None] = _nothing
-        """Called before each request; may kill the instance."""
+        self.on_request: Callable[[], None] = _do_nothing
+        """A callback that runs before each request, and that may kill the instance."""
         self._network = network
-        self._going = asyncio.Event()
-        self._going.set()
+        self._running = asyncio.Event()
+        self._running.set()
 
     def kill(self) -> None:
-        """Kill it."""
+        """Mark the instance as dead, so that all of its requests raise `CancelledError`."""
         self.dead = True
-        self._going.set()
+        # Wake up the tasks of a paused instance, so that they end as well.
+        self._running.set()
 
     def pause(self) -> None:
-        """Stop it, like SIGSTOP."""
-        self._going.clear()
+        """Suspend the instance, as SIGSTOP does."""
+        self._running.clear()
 
     def resume(self) -> None:
-        """Continue it, like SIGCONT."""
-        self._going.set()
+        """Let a paused instance continue, as SIGCONT does."""
+        self._running.set()
 
-    async def until_running(self) -> None:
-        """Return when the process runs. Raises CancelledError when it is dead."""
-        while not self._going.is_set():
-            await self._going.wait()
+    async def wait_until_running(self) -> None:
+        """Wait until the instance is not paused.
+
+        Raises:
+            asyncio.CancelledError: The instance is dead.
+        """
+        while not self._running.is_set():
+            await self._running.wait()
         if self.dead:
             raise asyncio.CancelledError
 
     async def request(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Send a request over the network and wait for the answer."""
+        """Run `work` as a request over the simulated network, and return its response."""
         self.requests += 1
         self.on_request()
-        await self.until_running()
+        await self.wait_until_running()
         try:
-            return await self._network.send(work, self.latency_s)
+            return await self._network.send(work, self.draw_latency_s)
         finally:
-            await self.until_running()
+            await self.wait_until_running()
 
     async def call(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        """Call something inside of the process, such as its NATS client."""
+        """Run `work` inside of the process after one network delay, and return its result.
+
+        This is for calls to the process's own NATS client. Unlike a request, such a call is
+        cancelled
+        together with the process.
+        """
         self.requests += 1
         self.on_request()
-        await self.until_running()
-        await asyncio.sleep(self.latency_s())
+        await self.wait_until_running()
+        await asyncio.sleep(self.draw_latency_s())
         try:
             return await work()
         finally:
-            await self.until_running()
+            await self.wait_until_running()
 
-    def latency_s(self) -> float:
-        """Latency of the next message, one way."""
+    def draw_latency_s(self) -> float:
+        """Draw a random one-way latency for the next message."""
         return self.random.uniform(*LATENCY_S)
 
 
-def _answer(answer: asyncio.Future[T], task: asyncio.Task[T]) -> None:
-    """Pass the result to the sender of the request, unless it no longer waits."""
-    if answer.done():
+def _deliver_response(response: asyncio.Future[T], task: asyncio.Task[T]) -> None:
+    """Pass the result of a request to its sender, unless the sender has stopped waiting."""
+    if response.done():
         return
     if (error := task.exception()) is not None:
-        answer.set_exception(error)
+        response.set_exception(error)
     else:
-        answer.set_result(task.result())
+        response.set_result(task.result())
 
 
-def _nothing() -> None:
+def _do_nothing() -> None:
     pass

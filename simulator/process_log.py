@@ -1,4 +1,4 @@
-"""The log as a process reaches it: everything that is the same for all connections to NATS."""
+"""The parts that all of a simulated process's connections to the event log have in common."""
 
 from __future__ import annotations
 
@@ -16,47 +16,50 @@ from simulator.process_instance import ProcessInstance
 
 R = TypeVar("R")
 
-SECOND_LOOK_S: Final = 0.5
-"""Delay with which a reader reports a loss: the adapter looks twice."""
+LOSS_RECHECK_S: Final = 0.5
+"""Delay before a reader reports lost messages, because the real adapter checks a second time."""
 
 
 class ProcessObserver(Protocol):
-    """Is called for every access of a process to the outside; the checkers are one."""
+    """A receiver of every external read and write of a process. `Checkers` implements it."""
 
-    def wrote_object(self, process: str, cluster: str, request: Request) -> None:
-        """An API server has carried out a write of a process."""
+    def on_object_write(self, process: str, cluster: str, request: Request) -> None:
+        """Handle a write by a process that an API server has executed."""
 
     def read(self, process: str, subject: str) -> None:
-        """A process reads a subject, or sends a request on it."""
+        """Handle a process reading a subject or sending a request on it."""
 
     def acknowledged(
         self, process: str, stream: Stream, sequence: int, messages: Sequence[tuple[str, bytes]]
     ) -> None:
-        """A process got the answer to an append; ``sequence``: of its last message."""
+        """Handle an acknowledged append, whose last message was stored at `sequence`."""
 
-    def appended_after_loss(self, process: str, stream: Stream, sequence: int) -> None:
-        """A process appended to a log that has lost messages which the process knew."""
+    def on_append_after_loss(self, process: str, stream: Stream, sequence: int) -> None:
+        """Handle an append by a process that knows of messages that the log has lost."""
 
 
-class Connected(Protocol):
-    """A connection to NATS that can break."""
+class BreakableConnection(Protocol):
+    """A connection to NATS that can be broken and restored."""
 
     connected: bool
 
     def cut(self) -> None:
-        """Break it."""
+        """Break the connection."""
 
     def mend(self) -> None:
-        """Restore it."""
+        """Restore the connection."""
 
 
 class ProcessLog(ABC):
-    """``EventLog`` and ``Requests`` of one process, over a ``connection`` of its own."""
+    """Base class that implements the `EventLog`, `Storage` and `Requests` ports for one process.
+
+    It reports every access to the observer, and tracks which messages the process knows.
+    """
 
     def __init__(
         self,
         instance: ProcessInstance,
-        connection: Connected,
+        connection: BreakableConnection,
         log: EventLog,
         faults: ActiveFaults,
         *,
@@ -65,37 +68,39 @@ class ProcessLog(ABC):
     ) -> None:
         self.connection = connection
         self.known = dict.fromkeys(Stream, 0)
-        """The last sequence of each stream that the process has read or written."""
+        """For each stream, the last sequence number that the process has read or written."""
         self.written = dict.fromkeys(Stream, 0)
-        """The last sequence of each stream that the process has written, as far as acknowledged."""
-        self.behind = False
-        """The log has lost messages that the process knew: it must not append any more."""
+        """For each stream, the sequence number of the process's last acknowledged append."""
+        self.ahead_of_log = False
+        """Whether the log has lost messages that the process knows. If so, it must not append."""
         self._instance, self._log, self._faults = instance, log, faults
         self._observer, self._process = observer, process
 
     @property
     def disconnects(self) -> int:
-        """See ``mcs.ports.EventLog.disconnects``."""
+        """The number of times that the connection has been lost."""
         return self._log.disconnects
 
     async def append(
         self, messages: Sequence[tuple[str, bytes]], *, expected_last: int | None = None
     ) -> int:
-        """See ``mcs.ports.EventLog.append``."""
-        batch, behind = list(messages), self.behind
+        """Append messages, report them to the observer, and return the last sequence number."""
+        # Read the flag before sending, because an append that was already in transit when the loss
+        # happened is not a violation.
+        batch, was_ahead = list(messages), self.ahead_of_log
         last = await self._store(batch, expected_last)
-        name = stream_of(batch[0][0])
-        if behind:
-            self._observer.appended_after_loss(self._process, name, last)
-        self.known[name] = max(self.known[name], last)
-        self.written[name] = max(self.written[name], last)
-        self._observer.acknowledged(self._process, name, last, batch)
+        stream = stream_of(batch[0][0])
+        if was_ahead:
+            self._observer.on_append_after_loss(self._process, stream, last)
+        self.known[stream] = max(self.known[stream], last)
+        self.written[stream] = max(self.written[stream], last)
+        self._observer.acknowledged(self._process, stream, last, batch)
         return last
 
     async def read(self, stream: Stream, *, after: int = 0, subject: str = "") -> FaultyReader:
-        """See ``mcs.ports.EventLog.read``."""
-        self._observer.read(self._process, subject or _whole(stream))
-        await self._instance.until_running()
+        """Open a reader for the messages on `subject` after sequence `after`."""
+        self._observer.read(self._process, subject or _get_wildcard_subject(stream))
+        await self._instance.wait_until_running()
         reader = await self._log.read(stream, after=after, subject=subject)
         return FaultyReader(
             self._instance,
@@ -107,52 +112,52 @@ class ProcessLog(ABC):
         )
 
     async def info(self, stream: Stream) -> StreamInfo:
-        """See ``mcs.ports.EventLog.info``."""
-        return await self._do(lambda: self._log.info(stream))
+        """Return the current state of a stream."""
+        return await self._execute(lambda: self._log.info(stream))
 
     async def get(self, stream: Stream, sequence: int, subject: str = "") -> Stored | None:
-        """See ``mcs.ports.EventLog.get``."""
-        self._observer.read(self._process, subject or _whole(stream))
-        return await self._do(lambda: self._log.get(stream, sequence, subject))
+        """Return the message with the given sequence number, or None if it is not stored."""
+        self._observer.read(self._process, subject or _get_wildcard_subject(stream))
+        return await self._execute(lambda: self._log.get(stream, sequence, subject))
 
     async def last(self, stream: Stream, subject: str) -> Stored | None:
-        """See ``mcs.ports.EventLog.last``."""
+        """Return the last message on a subject, or None if the subject has no messages."""
         self._observer.read(self._process, subject)
-        return await self._do(lambda: self._log.last(stream, subject))
+        return await self._execute(lambda: self._log.last(stream, subject))
 
     @abstractmethod
     async def trim(self, stream: Stream, first: int) -> None:
-        """See ``mcs.ports.Storage.trim``."""
+        """Remove the messages before sequence `first` from a stream."""
 
     @abstractmethod
     async def used(self, stream: Stream) -> int:
-        """See ``mcs.ports.Storage.used``."""
+        """Return the number of bytes that a stream uses."""
 
     @abstractmethod
     async def ask(self, subject: str, data: bytes = b"", *, timeout_s: float = 2.0) -> bytes:
-        """See ``mcs.ports.Requests.ask``."""
+        """Send a request on `subject`, and return the response."""
 
     @abstractmethod
     async def answer(
         self, subject: str, reply: Callable[[str, bytes], Awaitable[bytes]]
     ) -> Callable[[], Awaitable[None]]:
-        """See ``mcs.ports.Requests.answer``."""
+        """Serve requests on `subject` with `reply`, and return a function that stops serving."""
 
     @abstractmethod
     def disconnect(self) -> None:
-        """Close the connection of a dead process."""
+        """Close the connection after the process has exited."""
 
     @abstractmethod
     async def _store(self, batch: list[tuple[str, bytes]], expected_last: int | None) -> int:
-        """Append messages."""
+        """Append a batch of messages, and return the sequence number of the last message."""
 
     @abstractmethod
-    async def _do(self, work: Callable[[], Coroutine[Any, Any, R]]) -> R:
-        """Carry out a request to NATS."""
+    async def _execute(self, work: Callable[[], Coroutine[Any, Any, R]]) -> R:
+        """Run `work` as a request to NATS, and return its result."""
 
 
 class FaultyReader:
-    """See ``mcs.ports.Reader``."""
+    """A log reader that adds delays, and that stops while its process is paused or cut off."""
 
     def __init__(
         self,
@@ -169,38 +174,38 @@ class FaultyReader:
 
     @property
     def position(self) -> int:
-        """See ``mcs.ports.Reader.position``."""
+        """The sequence number up to which `next` has returned every message."""
         return self._reader.position
 
     async def next(self, *, limit: int = 1000, timeout_s: float | None = None) -> list[Stored]:
-        """See ``mcs.ports.Reader.next``."""
-        await self._instance.until_running()
-        slow_s = self._faults.delivery_s.get(self._process, 0.0)
-        delay_s = self._instance.random.uniform(0, slow_s) if slow_s else 0.0
-        if silence_s := self._faults.silence_s(self._process):
+        """Return the next messages after the injected delay, or an empty list after a timeout."""
+        await self._instance.wait_until_running()
+        max_delay_s = self._faults.delivery_s.get(self._process, 0.0)
+        delay_s = self._instance.random.uniform(0, max_delay_s) if max_delay_s else 0.0
+        if silence_s := self._faults.remaining_silence_s(self._process):
             wait_s = silence_s if timeout_s is None else min(silence_s, timeout_s)
             await asyncio.sleep(wait_s)
             if wait_s < silence_s:
                 return []
-        # Wait before taking messages: a cancelled call must not lose any.
-        await asyncio.sleep(delay_s + self._instance.latency_s())
+        # Sleep before taking the messages, so that cancelling the call cannot lose any of them.
+        await asyncio.sleep(delay_s + self._instance.draw_latency_s())
         try:
-            found = await self._reader.next(limit=limit, timeout_s=timeout_s)
+            messages = await self._reader.next(limit=limit, timeout_s=timeout_s)
         except LogLost:
-            await asyncio.sleep(SECOND_LOOK_S)
+            await asyncio.sleep(LOSS_RECHECK_S)
             raise
         finally:
-            await self._instance.until_running()
-        if found:
-            known = max(self._known[self._stream], found[-1].sequence)
+            await self._instance.wait_until_running()
+        if messages:
+            known = max(self._known[self._stream], messages[-1].sequence)
             self._known[self._stream] = known
-        return found
+        return messages
 
     async def close(self) -> None:
-        """See ``mcs.ports.Reader.close``."""
+        """Close the underlying reader."""
         await self._reader.close()
 
 
-def _whole(stream: Stream) -> str:
-    """The subject of all messages of a stream."""
+def _get_wildcard_subject(stream: Stream) -> str:
+    """Return the wildcard subject that matches all messages of a stream."""
     return "mcs.dec.>" if stream is Stream.DECISIONS else "mcs.obs.>"

@@ -1,4 +1,4 @@
-"""What must be true in the recovery phase, when all faults have ended."""
+"""The checks of the recovery phase, which begins when all faults have ended."""
 
 from __future__ import annotations
 
@@ -10,39 +10,53 @@ from mcs.agent.observer.new_nodes import PATIENCE_S
 from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
-from simulator.checkers.object_history import closed_gates
-from simulator.losses import Loss
+from simulator.checkers.object_history import list_other_gates
+from simulator.losses import MessageLoss
 from simulator.users import ENDED, Users
 from simulator.world import World
 
-CHECK_S: Final = 1.0
-RECOVERY_S: Final = 400.0
-"""Longest time until everything has settled: eviction, back-off and all time-outs add up."""
+POLL_INTERVAL_S: Final = 1.0
+RECOVERY_TIMEOUT_S: Final = 400.0
+"""Maximum time for the federation to settle, which covers eviction, back-off and all timeouts."""
 
-STARTED_S: Final = 4.0
-"""Time in which a scheduler becomes active without faults."""
+SCHEDULER_STARTUP_S: Final = 4.0
+"""Time within which a scheduler becomes active if there are no faults."""
 
-ANSWER_S: Final = 10.0
-"""Time in which a pod of an unaffected cluster is placed or gets a reason: five seconds of its
-gate, then a cycle, a resync and a retry.
+DECISION_DEADLINE_S: Final = 10.0
+"""Time within which a pod of an unaffected cluster must be placed or get a reason for waiting.
+
+It allows five seconds for the user's scheduling gate, plus a cycle, a resync and a retry.
 """
 
 QUIET_S: Final = 12.0
-"""The world has settled when nothing changes for this long; Leases and heartbeats are renewed in
-it.
+"""Time without pending work after which the federation counts as settled.
+
+It is long enough for Leases and heartbeats to be renewed.
 """
 
 LOSS_REPORT_S: Final = 30.0
-"""Additional time to report a loss: a killed process is down for up to 20 s, and its successor
-waits until the Lease of the dead one expires (15 s).
+"""Additional time within which mcs must report lost messages.
+
+A killed process is down for up to 20 seconds, and its successor waits up to 15 seconds for the old
+Lease to expire.
 """
 
 
 async def check_recovery(
-    world: World, users: Users, losses: list[Loss], checking: asyncio.Task[None]
+    world: World, users: Users, losses: list[MessageLoss], checking: asyncio.Task[None]
 ) -> None:
-    """Wait until the world has settled, and check it; or, if the log lost messages, that this is
-    reported. Raises Violation.
+    """Wait until the federation has settled, and then run the final checks.
+
+    If the plan loses acknowledged messages, this checks that a process reports the loss instead.
+
+    Args:
+        world: The federation, in which all faults have ended.
+        users: The users, whose Jobs must finish.
+        losses: The injected losses of messages.
+        checking: The task that runs the periodic checks. It is cancelled before the final checks.
+
+    Raises:
+        Violation: An invariant does not hold.
     """
     if world.plan.loses_data:
         await _wait_for_loss_report(world, losses)
@@ -50,9 +64,11 @@ async def check_recovery(
         return
     await _wait_until_settled(world, users)
     if any(cluster.machines for cluster in world.plan.clusters):
-        await asyncio.sleep(PATIENCE_S)  # machines boot in silence
+        # A booting node causes no visible activity, so the federation may only appear settled.
+        await asyncio.sleep(PATIENCE_S)
         await _wait_until_settled(world, users)
-        await asyncio.sleep(PATIENCE_S)  # an agent may hold back a new node for so long
+        # An agent may wait this long before it reports a new node.
+        await asyncio.sleep(PATIENCE_S)
     checking.cancel()
     _check_no_false_loss(world)
     _check_delays(world)
@@ -60,8 +76,13 @@ async def check_recovery(
 
 
 def check_safety(world: World) -> None:
-    """What must hold even if the log lost messages: I1, I7, I10, and of I6 that no process appends
-    after it has known lost messages. Raises Violation.
+    """Check the invariants that must hold even after the log has lost messages.
+
+    These are I1, I7, I10, and the part of I6 that forbids a process to append if it knows of a lost
+    message.
+
+    Raises:
+        Violation: One of these invariants does not hold.
     """
     for violation in world.checkers.violations.found:
         if violation.invariant in {"I1", "I6", "I7", "I10"}:
@@ -69,27 +90,34 @@ def check_safety(world: World) -> None:
 
 
 async def _wait_until_settled(world: World, users: Users) -> None:
-    """Wait until nothing changes any more. Raises Violation (I2)."""
-    end_s = world.clock.monotonic() + RECOVERY_S
+    """Wait until no work has been pending for `QUIET_S` seconds.
+
+    Raises:
+        Violation: The federation did not settle within `RECOVERY_TIMEOUT_S` seconds (I2).
+    """
+    end_s = world.clock.monotonic() + RECOVERY_TIMEOUT_S
     quiet_s = 0.0
     while quiet_s < QUIET_S:
-        await asyncio.sleep(CHECK_S)
-        unsettled = world.without_leader() + _unsettled_pods(world)
-        unsettled += world.checkers.copies.unused()
-        unsettled += world.checkers.logged.ending()
-        if users.jobs and not world.checkers.forged():  # else its pods may wait for a forged resync
+        await asyncio.sleep(POLL_INTERVAL_S)
+        unsettled = world.list_missing_leaders() + _list_unsettled_pods(world)
+        unsettled += world.checkers.copies.list_unused()
+        unsettled += world.checkers.logged.list_pending_withdrawals()
+        # A forged resync never completes, so the pods of a Job may wait forever after one.
+        if users.jobs and not world.checkers.list_clusters_with_forged_resync():
             unsettled += sorted(users.jobs)
-        quiet_s = 0.0 if unsettled else quiet_s + CHECK_S
+        quiet_s = 0.0 if unsettled else quiet_s + POLL_INTERVAL_S
         if world.clock.monotonic() > end_s:
-            text = f"not settled after {RECOVERY_S:g} s: {', '.join(unsettled)}"
+            pending = ", ".join(unsettled)
+            text = f"recovery timed out after {RECOVERY_TIMEOUT_S:g} s, waiting for {pending}"
             raise Violation("I2", text, world.clock.monotonic())
 
 
-def _unsettled_pods(world: World) -> list[str]:
-    """Pods that have neither ended nor wait with a reason. Pods that were not elected may also wait
-    for a node.
+def _list_unsettled_pods(world: World) -> list[str]:
+    """List the pods that are terminating, or that have not finished and have no reason to wait.
+
+    A pod that mcs does not manage may wait for a node without showing a reason.
     """
-    found = []
+    unsettled = []
     for cluster in world.clusters.values():
         for pod in cluster.api.objects(PODS):
             metadata = pod["metadata"]
@@ -97,52 +125,62 @@ def _unsettled_pods(world: World) -> list[str]:
             delegate = world.keys.proxy_uid in (metadata.get("labels") or {})
             waits = not pod["spec"].get("nodeName") and not delegate
             if waits and world.keys.finalizer in (metadata.get("finalizers") or ()):
-                # A proxy of a cluster that returned may still show the reason of an earlier wait,
-                # while a delegate elsewhere has to end first (seeds 1367 and 2089).
-                reason = bool(closed_gates(pod["spec"]) or _has_reason(pod))
+                # After its cluster has rejoined, a proxy may still show an outdated reason while
+                # its remote delegate has yet to finish. Seeds 1367 and 2089 found this case.
+                reason = bool(list_other_gates(pod["spec"]) or _has_reason(pod))
                 waits = reason and not world.checkers.logged.awaits(metadata["uid"])
             if "deletionTimestamp" in metadata or not (ended or waits):
-                found.append(f"{cluster.name}/{metadata['name']}")
-    return found
+                unsettled.append(f"{cluster.name}/{metadata['name']}")
+    return unsettled
 
 
 def _has_reason(pod: Mapping[str, Any]) -> bool:
-    """Whether a proxy shows why it waits; a gate that was removed is no reason (seed 3517)."""
+    """Return whether a proxy's PodScheduled condition explains why it is waiting.
+
+    `SchedulingGated` does not count, because it remains after the gate is removed (seed 3517).
+    """
     conditions = pod.get("status", {}).get("conditions") or ()
-    reasons = [each.get("reason") for each in conditions if each["type"] == "PodScheduled"]
+    reasons = [
+        condition.get("reason") for condition in conditions if condition["type"] == "PodScheduled"
+    ]
     return bool(reasons) and reasons != ["SchedulingGated"]
 
 
-def _errors(world: World) -> list[McsError]:
+def _list_exit_errors(world: World) -> list[McsError]:
     return [error for process in world.processes.values() for error in process.errors]
 
 
 def _check_no_false_loss(world: World) -> None:
-    for error in _errors(world):
+    """Check that no process reported lost messages in a run that lost none (I6)."""
+    for error in _list_exit_errors(world):
         if isinstance(error, LogLost):
-            text = f"a process reported a loss that never happened: {error}"
+            text = f"a process reported lost messages, but none were lost: {error}"
             raise Violation("I6", text, world.clock.monotonic())
 
 
 def _check_delays(world: World) -> None:
-    """I8: faults in other clusters delayed no pod."""
+    """Check that no pod was delayed by faults in other clusters (I8)."""
     for cluster in world.plan.clusters:
-        if cluster.name in world.plan.unaffected:
+        if cluster.name in world.plan.unaffected_clusters:
             proxies = world.checkers.history.proxies.values()
             uids = [proxy.uid for proxy in proxies if proxy.cluster == cluster.name]
-            since_s = max(cluster.begins_s, STARTED_S)
-            world.checkers.check_answers(ANSWER_S, uids, since_s=since_s)
+            since_s = max(cluster.begins_s, SCHEDULER_STARTUP_S)
+            world.checkers.check_answers(DECISION_DEADLINE_S, uids, since_s=since_s)
 
 
-async def _wait_for_loss_report(world: World, losses: list[Loss]) -> None:
-    """Wait until a process reports the loss, if anything can prove it. Raises Violation (I6)."""
+async def _wait_for_loss_report(world: World, losses: list[MessageLoss]) -> None:
+    """Wait until a process reports the lost messages, or until no evidence of the loss remains.
+
+    Raises:
+        Violation: Evidence of the loss exists, but no process reported it in time (I6).
+    """
     await asyncio.sleep(QUIET_S)
     end_s = world.clock.monotonic() + LOSS_REPORT_S
-    while witnesses := [each for loss in losses for each in loss.witnesses]:
-        if any(isinstance(error, LogLost) for error in _errors(world)):
+    while evidence := [item for loss in losses for item in loss.evidence]:
+        if any(isinstance(error, LogLost) for error in _list_exit_errors(world)):
             return
         if world.clock.monotonic() > end_s:
-            known = ", ".join(witnesses[:5])
-            text = f"acknowledged messages were lost and no process reported it, known to {known}"
+            examples = ", ".join(evidence[:5])
+            text = f"no process reported the loss of acknowledged messages (evidence: {examples})"
             raise Violation("I6", text, world.clock.monotonic())
-        await asyncio.sleep(CHECK_S)
+        await asyncio.sleep(POLL_INTERVAL_S)

@@ -1,4 +1,4 @@
-"""Prints a run: its plan, the log, the requests of processes, faults and the result."""
+"""Text output for a run: its plan, its trace of events, and a one-line summary."""
 
 from __future__ import annotations
 
@@ -8,77 +8,83 @@ from mcs.testing.virtual_time import EPOCH_S
 from mcs.text.log_lines import LogFormatter, columns
 from mcs.text.phrases import Phrase, bad, cluster, good, phrase, plain, quiet, wait
 from simulator.runner import RunResult
-from simulator.world import Note
+from simulator.world import TraceNote
 
-_WHO_WIDTH = 14
-_POSITION = 9
+_ACTOR_WIDTH = 14
+_POSITION_WIDTH = 9
 
 
-def trace_lines(result: RunResult, *, last: int = 0) -> Iterator[Phrase]:
-    """The events of a run in order of time; ``last``: only so many. The run must have kept its
-    trace.
+def format_trace(result: RunResult, *, last: int = 0) -> Iterator[Phrase]:
+    """Yield one line for each log event and trace note of a run, in chronological order.
+
+    Args:
+        result: A run that failed, or that was started with `keep_trace`.
+        last: If not 0, only this many lines from the end are yielded.
     """
-    lines = sorted([*_log(result), *_notes(result)], key=lambda line: line[0])
-    for at_s, words in lines[-last:]:
-        yield phrase(quiet(f"{at_s:8.3f} s  "), words)
+    lines = sorted([*_format_log(result), *_format_notes(result)], key=lambda line: line[0])
+    for at_s, text in lines[-last:]:
+        yield phrase(quiet(f"{at_s:8.3f} s  "), text)
 
 
-def summary(result: RunResult) -> Phrase:
-    """The result in one sentence."""
+def format_summary(result: RunResult) -> Phrase:
+    """Format the result of a run as one line."""
     plan = result.plan
     faults = f"{sum(result.fault_counts.values())} faults" if result.fault_counts else "no fault"
     head = phrase(
         f"seed {plan.seed}: ",
-        f"{result.lasted_s:.0f} s, {result.events} frames, {result.pods} pods, {faults}: ",
+        f"{result.duration_s:.0f} s, {result.events} frames, {result.pods} pods, {faults}: ",
     )
     if not result.failure:
         return phrase(head, good("every invariant held"))
     return phrase(head, bad(result.failure))
 
 
-def plan_lines(result: RunResult) -> Iterator[Phrase]:
-    """The plan of a run."""
+def format_plan(result: RunResult) -> Iterator[Phrase]:
+    """Yield the lines that describe a run's clusters, workload and faults."""
     plan = result.plan
-    for each in plan.clusters:
-        nodes = ", ".join(f"{milli}m" for milli in each.nodes)
-        late = f", joins at {each.begins_s:.1f} s" if each.begins_s else ""
-        roles = " and ".join(each.roles)
+    for cluster_plan in plan.clusters:
+        nodes = ", ".join(f"{milli}m" for milli in cluster_plan.nodes)
+        join_time = f", joins at {cluster_plan.begins_s:.1f} s" if cluster_plan.begins_s else ""
+        roles = " and ".join(cluster_plan.roles)
         yield phrase(
-            "  ", cluster(each.name), f": {roles}; nodes {nodes}; agents {each.agents}{late}"
+            "  ",
+            cluster(cluster_plan.name),
+            f": {roles}; nodes {nodes}; agents {cluster_plan.agents}{join_time}",
         )
     yield phrase(
-        f"  schedulers {plan.schedulers}; a cluster is lost after {plan.lost_after_s} s of silence;"
-        f" faults for {plan.fault_phase_s:.1f} s"
+        f"  schedulers {plan.schedulers}; an unresponsive cluster is lost after "
+        f"{plan.lost_after_s} s; the fault phase lasts {plan.fault_phase_s:.1f} s"
     )
     if plan.adapter:
-        yield phrase("  processes use the NATS adapter, over a server in memory")
+        yield phrase("  processes use the real NATS adapter with an in-memory server")
     for item in plan.workload:
         yield phrase("  workload  ", str(item))
     for fault in plan.faults:
         yield phrase("  fault     ", wait(str(fault)))
 
 
-def _log(result: RunResult) -> Iterator[tuple[float, Phrase]]:
+def _format_log(result: RunResult) -> Iterator[tuple[float, Phrase]]:
+    """Yield the time and the text of each event in the log, except for routine events."""
     formatter = LogFormatter()
     for stored in result.log:
         for line in formatter.lines(stored):
             if line.quiet:
                 continue
-            _, position, concerned, words = columns(line)
-            line_words = phrase(_padded(concerned, _WHO_WIDTH), _padded(position, _POSITION), words)
-            yield stored.time_ns / 1e9 - EPOCH_S, line_words
+            _, position, clusters, text = columns(line)
+            formatted = phrase(_pad(clusters, _ACTOR_WIDTH), _pad(position, _POSITION_WIDTH), text)
+            yield stored.time_ns / 1e9 - EPOCH_S, formatted
 
 
-def _notes(result: RunResult) -> Iterator[tuple[float, Phrase]]:
+def _format_notes(result: RunResult) -> Iterator[tuple[float, Phrase]]:
     for note in result.notes:
-        yield note.at_s, _note_line(note)
+        yield note.at_s, _format_note(note)
 
 
-def _note_line(note: Note) -> Phrase:
+def _format_note(note: TraceNote) -> Phrase:
     if not note.process:
         return phrase(wait(f"—— {note.text.strip()}"))
-    return phrase(_padded(phrase(quiet(note.process)), _WHO_WIDTH), " " * _POSITION, note.text)
+    return phrase(_pad(phrase(quiet(note.process)), _ACTOR_WIDTH), " " * _POSITION_WIDTH, note.text)
 
 
-def _padded(words: Phrase, width: int) -> Phrase:
-    return phrase(words, " " * max(1, width - len(plain(words))))
+def _pad(text: Phrase, width: int) -> Phrase:
+    return phrase(text, " " * max(1, width - len(plain(text))))

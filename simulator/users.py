@@ -1,7 +1,7 @@
-"""What users do in a simulated federation: users with pods, administrators with nodes.
+"""The actions of users and administrators in a simulated federation.
 
-They retry what an API server that is down did not take; everything else is tried once. An item
-whose pod or node is not there any more does nothing.
+A request is retried while the API server is down, but not after any other error. An operation does
+nothing if its pod or node does not exist.
 """
 
 from __future__ import annotations
@@ -15,11 +15,18 @@ from mcs.events.observations import Verb
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, Pod
 from mcs.kubernetes.pods.ownership import is_gated
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
-from mcs.names import GATE as GATE_OF_MCS
+from mcs.names import GATE as MCS_GATE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Patch
 from mcs.testing.kubelet import EXIT_CODE, RUN_FOR, Trouble
-from simulator.clusters import CLAIM, NAMESPACE, PASSWORD, PRIVATE, URGENT, SimulatedCluster
+from simulator.clusters import (
+    CLAIM_NAME,
+    HIGH_PRIORITY_CLASS,
+    NAMESPACE,
+    POD_MARKER,
+    SECRET_NAME,
+    SimulatedCluster,
+)
 from simulator.fault_phase import FaultPhase
 from simulator.plan import (
     Administration,
@@ -42,39 +49,46 @@ from simulator.plan import (
 )
 from simulator.world import World
 
-RETRY_S: Final = 0.5
+RETRY_INTERVAL_S: Final = 0.5
 ENDED: Final = frozenset({"Succeeded", "Failed"})
 GATE: Final = "simulation.mcs/gate"
-_OPEN: Final = {"$patch": "delete", "name": GATE}
-FAILURES_MAX: Final = 6  # of a Job: the default backoffLimit of Kubernetes
+"""The name of the scheduling gate that users put on their own pods."""
+_REMOVE_GATE: Final = {"$patch": "delete", "name": GATE}
+JOB_BACKOFF_LIMIT: Final = 6
+"""Number of failed pods that a Job tolerates, which is the default `backoffLimit` in Kubernetes."""
 
 
 class Users:
-    """Act on ``world``. ``jobs``: those that have not ended."""
+    """The simulated users and administrators, who perform the workload of a plan.
+
+    Attributes:
+        jobs: The names of the unfinished Jobs that the recovery phase must wait for.
+    """
 
     def __init__(self, world: World, fault_phase: FaultPhase) -> None:
         self.jobs: set[str] = set()
         self._world, self._fault_phase = world, fault_phase
 
     async def perform(self, item: Operation) -> None:
-        """Perform one operation to its end."""
+        """Perform an operation, and return when all of its steps are done."""
         match item:
             case Burst():
-                await self._create(item)
+                await self._create_burst(item)
             case Job():
-                if not item.size:  # pods of a group may wait forever
+                # Recovery does not wait for a Job that is a gang, whose pods may wait forever.
+                if not item.size:
                     self.jobs.add(item.name)
                 async with asyncio.TaskGroup() as tasks:
                     for number in range(item.completions):
-                        tasks.create_task(self._complete(item, number))
+                        tasks.create_task(self._run_completion(item, number))
                 self.jobs.discard(item.name)
             case DeletePod():
-                await self._delete(await self._proxies(), item.number, item.grace_s)
+                await self._delete(await self._list_proxies(), item.number, item.grace_s)
             case DeleteDelegate():
-                await self._delete(await self._delegates(), item.number, item.grace_s)
+                await self._delete(await self._list_delegates(), item.number, item.grace_s)
             case ReleasePod():
-                if chosen := await self._delete(await self._proxies(), item.number, None):
-                    self._world.command(Verb.RELEASE, *chosen)
+                if deleted := await self._delete(await self._list_proxies(), item.number, None):
+                    self._world.append_command(Verb.RELEASE, *deleted)
             case OpenGate():
                 await self._open_gate(item.number)
             case _:
@@ -87,21 +101,21 @@ class Users:
             case RemoveNode():
                 await self._remove_node(self._world.clusters[item.cluster], item)
             case CordonCluster():
-                self._world.command(Verb.CORDON, item.cluster)
+                self._world.append_command(Verb.CORDON, item.cluster)
                 await self._fault_phase.wait(item.for_s)
-                self._world.command(Verb.UNCORDON, item.cluster)
+                self._world.append_command(Verb.UNCORDON, item.cluster)
             case CloseNamespace():
                 cluster = self._world.clusters[item.cluster]
-                await self._label(cluster, None)
+                await self._label_namespace(cluster, None)
                 await self._fault_phase.wait(item.for_s)
-                await self._label(cluster, NAMESPACE_ENABLED)
+                await self._label_namespace(cluster, NAMESPACE_ENABLED)
             case BreakStarts():
                 kubelet = self._world.clusters[item.cluster].kubelet
                 kubelet.trouble = Trouble(item.trouble)
                 await self._fault_phase.wait(item.for_s)
                 kubelet.trouble = None
             case StopAgents():
-                await self._leave(item)
+                await self._stop_agents(item)
             case RemoveCluster():
                 await self._remove_cluster(item)
             case Upgrade():
@@ -109,29 +123,33 @@ class Users:
             case _:
                 assert_never(item)
 
-    async def _create(self, item: Burst) -> None:
+    async def _create_burst(self, item: Burst) -> None:
+        """Create the pods of a burst, and later remove their gate or annotate them if planned."""
         cluster = self._world.clusters[item.cluster]
         names = [f"{item.name}-{number}" for number in range(item.count)]
         for number, name in enumerate(names):
             if isinstance(item, Gang) and number == item.count - item.late:
                 await self._fault_phase.wait(item.late_s)
-            other = number % 2 and isinstance(item, Gang) and item.other_milli
-            await self._create_pod(cluster, self._pod(item, name, milli=other or item.milli))
+            other_milli = number % 2 and isinstance(item, Gang) and item.other_milli
+            await self._create_pod(
+                cluster, self._build_pod(item, name, milli=other_milli or item.milli)
+            )
         if item.gate_s:
             await self._fault_phase.wait(item.gate_s)
             for name in names:
-                await self._patch(cluster, name, {"spec": {"schedulingGates": [_OPEN]}})
+                await self._patch(cluster, name, {"spec": {"schedulingGates": [_REMOVE_GATE]}})
         if item.signal_s:
             await self._fault_phase.wait(item.signal_s)
             signal = {"metadata": {"annotations": {RUN_FOR: f"{item.run_s:g}"}}}
             for name in names:
                 await self._patch(cluster, name, signal)
 
-    def _pod(
+    def _build_pod(
         self, item: Burst | Job, name: str, *, milli: int, exit_code: int = 0
     ) -> dict[str, Any]:
+        """Build the manifest of one pod of a burst or a Job."""
         keys = self._world.keys
-        annotations = {keys.elect: "", RUN_FOR: f"{item.run_s:g}", "note": PRIVATE}
+        annotations = {keys.elect: "", RUN_FOR: f"{item.run_s:g}", "note": POD_MARKER}
         spec: dict[str, Any] = {"restartPolicy": "Never", "terminationGracePeriodSeconds": 2}
         stay_s = 300
         if isinstance(item, Burst):
@@ -145,9 +163,11 @@ class Users:
             if item.selector:
                 spec["nodeSelector"] = {"there": "is-none"}
             if item.claim:
-                spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": CLAIM}}]
+                spec["volumes"] = [
+                    {"name": "data", "persistentVolumeClaim": {"claimName": CLAIM_NAME}}
+                ]
             if item.urgent:
-                spec["priorityClassName"] = URGENT
+                spec["priorityClassName"] = HIGH_PRIORITY_CLASS
             if item.gate_s:
                 spec["schedulingGates"] = [{"name": GATE}]
         if isinstance(item, Gang | Job) and item.size:
@@ -166,34 +186,36 @@ class Users:
         ]
         resources = {"requests": {"cpu": f"{milli}m", "memory": "16Mi"}}
         container: dict[str, Any] = {"name": "main", "image": "work", "resources": resources}
-        container |= {"args": [PRIVATE], "env": [{"name": "NOTE", "value": PRIVATE}]}
+        container |= {"args": [POD_MARKER], "env": [{"name": "NOTE", "value": POD_MARKER}]}
+        # Every second pod uses the Secret, which mcs must copy to the target cluster.
         if name[-1] in "02468":
-            container["envFrom"] = [{"secretRef": {"name": PASSWORD}}]
+            container["envFrom"] = [{"secretRef": {"name": SECRET_NAME}}]
         spec["containers"] = [container]
         return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
 
-    async def _complete(self, job: Job, number: int) -> None:
-        """Create pods for one completion until one succeeds, like the Job controller."""
+    async def _run_completion(self, job: Job, number: int) -> None:
+        """Create pods for one completion until a pod succeeds, as the Job controller does."""
         cluster, failures = self._world.clusters[job.cluster], 0
         for attempt in range(100):
             name = f"{job.name}-{number}-{attempt}"
             code = 1 if failures < job.failures else 0
             uid = await self._create_pod(
-                cluster, self._pod(job, name, milli=job.milli, exit_code=code)
+                cluster, self._build_pod(job, name, milli=job.milli, exit_code=code)
             )
-            phase = await self._end_of(cluster, name, uid)
+            phase = await self._wait_for_pod(cluster, name, uid)
             if phase == "Succeeded":
                 return
             failures += phase == "Failed"
-            if failures > FAILURES_MAX:
+            if failures > JOB_BACKOFF_LIMIT:
                 return
 
-    async def _end_of(self, cluster: SimulatedCluster, name: str, uid: str) -> str:
-        """Wait until a pod ends; returns its phase, or ``Gone`` once it is being deleted (as a Job
-        counts).
+    async def _wait_for_pod(self, cluster: SimulatedCluster, name: str, uid: str) -> str:
+        """Wait until a pod finishes, and return its phase, or "Gone" if it was deleted.
+
+        Like the Job controller, this treats a terminating pod as deleted.
         """
         while True:
-            await asyncio.sleep(RETRY_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
             try:
                 pod = await cluster.api.get(PODS, name, namespace=NAMESPACE)
             except NotFound:
@@ -208,12 +230,12 @@ class Users:
                 return "Gone"
 
     async def _create_pod(self, cluster: SimulatedCluster, manifest: dict[str, Any]) -> str:
-        """Create a pod, with retries; returns its uid."""
+        """Create a pod, retrying while the API server is down, and return its UID."""
         while True:
             try:
                 pod = await cluster.api.create(PODS, manifest, namespace=NAMESPACE)
             except Unreachable:
-                await asyncio.sleep(RETRY_S)
+                await asyncio.sleep(RETRY_INTERVAL_S)
             else:
                 return pod.metadata.uid
 
@@ -222,31 +244,34 @@ class Users:
             lambda: cluster.api.patch(PODS, name, patch, namespace=NAMESPACE, type=Patch.STRATEGIC)
         )
 
-    async def _proxies(self) -> list[tuple[SimulatedCluster, Pod]]:
+    async def _list_proxies(self) -> list[tuple[SimulatedCluster, Pod]]:
         elect = self._world.keys.elect
-        return await self._pods(lambda pod: elect in (pod.metadata.annotations or {}))
+        return await self._list_pods(lambda pod: elect in (pod.metadata.annotations or {}))
 
-    async def _delegates(self) -> list[tuple[SimulatedCluster, Pod]]:
+    async def _list_delegates(self) -> list[tuple[SimulatedCluster, Pod]]:
         label = self._world.keys.proxy_uid
-        return await self._pods(lambda pod: label in (pod.metadata.labels or {}))
+        return await self._list_pods(lambda pod: label in (pod.metadata.labels or {}))
 
-    async def _pods(self, chosen: Callable[[Pod], bool]) -> list[tuple[SimulatedCluster, Pod]]:
-        found = []
+    async def _list_pods(
+        self, predicate: Callable[[Pod], bool]
+    ) -> list[tuple[SimulatedCluster, Pod]]:
+        """List the pods that match a predicate, in all clusters whose API server is reachable."""
+        pods = []
         for cluster in self._world.clusters.values():
             try:
                 listed = await cluster.api.list(PODS, namespace=NAMESPACE)
             except ClusterError:
                 continue
-            found += [(cluster, pod) for pod in listed.items if chosen(pod)]
-        return found
+            pods += [(cluster, pod) for pod in listed.items if predicate(pod)]
+        return pods
 
     async def _delete(
-        self, found: list[tuple[SimulatedCluster, Pod]], number: int, grace_s: int | None
+        self, pods: list[tuple[SimulatedCluster, Pod]], number: int, grace_s: int | None
     ) -> tuple[str, str] | None:
-        """Delete one of these pods; returns its cluster and name."""
-        if not found:
+        """Delete the pod that `number` selects, and return the names of its cluster and the pod."""
+        if not pods:
             return None
-        cluster, pod = found[number % len(found)]
+        cluster, pod = pods[number % len(pods)]
         name = pod.metadata.name
         await self._retry(
             lambda: cluster.api.delete(PODS, name, namespace=NAMESPACE, grace_s=grace_s)
@@ -267,7 +292,8 @@ class Users:
             if cordoned:
                 await self._fault_phase.wait(item.for_s)
 
-    async def _label(self, cluster: SimulatedCluster, opted_in: str | None) -> None:
+    async def _label_namespace(self, cluster: SimulatedCluster, opted_in: str | None) -> None:
+        """Set the label that enables the workload namespace for mcs. None removes the label."""
         change = {"metadata": {"labels": {NAMESPACE_LABEL: opted_in}}}
         await self._retry(lambda: cluster.api.patch(NAMESPACES, NAMESPACE, change))
 
@@ -280,8 +306,10 @@ class Users:
         await self._fault_phase.wait(item.for_s)
         await self._retry(lambda: cluster.add_node(f"{name}x", cluster.sizes[name]))
 
-    async def _leave(self, item: StopAgents) -> None:
-        processes = [self._world.processes[name] for name in self._world.processes_of(item.cluster)]
+    async def _stop_agents(self, item: StopAgents) -> None:
+        processes = [
+            self._world.processes[name] for name in self._world.find_processes(item.cluster)
+        ]
         for process in processes:
             process.shut_down()
         await self._fault_phase.wait(item.for_s)
@@ -289,26 +317,31 @@ class Users:
             process.bring_up()
 
     async def _remove_cluster(self, item: RemoveCluster) -> None:
-        processes = [self._world.processes[name] for name in self._world.processes_of(item.cluster)]
+        processes = [
+            self._world.processes[name] for name in self._world.find_processes(item.cluster)
+        ]
         if item.cut:
-            self._world.cut(item.cluster)
+            self._world.disconnect(item.cluster)
         else:
             for process in processes:
                 process.take_down()
         await self._fault_phase.wait(item.silent_s)
-        self._world.command(Verb.REMOVE, item.cluster)
+        self._world.append_command(Verb.REMOVE, item.cluster)
         await self._fault_phase.wait(item.for_s)
         if item.cut:
-            self._world.mend(item.cluster)
+            self._world.reconnect(item.cluster)
         else:
             for process in processes:
                 process.bring_up()
 
     async def _open_gate(self, number: int) -> None:
-        if found := await self._pods(is_gated):
-            cluster, pod = found[number % len(found)]
-            self._world.checkers.history.opened.add(pod.metadata.uid)
-            gates = [{"$patch": "delete", "name": GATE_OF_MCS}]
+        """Remove the mcs scheduling gate from the gated pod that `number` selects."""
+        if gated := await self._list_pods(is_gated):
+            cluster, pod = gated[number % len(gated)]
+            # Let the checkers know that a user removes this gate, so the pod becomes an ordinary
+            # pod.
+            self._world.checkers.history.ungated_by_user.add(pod.metadata.uid)
+            gates = [{"$patch": "delete", "name": MCS_GATE}]
             await self._patch(cluster, pod.metadata.name, {"spec": {"schedulingGates": gates}})
 
     async def _upgrade(self, item: Upgrade) -> None:
@@ -319,12 +352,12 @@ class Users:
             await self._fault_phase.wait(item.for_s)
 
     async def _retry(self, work: Callable[[], Awaitable[object]]) -> None:
-        """Retry until the API server has answered."""
+        """Repeat a request until the API server is reachable, and ignore any other API error."""
         while True:
             try:
                 await work()
             except Unreachable:
-                await asyncio.sleep(RETRY_S)
+                await asyncio.sleep(RETRY_INTERVAL_S)
             except ClusterError:
                 return
             else:

@@ -1,7 +1,7 @@
-"""A simulated federation: clusters, NATS and all processes of mcs, on virtual time.
+"""A simulated federation: its clusters, NATS and all mcs processes, in virtual time.
 
-The processes are the product's own services, unchanged, each with its own faulty connections.
-``Users`` and ``FaultInjector`` act on it.
+The processes run the unchanged scheduler and agent code, and each process has its own faulty
+connections. `Users` and `FaultInjector` act on the federation.
 """
 
 from __future__ import annotations
@@ -33,22 +33,25 @@ from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.checkers import Checkers
 from simulator.checkers.machines import GROW_WITHIN_S
-from simulator.clusters import NAMESPACE, PRIVATE, SECRET, SimulatedCluster
-from simulator.earlier_agents import earlier
-from simulator.faulty_cluster import faulty_cluster
+from simulator.clusters import NAMESPACE, POD_MARKER, SECRET, SimulatedCluster
+from simulator.earlier_agents import create_older_controllers
+from simulator.faulty_cluster import connect_faulty_cluster
 from simulator.faulty_log import FaultyLog, FaultySnapshots, SkewedClock
 from simulator.nats.server import MemoryNats
-from simulator.plan import Plan, Upgrade, process_names
+from simulator.plan import Plan, Upgrade, list_process_names
 from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver
 from simulator.processes import Process, StartedProcess
 
-SKEW_S = 5.0
-"""The largest error of a process's wall clock."""
+MAX_CLOCK_SKEW_S = 5.0
+"""Maximum offset of a process's wall clock from the true time."""
 
 
-class Note(NamedTuple):
-    """An event for the trace that is not in the log; ``process`` may be empty."""
+class TraceNote(NamedTuple):
+    """A trace entry for something that is not in the event log, such as a process restart.
+
+    `process` is empty if the entry does not belong to a process.
+    """
 
     at_s: float
     process: str
@@ -56,8 +59,15 @@ class Note(NamedTuple):
 
 
 class World:
-    """All parts of one run. ``schedulers`` and ``agents``: the live ones, by process;
-    ``snapshots``: the bucket in NATS.
+    """The clusters, NATS server, mcs processes and checkers of one simulation run.
+
+    Attributes:
+        observer: The receiver of the reads and writes of all processes. By default, the checkers.
+        notes: The trace entries that are not in the event log.
+        snapshots: The content of the NATS bucket in which schedulers store snapshots.
+        schedulers: The running schedulers, by process name.
+        agents: The running agents, by process name.
+        processes: All scheduler and agent processes by name, whether they are running or not.
     """
 
     def __init__(self, plan: Plan) -> None:
@@ -66,54 +76,60 @@ class World:
         self.broker = MemoryBroker(self.clock)
         self.server = MemoryNats(self.broker)
         self.clusters = {
-            each.name: SimulatedCluster(each, self.clock, self.keys, self.random(each.name))
+            each.name: SimulatedCluster(each, self.clock, self.keys, self.create_random(each.name))
             for each in plan.clusters
         }
         apis = {name: cluster.api for name, cluster in self.clusters.items()}
-        secrets = {SECRET: SECRETS.path(), PRIVATE: PODS.path()}
+        secrets = {SECRET: SECRETS.path(), POD_MARKER: PODS.path()}
         self.checkers = Checkers(self.broker, apis, self.keys, secrets=secrets)
         for name, cluster in self.clusters.items():
-            cluster.ordered = partial(self.checkers.machines.ordered, name)
+            cluster.on_scale_up = partial(self.checkers.scale_ups.check_scale_up, name)
         self.observer: ProcessObserver = self.checkers
-        self.notes: list[Note] = []
+        self.notes: list[TraceNote] = []
         self.snapshots: dict[str, bytes] = {}
         self.schedulers: dict[str, Scheduler] = {}
         self.agents: dict[str, Agent] = {}
         upgrade = next((item for item in plan.workload if isinstance(item, Upgrade)), None)
-        self._agents = (upgrade and upgrade.agents) or SCHEMA  # the schema of those before it
+        # This is the event schema that the agents use until they are upgraded.
+        self._initial_agent_schema = (upgrade and upgrade.agents) or SCHEMA
         self.upgraded = {
             name
-            for name in process_names(plan.clusters, plan.schedulers)
-            if not upgrade or (name.startswith("agent") and self._agents == SCHEMA)
+            for name in list_process_names(plan.clusters, plan.schedulers)
+            if not upgrade or (name.startswith("agent") and self._initial_agent_schema == SCHEMA)
         }
-        """Processes of today's version; schedulers that are not here have the one before."""
+        """The processes that run the current version. The others use an older event schema."""
         for cluster in self.clusters.values():
-            cluster.upgrade_webhook(schema=self._agents)
+            cluster.upgrade_webhook(schema=self._initial_agent_schema)
         self._logs: dict[str, ProcessLog] = {}
-        self._cut: Counter[str] = Counter()  # by process; "" is NATS itself
-        self._paused: Counter[str] = Counter()
-        self._skews = self.random("skews")
+        # Faults can overlap, so count the active partitions and pauses of each process. The empty
+        # name stands for an outage of NATS itself.
+        self._partitions: Counter[str] = Counter()
+        self._pauses: Counter[str] = Counter()
+        self._skew_random = self.create_random("skews")
         self.processes = {
             name: Process(
                 name,
-                self._starter(name),
+                self._create_starter(name),
                 network=self.network,
-                random=self.random,
+                random=self.create_random,
                 note=self.note,
             )
-            for name in process_names(plan.clusters, plan.schedulers)
+            for name in list_process_names(plan.clusters, plan.schedulers)
         }
 
-    def random(self, purpose: str) -> Random:
-        """A random generator of its own for each purpose."""
+    def create_random(self, purpose: str) -> Random:
+        """Return a new random generator that is seeded by the plan's seed and `purpose`.
+
+        The `purpose` strings are data. Changing one changes the run that every seed produces.
+        """
         return Random(f"{self.plan.seed}/{purpose}")  # noqa: S311 (repeatable, not secret)
 
     def note(self, process: str, text: str) -> None:
-        """Add a line to the trace."""
-        self.notes.append(Note(self.clock.monotonic(), process, text))
+        """Add an entry to the trace."""
+        self.notes.append(TraceNote(self.clock.monotonic(), process, text))
 
-    def command(self, verb: Verb, cluster: str, name: str = "") -> None:
-        """Store an operator's command about a cluster, or about a pod of it."""
+    def append_command(self, verb: Verb, cluster: str, name: str = "") -> None:
+        """Append an operator command about a cluster, or about its pod `name`, to the log."""
         event = OperatorCommanded(
             id=f"{verb}-{self.broker.streams[Stream.OBSERVATIONS].last}",
             verb=verb,
@@ -126,88 +142,97 @@ class World:
         self.broker.store([(subjects.operator(verb), codec.encode(frame))])
 
     async def run(self) -> None:
-        """Run clusters and processes until cancelled. Raises Crash."""
+        """Run the clusters and all processes until cancelled.
+
+        Raises:
+            Crash: A process exited with an unexpected error.
+        """
         for cluster in self.clusters.values():
             await cluster.set_up()
         async with asyncio.TaskGroup() as tasks:
             for cluster in self.clusters.values():
                 tasks.create_task(cluster.run())
             for name, process in self.processes.items():
-                tasks.create_task(self._run_from(name, process))
+                tasks.create_task(self._run_process(name, process))
 
-    def without_leader(self) -> list[str]:
-        """Clusters without an active agent, and the scheduler if none is active."""
-        led = {
+    def list_missing_leaders(self) -> list[str]:
+        """List the roles that have no active leader: the scheduler, or the agent of a cluster."""
+        with_leader = {
             agent.settings.cluster
             for agent in self.agents.values()
             if agent.context is not None and agent.context.observer.complete.is_set()
         }
-        found = [f"the agent of {name}" for name in self.clusters if name not in led]
+        missing = [f"the agent of {name}" for name in self.clusters if name not in with_leader]
         if not any(scheduler.active for scheduler in self.schedulers.values()):
-            found.append("the scheduler")
-        return found
+            missing.append("the scheduler")
+        return missing
 
-    def processes_of(self, name: str) -> list[str]:
-        """The process of this name, or all agents of the cluster of this name."""
+    def find_processes(self, name: str) -> list[str]:
+        """Return the process called `name`, or all agent processes of the cluster called `name`."""
         if name in self.processes:
             return [name]
-        return [each for each in self.processes if each.startswith(f"agent-{name}-")]
+        return [process for process in self.processes if process.startswith(f"agent-{name}-")]
 
-    def known(self, process: str, stream: Stream) -> int:
-        """The last sequence that the running instance of a process has read or written."""
+    def get_last_known_sequence(self, process: str, stream: Stream) -> int:
+        """Return the last sequence number that a process's running instance has read or written."""
         return self._logs[process].known[stream]
 
-    def mark_behind(self, stream: Stream, last: int) -> None:
-        """All messages after ``last`` are lost: mark the processes that know one of them. They must
-        not append any more. A scheduler knows what it has read, an agent at least what it wrote.
+    def mark_ahead_of_log(self, stream: Stream, last: int) -> None:
+        """Mark the processes that know of a lost message, which must not append to the log again.
+
+        The messages after sequence `last` are lost. A scheduler knows every message that it has
+        read or
+        written. An agent is only required to know the messages that it has written.
         """
         for name, log in self._logs.items():
             known = log.known if name in self.schedulers else log.written
-            log.behind = log.behind or known[stream] > last
+            log.ahead_of_log = log.ahead_of_log or known[stream] > last
 
     def upgrade(self, process: str) -> None:
-        """Give a process today's version from its next start on; the last agent of a cluster, its
-        webhook, too.
+        """Make a process run the current version from its next start on.
+
+        When all agents of a cluster have been upgraded, the cluster's webhook is upgraded as well.
         """
         self.upgraded.add(process)
         for name, cluster in self.clusters.items():
-            if self.upgraded.issuperset(self.processes_of(name)):
+            if self.upgraded.issuperset(self.find_processes(name)):
                 cluster.upgrade_webhook()
 
     # -- faults --------------------------------------------------------------------------------
 
-    def cut(self, target: str) -> None:
-        """Break the connections of a process or cluster (empty: all) to NATS."""
-        for name in self.processes_of(target) if target else [""]:
-            self._cut[name] += 1
-        self._connect()
+    def disconnect(self, target: str) -> None:
+        """Disconnect a process or a cluster's agents from NATS. An empty `target` means all."""
+        for name in self.find_processes(target) if target else [""]:
+            self._partitions[name] += 1
+        self._update_connections()
         if not target:
+            # An outage of NATS is a restart, in which the server loses its consumers.
             self.server.jetstream.forget_consumers()
 
-    def mend(self, target: str) -> None:
-        """Undo one ``cut``."""
-        for name in self.processes_of(target) if target else [""]:
-            self._cut[name] -= 1
-        self._connect()
+    def reconnect(self, target: str) -> None:
+        """Undo one call of `disconnect`. A process reconnects when no other partition is active."""
+        for name in self.find_processes(target) if target else [""]:
+            self._partitions[name] -= 1
+        self._update_connections()
 
     def pause(self, process: str) -> None:
-        """Pause a process; its connections stay open."""
-        self._paused[process] += 1
+        """Pause a process, and leave its connections open."""
+        self._pauses[process] += 1
         if (instance := self.processes[process].instance) is not None:
             instance.pause()
 
     def resume(self, process: str) -> None:
-        """Undo one ``pause``."""
-        self._paused[process] -= 1
-        if (instance := self.processes[process].instance) is not None and not self._paused[process]:
+        """Undo one call of `pause`. The process continues when no other pause is active."""
+        self._pauses[process] -= 1
+        if (instance := self.processes[process].instance) is not None and not self._pauses[process]:
             instance.resume()
 
     def heal(self) -> None:
-        """End all faults and start all processes."""
+        """End all faults, and start or resume all processes."""
         self.faults.clear()
-        self._cut.clear()
-        self._paused.clear()
-        self._connect()
+        self._partitions.clear()
+        self._pauses.clear()
+        self._update_connections()
         for process in self.processes.values():
             process.bring_up()
             if process.instance is not None:
@@ -215,50 +240,59 @@ class World:
 
     # -- start of processes --------------------------------------------------------------------
 
-    async def _run_from(self, name: str, process: Process) -> None:
-        begins = [
-            each.begins_s for each in self.plan.clusters if name in self.processes_of(each.name)
+    async def _run_process(self, name: str, process: Process) -> None:
+        """Run a process, starting at the time when its cluster joins the federation."""
+        join_times_s = [
+            cluster.begins_s
+            for cluster in self.plan.clusters
+            if name in self.find_processes(cluster.name)
         ]
-        await asyncio.sleep(max(begins, default=0.0))
+        await asyncio.sleep(max(join_times_s, default=0.0))
         await process.run()
 
-    def _connect(self) -> None:
+    def _update_connections(self) -> None:
+        """Open or break the NATS connection of each process to match the active partitions."""
         for name, log in self._logs.items():
-            wanted = self._connected(name)
-            if log.connection.connected and not wanted:
+            should_connect = self._can_reach_nats(name)
+            if log.connection.connected and not should_connect:
                 log.connection.cut()
-            elif wanted and not log.connection.connected:
+            elif should_connect and not log.connection.connected:
                 log.connection.mend()
 
-    def _connected(self, name: str) -> bool:
-        return self._cut[""] <= 0 and self._cut[name] <= 0
+    def _can_reach_nats(self, name: str) -> bool:
+        return self._partitions[""] <= 0 and self._partitions[name] <= 0
 
-    def _starter(self, name: str) -> Callable[[ProcessInstance], StartedProcess]:
+    def _create_starter(self, name: str) -> Callable[[ProcessInstance], StartedProcess]:
+        """Return the function that starts a new instance of the process `name`."""
+
         def start(instance: ProcessInstance) -> StartedProcess:
-            log = self._log(instance, name)
+            log = self._create_log(instance, name)
             self._logs[name] = log
-            if not self._connected(name):
+            # A partition or a pause also applies to an instance that starts while it is active.
+            if not self._can_reach_nats(name):
                 log.connection.cut()
-            if self._paused[name]:
+            if self._pauses[name]:
                 instance.pause()
-            clock = SkewedClock(instance, self.clock, self._skews.uniform(-SKEW_S, SKEW_S))
+            clock = SkewedClock(
+                instance, self.clock, self._skew_random.uniform(-MAX_CLOCK_SKEW_S, MAX_CLOCK_SKEW_S)
+            )
             numbers = itertools.count(1)
 
             def draw_id() -> str:
                 return f"{instance.name}-{next(numbers)}"
 
             if name.startswith("scheduler"):
-                return self._scheduler(name, instance, log, clock, draw_id)
-            return self._agent(name, instance, log, clock, draw_id)
+                return self._start_scheduler(name, instance, log, clock, draw_id)
+            return self._start_agent(name, instance, log, clock, draw_id)
 
         return start
 
-    def _log(self, instance: ProcessInstance, name: str) -> ProcessLog:
+    def _create_log(self, instance: ProcessInstance, name: str) -> ProcessLog:
         if self.plan.adapter:
             return AdapterLog(instance, self.server, self.faults, self.observer, name)
         return FaultyLog(instance, self.broker, self.faults, self.observer, name)
 
-    def _scheduler(
+    def _start_scheduler(
         self,
         name: str,
         instance: ProcessInstance,
@@ -266,6 +300,7 @@ class World:
         clock: SkewedClock,
         draw_id: Callable[[], str],
     ) -> StartedProcess:
+        # The timeouts and intervals are short so that they expire within a run of about a minute.
         policy = Policy(
             lost_after_s=self.plan.lost_after_s,
             stuck_after_s=8,
@@ -302,7 +337,7 @@ class World:
 
         return StartedProcess(scheduler.run(), lambda: None, disconnect)
 
-    def _agent(
+    def _start_agent(
         self,
         name: str,
         instance: ProcessInstance,
@@ -311,19 +346,24 @@ class World:
         draw_id: Callable[[], str],
     ) -> StartedProcess:
         cluster = self.clusters[name.split("-")[1]]
+        controllers = (
+            CONTROLLERS
+            if name in self.upgraded
+            else create_older_controllers(self._initial_agent_schema)
+        )
         agent = Agent(
             AgentSettings(
                 cluster=cluster.name,
                 roles=cluster.plan.roles,
                 pools=(cluster.machines.stated(),) if cluster.plan.machines else (),
             ),
-            cluster=faulty_cluster(instance, cluster.api, self.faults, self.observer, name),
+            cluster=connect_faulty_cluster(instance, cluster.api, self.faults, self.observer, name),
             log=log,
             requests=log,
             sealing=PlainSealing(instance.name),
             clock=clock,
             draw_id=draw_id,
-            controllers=CONTROLLERS if name in self.upgraded else earlier(self._agents),
+            controllers=controllers,
         )
         self.agents[name] = agent
 

@@ -1,8 +1,9 @@
-"""Checkers of the invariants I1 to I11 (docs/architecture.md) for a simulated federation.
+"""Checkers of the invariants I1 to I11 (see docs/architecture.md) in a simulated federation.
 
-They stand outside: they see the API servers, the log, and the accesses of processes. Each module
-checks one group of rules, stated in its docstring, and shares as little code with the product as it
-can: what is computed here is computed in the slow and obvious way.
+The checkers observe mcs from the outside. They see the API servers, the event log, and the reads
+and writes of each process. Each module checks one group of rules, which its docstring lists. The
+checkers share as little code with mcs as possible, and prefer slow and obvious algorithms, so that
+they do not repeat its bugs.
 """
 
 from __future__ import annotations

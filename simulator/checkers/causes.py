@@ -1,12 +1,14 @@
-"""Every decision that ends something, or tries it again, has its cause in the log before it.
+"""Checks that every decision to end or retry something has an earlier cause in the log.
 
-I1  A pod is tried again only if its last delegate never ran: it was rejected, never created, or
-    withdrawn or refused before it started.
-I7  A placement is withdrawn because its proxy was deleted or is gone, or, before it started,
-    because its delegate or one of its group could not start. A proxy is evicted because a user
-    deleted its delegate. It is released because it was deleted and nothing runs for it, or because
-    an operator released it or removed its source or target. A cluster is lost because it was silent
-    for long enough.
+- I1: A pod is placed again only if its last delegate never ran. That delegate was rejected, was
+  never created, or was withdrawn or refused by the kubelet before it started.
+- I7: A placement is withdrawn only if its proxy was deleted or its source was removed, or if it has
+  not started and its delegate or a member of its pod group cannot start.
+- I7: A proxy is evicted only if a user deleted its delegate.
+- I7: A proxy is released only if it was deleted and has no live placement, or if an operator
+  released it or removed its source or target.
+- I7: A cluster is removed only by an operator, and is marked as lost only after it has been
+  unresponsive for long enough.
 """
 
 from __future__ import annotations
@@ -44,34 +46,45 @@ from simulator.checkers.violations import Violations
 
 
 class Causes:
-    """Observes each accepted frame, and each cycle before it is folded."""
+    """A checker that requires a cause for each retry, withdrawal, eviction and release.
+
+    It must receive every accepted observation frame, and every cycle before that cycle is folded.
+    """
 
     def __init__(self, violations: Violations) -> None:
         self._violations = violations
         self._lost_after_s = 0
-        self._heard_ns: dict[str, int] = {}
-        self._removed_by_operator: set[str] = set()  # clusters that an operator removed
+
+        # The following attributes are keyed by cluster name.
+        self._last_frame_ns: dict[str, int] = {}
+        self._removed_by_operator: set[str] = set()
         self._removed: set[str] = set()
-        self._released_by_operator: set[tuple[str, str, str]] = (
-            set()
-        )  # proxies that an operator released
-        self._named: dict[
-            str, tuple[str, int]
-        ] = {}  # proxies: source, and the last resync that named them
-        self._resyncs: dict[str, int] = {}  # the last ResyncStarted for proxies, by source
-        self._leaving: set[str] = set()  # proxies that were deleted or are gone
-        self._seen: dict[str, DelegateObserved] = {}
+        self._resyncs: dict[str, int] = {}
+        """The sequence number at which each source last started a resync of its proxies."""
+
+        self._released_by_operator: set[tuple[str, str, str]] = set()
+        """The source, namespace and name of each proxy that an operator released."""
+
+        # The following attributes are keyed by the UID of a proxy.
+        self._proxies: dict[str, tuple[str, int]] = {}
+        """The source of each proxy, and the last resync that reported the proxy."""
+        self._deleted_proxies: set[str] = set()
+        self._grouped: set[str] = set()
+        self._last_placements: dict[str, str] = {}
+
+        # The following attributes are keyed by placement.
+        self._delegates: dict[str, DelegateObserved] = {}
         self._deleting: set[str] = set()
-        self._delayed: set[str] = set()  # placements whose delegate could not be created
+        self._delayed: set[str] = set()
         self._started: set[str] = set()
-        self._grouped: set[str] = set()  # proxies
-        self._ends: dict[str, End | None] = {}  # None: rejected
-        self._withdrawn: dict[str, bool] = {}  # only if it has not started
-        self._targets: dict[str, str] = {}  # by placement
-        self._last: dict[str, str] = {}  # the last placement of each proxy
+        self._targets: dict[str, str] = {}
+        self._ends: dict[str, End | None] = {}
+        """How each delegate ended, or None if the target rejected it."""
+        self._withdrawn: dict[str, bool] = {}
+        """Whether all withdrawals of the placement apply only if its delegate has not started."""
 
     def command(self, frame: ObservationFrame) -> None:
-        """An operator's command is in the log."""
+        """Record the cluster removals and pod releases that an operator requested in a frame."""
         for event in frame.events:
             if isinstance(event, OperatorCommanded) and event.verb is Verb.REMOVE:
                 self._removed_by_operator.add(event.cluster)
@@ -79,37 +92,47 @@ class Causes:
                 self._released_by_operator.add((event.cluster, event.namespace, event.name))
 
     def observe(self, frame: ObservationFrame, sequence: int, time_ns: int) -> None:
-        """Fold an accepted frame of a cluster."""
-        self._heard_ns[frame.cluster] = time_ns
+        """Record the events of an accepted observation frame."""
+        self._last_frame_ns[frame.cluster] = time_ns
         for event in frame.events:
-            if self._believes(frame.cluster, event):
+            if self._is_authoritative(frame.cluster, event):
                 self._observe(frame.cluster, frame.channel, event, sequence)
 
     def decide(
         self, cycle: int, events: list[Decision], live: Mapping[str, str], now_ns: int
     ) -> None:
-        """Check a cycle; ``live``: the placements before it, by proxy."""
+        """Check that each decision of a cycle has a cause, and then record the decisions.
+
+        Args:
+            cycle: The number of the cycle.
+            events: The decisions of the cycle.
+            live: The live placement of each proxy before the cycle, by proxy UID.
+            now_ns: The time of the cycle according to the log.
+        """
         for event in events:
-            problem = self._problem(event, live, now_ns)
+            problem = self._find_problem(event, live, now_ns)
             if problem:
                 invariant = "I1" if isinstance(event, PodPlaced) else "I7"
                 self._violations.add(invariant, f"cycle {cycle} {problem}")
         for event in events:
-            self._note(event)
+            self._record(event)
 
-    def leaves(self, uid: str) -> bool:
-        """Whether a proxy was deleted or is gone."""
-        return uid in self._leaving
+    def is_deleted(self, uid: str) -> bool:
+        """Return whether a proxy is terminating or gone."""
+        return uid in self._deleted_proxies
 
-    def holds(self, uid: str) -> bool:
-        """Whether a proxy was placed and must not be tried again."""
-        return uid in self._last and not self._never_ran(self._last[uid])
+    def may_have_run(self, uid: str) -> bool:
+        """Return whether a proxy's last delegate may have run, which forbids placing it again."""
+        return uid in self._last_placements and not self._has_never_run(self._last_placements[uid])
 
-    def _believes(self, cluster: str, event: Observation) -> bool:
-        """Whether a proxy is of this cluster, or a delegate was placed there."""
+    def _is_authoritative(self, cluster: str, event: Observation) -> bool:
+        """Return whether `cluster` may report this event.
+
+        Only the source may report on a proxy, and only the target may report on a delegate.
+        """
         match event:
             case ProxyObserved() | ProxyDeleting() | ProxyGone():
-                return self._named.get(event.uid, (cluster, 0))[0] == cluster
+                return self._proxies.get(event.uid, (cluster, 0))[0] == cluster
             case DelegateObserved() | DelegateDelayed() | DelegateGone() | DelegateRejected():
                 return self._targets.get(event.placement) == cluster
             case _:
@@ -121,21 +144,22 @@ class Causes:
                 if channel == subjects.PROXY:
                     self._resyncs[source] = sequence
             case ResyncCompleted(started=started):
-                begun = self._resyncs.get(source, 0)
-                if channel == subjects.PROXY and started >= begun:
-                    self._leaving |= {
+                resync = self._resyncs.get(source, 0)
+                if channel == subjects.PROXY and started >= resync:
+                    # A proxy that a complete resync did not report is gone.
+                    self._deleted_proxies |= {
                         uid
-                        for uid, (home, named) in self._named.items()
-                        if home == source and named < begun
+                        for uid, (proxy_source, reported_in) in self._proxies.items()
+                        if proxy_source == source and reported_in < resync
                     }
             case ProxyObserved():
-                self._named[event.uid] = (source, self._resyncs.get(source, 0))
+                self._proxies[event.uid] = (source, self._resyncs.get(source, 0))
                 if event.group is not None:
                     self._grouped.add(event.uid)
             case ProxyDeleting() | ProxyGone():
-                self._leaving.add(event.uid)
+                self._deleted_proxies.add(event.uid)
             case DelegateObserved():
-                self._seen[event.placement] = event
+                self._delegates[event.placement] = event
                 if event.deleting:
                     self._deleting.add(event.placement)
                 if event.started:
@@ -149,14 +173,14 @@ class Causes:
             case _:
                 pass
 
-    def _note(self, event: Decision) -> None:
+    def _record(self, event: Decision) -> None:
         match event:
             case PolicyActivated():
                 self._lost_after_s = event.policy.lost_after_s
             case ClusterRemoved():
                 self._removed.add(event.cluster)
             case PodPlaced():
-                self._last[event.uid] = event.placement
+                self._last_placements[event.uid] = event.placement
                 self._targets[event.placement] = event.target
             case PlacementWithdrawn():
                 before = self._withdrawn.get(event.placement, True)
@@ -164,63 +188,68 @@ class Causes:
             case _:
                 pass
 
-    def _problem(self, event: Decision, live: Mapping[str, str], now_ns: int) -> str:
+    def _find_problem(self, event: Decision, live: Mapping[str, str], now_ns: int) -> str:
+        """Describe why a decision has no valid cause, or return "" if it has one."""
         match event:
             case PodPlaced():
-                return self._placed(event)
+                return self._check_placement(event)
             case PlacementWithdrawn():
-                return self._withdrew(event)
+                return self._check_withdrawal(event)
             case ProxyReleased():
-                return self._released(event, live)
-            case ProxyEvicted(placement=id):
-                by_others = id in self._deleting or self._ends.get(id) is End.DELETED
-                if not by_others or not self._withdrawn.get(id, True):
-                    return f"evicts {event.namespace}/{event.name}, but no user deleted {id}"
+                return self._check_release(event, live)
+            case ProxyEvicted(placement=placement):
+                deleted = placement in self._deleting or self._ends.get(placement) is End.DELETED
+                if not deleted or not self._withdrawn.get(placement, True):
+                    return f"evicts {event.namespace}/{event.name}, but no user deleted {placement}"
             case ClusterRemoved() if event.cluster not in self._removed_by_operator:
-                return f"removes {event.cluster}, but no operator did"
+                return f"removes {event.cluster} without an operator's command"
             case ClusterLost():
-                silent_s = (now_ns - self._heard_ns.get(event.cluster, 0)) / 1e9
-                if silent_s < self._lost_after_s:
-                    return f"reports {event.cluster} as lost after {silent_s:.1f} s of silence"
+                age_s = (now_ns - self._last_frame_ns.get(event.cluster, 0)) / 1e9
+                if age_s < self._lost_after_s:
+                    return (
+                        f"reports {event.cluster} as lost only {age_s:.1f} s after its last frame"
+                    )
             case _:
                 pass
         return ""
 
-    def _placed(self, event: PodPlaced) -> str:
-        if not self.holds(event.uid):
+    def _check_placement(self, event: PodPlaced) -> str:
+        if not self.may_have_run(event.uid):
             return ""
-        return f"places {event.placement}, though {self._last[event.uid]} may have run"
+        return f"places {event.placement}, though {self._last_placements[event.uid]} may have run"
 
-    def _never_ran(self, placement: str) -> bool:
+    def _has_never_run(self, placement: str) -> bool:
+        """Return whether a placement has ended without any of its containers having started."""
         if placement not in self._ends:
             return False
-        seen, ran = self._seen.get(placement), placement in self._started
-        refused = seen is not None and seen.phase.ended and placement not in self._deleting
-        tried = (self._withdrawn.get(placement, False) or refused) and not ran
-        return tried or self._ends[placement] in {None, End.NEVER_CREATED}
+        delegate, ran = self._delegates.get(placement), placement in self._started
+        # A delegate that ended without starting or being deleted was refused by the kubelet.
+        refused = delegate is not None and delegate.phase.ended and placement not in self._deleting
+        abandoned = (self._withdrawn.get(placement, False) or refused) and not ran
+        return abandoned or self._ends[placement] in {None, End.NEVER_CREATED}
 
-    def _withdrew(self, event: PlacementWithdrawn) -> str:
-        what = f"withdraws {event.placement} ({event.namespace}/{event.name})"
+    def _check_withdrawal(self, event: PlacementWithdrawn) -> str:
+        action = f"withdraws {event.placement} ({event.namespace}/{event.name})"
         if event.unstarted_only:
-            seen = self._seen.get(event.placement)
+            delegate = self._delegates.get(event.placement)
             stuck = (
                 event.placement in self._delayed
                 or event.uid in self._grouped
-                or (seen is not None and bool(seen.problem))
+                or (delegate is not None and bool(delegate.problem))
             )
             if event.placement in self._started or not stuck:
-                return f"{what} as one that cannot start, but it could"
-        elif event.uid not in self._leaving and event.source not in self._removed:
-            return f"{what}, but its proxy was not deleted"
+                return f"{action} as unable to start, but it started or reported no problem"
+        elif event.uid not in self._deleted_proxies and event.source not in self._removed:
+            return f"{action}, but its proxy was not deleted"
         return ""
 
-    def _released(self, event: ProxyReleased, live: Mapping[str, str]) -> str:
-        what = f"releases {event.namespace}/{event.name} ({event.uid})"
-        leaving = event.uid in self._leaving or event.source in self._removed
-        if (event.source, event.namespace, event.name) in self._released_by_operator and leaving:
+    def _check_release(self, event: ProxyReleased, live: Mapping[str, str]) -> str:
+        action = f"releases {event.namespace}/{event.name} ({event.uid})"
+        deleted = event.uid in self._deleted_proxies or event.source in self._removed
+        if (event.source, event.namespace, event.name) in self._released_by_operator and deleted:
             return ""
         if event.target in self._removed and event.placement:
             return ""
         if event.uid in live:
-            return f"{what} while {live[event.uid]} may run"
-        return "" if leaving else f"{what}, but it was not deleted"
+            return f"{action} while {live[event.uid]} may run"
+        return "" if deleted else f"{action}, but it was not deleted"

@@ -1,4 +1,4 @@
-"""All checkers of one run."""
+"""The facade that connects all checkers of a run to the broker and the API servers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from mcs.projections.state import State
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
 from mcs.testing.event_log import MemoryBroker
-from simulator.checkers.copies import Copies
+from simulator.checkers.copies import SecretCopyChecker
 from simulator.checkers.final_state import (
     FinalState,
     check_answers,
@@ -24,31 +24,36 @@ from simulator.checkers.final_state import (
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.journal import Journal
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.machines import Machines
+from simulator.checkers.machines import ScaleUpChecker
 from simulator.checkers.object_history import ObjectHistory
-from simulator.checkers.permissions import Permissions, SecretScanner
+from simulator.checkers.permissions import PermissionChecker, SecretScanner
 from simulator.checkers.state_diff import (
-    copied,
-    differences,
-    digest_defects,
-    stale_digests,
+    copy_state,
+    find_differences,
+    find_digest_defects,
+    find_stale_digests,
 )
 from simulator.checkers.violations import Violations
 from simulator.checkers.waiting_reasons import WaitingReasons
-from simulator.checkers.writes import Writes
+from simulator.checkers.writes import WriteChecker
 
-SNAPSHOTS = 3
-"""The last snapshots that are checked at the end."""
+SNAPSHOTS_TO_VERIFY = 3
+"""Number of most recent snapshots that are verified at the end of a run."""
 
-RARE = 4
-"""Every so many checks, digests are computed from scratch."""
+CHECKS_PER_DIGEST_CHECK = 4
+"""Number of checks between two recomputations of the state's digests, which are expensive."""
 
 
 class Checkers:
-    """Observes the broker and the API servers until ``close``.
+    """All invariant checkers of one run, which observe the broker and the API servers.
 
-    ``secrets``: texts that must appear nowhere, each but in objects of the resource that it has
-    here. Processes are named ``scheduler…`` or ``agent-<cluster>-<number>``.
+    Call `close` at the end of the run. The checkers derive the role of a process from its name,
+    which
+    must start with `scheduler` or have the form `agent-<cluster>-<number>`.
+
+    `secrets` maps each marker string that must not leak to the only resource whose objects may
+    contain
+    it (I10).
     """
 
     def __init__(
@@ -64,99 +69,122 @@ class Checkers:
         self.logged = LoggedDecisions(self.violations)
         self.journal = Journal(broker, self.violations)
         self._keys = keys
-        self._saved: list[tuple[str, bytes]] = []
+        self._snapshots: list[tuple[str, bytes]] = []
         self._checks = 0
         self._capacity = FreeCapacity(self.history)
-        self._writes = Writes(self.history, self.logged, keys, self.violations)
-        self.machines = Machines(self.history, self.logged, self.violations)
-        self.copies = Copies(clusters, self.history, keys, self.violations)
-        self._permissions = Permissions(self.violations)
+        self._writes = WriteChecker(self.history, self.logged, keys, self.violations)
+        self.scale_ups = ScaleUpChecker(self.history, self.logged, self.violations)
+        self.copies = SecretCopyChecker(clusters, self.history, keys, self.violations)
+        self._permissions = PermissionChecker(self.violations)
         self._scanner = SecretScanner(secrets or {}, self.violations)
         listeners = (
-            *(self._scanner.stored, self._permissions.stored),
-            *(self.logged.stored, self.machines.stored),
+            *(self._scanner.on_message, self._permissions.on_message),
+            *(self.logged.on_message, self.scale_ups.on_message),
         )
         self.journal.listeners.extend(listeners)
-        self.history.listeners.append(self._writes.changed)
-        self.history.listeners.append(self.machines.changed)
-        self.history.writes.append(self._scanner.written)
+        self.history.pod_listeners.append(self._writes.on_pod_change)
+        self.history.pod_listeners.append(self.scale_ups.on_pod_change)
+        self.history.write_listeners.append(self._scanner.on_object_write)
         self.journal.begin()
-        self.history.begin()
+        self.history.start()
 
     @property
     def pods(self) -> int:
-        """Number of proxies ever seen."""
+        """The number of proxies that have been created during the run."""
         return len(self.history.proxies)
 
     def close(self) -> None:
-        """Stop observing log records, which belong to the whole Python process."""
+        """Detach from the `mcs` logger, which all runs in this Python process share."""
         self._scanner.close()
 
-    # -- called by the world -------------------------------------------------------------------
+    # -- called by the World -------------------------------------------------------------------
 
-    def wrote_object(self, process: str, cluster: str, request: Request) -> None:
-        """An API server has carried out a write of a process; call it before anything else
-        happens.
+    def on_object_write(self, process: str, cluster: str, request: Request) -> None:
+        """Check a write by a process that an API server has just executed.
+
+        Call this before anything else changes, because the checks depend on the current state.
         """
-        self._writes.wrote_object(process, cluster, request)
-        self.copies.wrote_object(process, cluster, request)
+        self._writes.check_write(process, cluster, request)
+        self.copies.check_write(process, cluster, request)
 
     def read(self, process: str, subject: str) -> None:
-        """A process reads a subject, or sends a request on it."""
-        self._permissions.read(process, subject)
+        """Check that a process may read a subject or send a request on it (I9)."""
+        self._permissions.check_read(process, subject)
 
     def acknowledged(
         self, process: str, stream: Stream, sequence: int, messages: Sequence[tuple[str, bytes]]
     ) -> None:
-        """A process got the answer to an append; ``sequence``: of its last message."""
-        self._permissions.wrote(process, messages)
+        """Check that an acknowledged append was permitted and is stored (I6, I9).
+
+        `sequence` is the sequence number of the last message of the append.
+        """
+        self._permissions.check_append(process, messages)
         self.journal.acknowledged(process, stream, sequence, messages)
 
-    def appended_after_loss(self, process: str, stream: Stream, sequence: int) -> None:
-        """A process appended to a log that has lost messages which the process knew."""
+    def on_append_after_loss(self, process: str, stream: Stream, sequence: int) -> None:
+        """Record a violation for an append by a process that knows of lost messages (I6)."""
         text = f"{process} appended {stream} {sequence} after the log had lost messages it knew"
         self.violations.add("I6", text)
 
-    def saved(self, process: str, data: bytes) -> None:
-        """A scheduler saved a snapshot; the last ones are folded to the end of the log by
-        ``check_end``.
-        """
-        self._saved = [*self._saved[1 - SNAPSHOTS :], (process, data)]
+    def record_snapshot(self, process: str, data: bytes) -> None:
+        """Remember a scheduler's snapshot, so that `check_end` can verify the most recent ones."""
+        self._snapshots = [*self._snapshots[1 - SNAPSHOTS_TO_VERIFY :], (process, data)]
 
-    def said(self, process: str, text: str) -> None:
-        """A process printed this: an error by which it ended."""
-        self._scanner.scan(f"what {process} said", text)
+    def check_output(self, process: str, text: str) -> None:
+        """Check that an error message of a process contains no secret (I10)."""
+        self._scanner.scan(f"the output of {process}", text)
 
-    def folded(self, process: str, state: State) -> None:
-        """I3: compare the state of a live scheduler with the replay of the same history. It is
-        skipped if the replay is ahead.
+    def compare_with_replay(self, process: str, state: State) -> None:
+        """Compare the state of a running scheduler with a replay of the same log (I3).
+
+        The comparison is skipped unless the scheduler has folded the same decisions as the replay,
+        and at
+        least the same observations.
         """
         journal, replayed = self.journal, self.journal.replayed
         journal.follow()
         ahead = state.observed.sequence - replayed.observed.sequence
         if journal.stopped or state.decided != replayed.decided or ahead < 0:
             return
-        mine: State = replayed
+        expected: State = replayed
         if ahead:
-            mine = copied(replayed)
-            journal.observe_to(mine, state.observed.sequence)
-        for text in differences(mine, state):
-            at = f"after decision {state.decided.sequence}, observation {state.observed.sequence}"
-            self.violations.add("I3", f"{process} {at} differs from the replay: {text}")
+            # Advance a copy, because the next cycle may be based on an earlier observation.
+            expected = copy_state(replayed)
+            journal.observe_to(expected, state.observed.sequence)
+        for text in find_differences(expected, state):
+            position = (
+                f"after decision {state.decided.sequence}, observation {state.observed.sequence}"
+            )
+            self.violations.add("I3", f"{process} {position} differs from the replay: {text}")
 
     # -- checks --------------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Check what has happened since the last call. Raises Violation."""
+        """Check everything that has happened since the last call.
+
+        Raises:
+            Violation: An invariant does not hold.
+        """
         self.journal.follow()
         self._checks += 1
-        for text in stale_digests(self.journal.replayed) if self._checks % RARE == 0 else ():
+        for text in (
+            find_stale_digests(self.journal.replayed)
+            if self._checks % CHECKS_PER_DIGEST_CHECK == 0
+            else ()
+        ):
             self.violations.add("I3", text)
         self.violations.check()
 
     def check_answers(self, bound_s: float, uids: Collection[str], *, since_s: float = 0) -> None:
-        """I8: each of these proxies (by uid) was placed or got a reason within ``bound_s`` seconds
-        of its creation, or of ``since_s``. Raises Violation.
+        """Check that each given proxy was placed or got a reason for waiting in time (I8).
+
+        Args:
+            bound_s: The time allowed after the creation of a proxy.
+            uids: The UIDs of the proxies.
+            since_s: The time from which `bound_s` counts for a proxy that was created earlier.
+
+        Raises:
+            Violation: A proxy waited too long, or an earlier violation was recorded.
         """
         check_answers(
             self.violations, self.history, self.logged, uids, bound_s=bound_s, since_s=since_s
@@ -164,17 +192,22 @@ class Checkers:
         self.violations.check()
 
     def check_end(self) -> None:
-        """Check what must be true when all faults have ended and nothing changes any more. Call it
-        last: it replays the log to its end. Raises Violation.
+        """Run the checks that apply after all faults have ended and the federation has settled.
+
+        Call this method last, because it advances the replay to the end of the log.
+
+        Raises:
+            Violation: An invariant does not hold.
         """
         self.check()
         journal, violations, state = self.journal, self.violations, self.journal.replayed
+        # After a loss of messages, the recovery phase checks that the loss is reported instead.
         if journal.damaged:
-            return  # the simulation checks that the loss is reported
+            return
         journal.check_kept()
         journal.observe_to(state, journal.last(Stream.OBSERVATIONS))
         self._check_snapshots()
-        for text in digest_defects(state):
+        for text in find_digest_defects(state):
             violations.add("I3", text)
         waiting = WaitingReasons(self.history, self._capacity, self.logged, self._keys, state)
         FinalState(self.history, self.logged, self._capacity, waiting).check(violations)
@@ -183,10 +216,8 @@ class Checkers:
         check_known(violations, state, clusters, forged)
         violations.check()
 
-    def forged(self) -> list[str]:
-        """Clusters with a forged resync that was never completed: pods that could run there
-        wait.
-        """
+    def list_clusters_with_forged_resync(self) -> list[str]:
+        """List the clusters with a forged resync that never completed, which can block pods."""
         forged, members = self.journal.forged(), self.journal.replayed.membership.members
         return [
             name
@@ -198,22 +229,22 @@ class Checkers:
         ]
 
     def _check_snapshots(self) -> None:
-        """I3: a snapshot and the rest of the log give the same state as the whole log."""
+        """Check that a snapshot plus the rest of the log equals a replay of the whole log (I3)."""
         snapshots: dict[str, Callable[[], State]] = {}
         if self.journal.dumped:
             snapshots["a dump"] = partial(restore, self.journal.dumped)
-        for number, (process, data) in enumerate(self._saved):
-            snapshots[f"snapshot {number} of {process}"] = partial(_unpacked, data)
-        for what, load in snapshots.items():
+        for number, (process, data) in enumerate(self._snapshots):
+            snapshots[f"snapshot {number} of {process}"] = partial(_unpack_state, data)
+        for label, load in snapshots.items():
             try:
                 state = load()
                 self.journal.end_of(state)
             except (BadSnapshot, LogLost) as error:
-                self.violations.add("I3", f"{what} cannot be folded on: {error}")
+                self.violations.add("I3", f"cannot resume the fold from {label}: {error}")
                 continue
-            for text in differences(self.journal.replayed, state):
-                self.violations.add("I3", f"the replay differs from {what}, folded on: {text}")
+            for text in find_differences(self.journal.replayed, state):
+                self.violations.add("I3", f"the replay differs from a fold from {label}: {text}")
 
 
-def _unpacked(data: bytes) -> State:
+def _unpack_state(data: bytes) -> State:
     return unpack(data)[1]

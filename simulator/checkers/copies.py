@@ -1,8 +1,8 @@
-"""Checks the copies of Secrets that delegates use in other clusters.
+"""Checks of the Secrets that mcs copies to a target cluster for its delegates.
 
-I2  A delegate is created only when the Secrets that it names are there, with the content they have
-    at home. In the end no copies are left that nothing uses.
-I7  mcs deletes only copies, and none that a delegate uses.
+- I2: A delegate is created only after its Secrets exist in the target, with the same content as in
+  the source. At the end of a run, no unused copies remain.
+- I7: mcs deletes a Secret only if it is a copy that no delegate uses.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from simulator.checkers.object_history import ObjectHistory, PodHistory
 from simulator.checkers.violations import Violations
 
 
-class Copies:
-    """Is called for each change of a pod, and for each write of a process."""
+class SecretCopyChecker:
+    """A checker of the creation and deletion of Secret copies in target clusters."""
 
     def __init__(
         self,
@@ -31,59 +31,62 @@ class Copies:
     ) -> None:
         self._clusters, self._history = clusters, history
         self._keys, self._violations = keys, violations
-        self._seen: dict[tuple[str, str], Json] = {}  # the last state of each Secret
-        history.writes.append(self._written)
-        history.listeners.append(self._changed)
+        # A deletion is checked after the Secret is gone, so keep the last manifest of each Secret.
+        self._last_manifests: dict[tuple[str, str], Json] = {}
+        history.write_listeners.append(self._on_object_write)
+        history.pod_listeners.append(self._on_pod_change)
 
-    def unused(self) -> list[str]:
-        """Copies that no delegate uses."""
+    def list_unused(self) -> list[str]:
+        """List the Secret copies that no delegate uses."""
         return [
             f"the copy {cluster}/{name}"
             for cluster in self._clusters
-            for name, secret in self._secrets(cluster).items()
-            if self._is_copy(secret) and not any(self._users(cluster, name))
+            for name, secret in self._list_secrets(cluster).items()
+            if self._is_copy(secret) and not any(self._find_users(cluster, name))
         ]
 
-    def wrote_object(self, process: str, cluster: str, request: Request) -> None:
-        """A process's write was carried out."""
+    def check_write(self, process: str, cluster: str, request: Request) -> None:
+        """Check that a Secret deleted by a process is an unused copy (I7)."""
         if request.verb != "delete" or request.kind.name != "Secret":
             return
-        what = f"{process} deleted Secret {request.namespace}/{request.name} in {cluster}"
-        if not self._is_copy(self._seen[cluster, request.name]):
-            self._violations.add("I7", f"{what}, which is no copy")
-        for pod in self._users(cluster, request.name):
-            self._violations.add("I7", f"{what}, which {pod} uses")
+        action = f"{process} deleted Secret {request.namespace}/{request.name} in {cluster}"
+        if not self._is_copy(self._last_manifests[cluster, request.name]):
+            self._violations.add("I7", f"{action}, which is not a copy")
+        for pod in self._find_users(cluster, request.name):
+            self._violations.add("I7", f"{action}, which {pod} uses")
 
-    def _written(self, cluster: str, resource: str, manifest: Json) -> None:
+    def _on_object_write(self, cluster: str, resource: str, manifest: Json) -> None:
         if resource == SECRETS.path():
-            self._seen[cluster, manifest["metadata"]["name"]] = manifest
+            self._last_manifests[cluster, manifest["metadata"]["name"]] = manifest
 
-    def _changed(self, change: Change, pod: PodHistory, _before: Json | None) -> None:
+    def _on_pod_change(self, change: Change, pod: PodHistory, _before: Json | None) -> None:
+        """Check that a new remote delegate has a correct copy of each Secret that it uses (I2)."""
         if change is not Change.ADDED or not pod.proxy_uid or pod.source == pod.cluster:
             return
-        there, home = self._secrets(pod.cluster), self._secrets(pod.source)
-        for name in _named(pod):
-            copy = there.get(name, {"metadata": {}})
-            notes = copy["metadata"].get("annotations") or {}
-            original = home.get(notes.get(self._keys.copy_of, ""))
+        in_target, in_source = self._list_secrets(pod.cluster), self._list_secrets(pod.source)
+        for name in _list_secret_names(pod):
+            copy = in_target.get(name, {"metadata": {}})
+            annotations = copy["metadata"].get("annotations") or {}
+            original = in_source.get(annotations.get(self._keys.copy_of, ""))
             if original is None or copy["data"] != original["data"]:
                 self._violations.add("I2", f"delegate {pod} was created without Secret {name}")
 
-    def _secrets(self, cluster: str) -> dict[str, Json]:
+    def _list_secrets(self, cluster: str) -> dict[str, Json]:
         return {each["metadata"]["name"]: each for each in self._clusters[cluster].objects(SECRETS)}
 
     def _is_copy(self, secret: Json) -> bool:
         return self._keys.copy_of in (secret["metadata"].get("annotations") or {})
 
-    def _users(self, cluster: str, name: str) -> Iterator[PodHistory]:
+    def _find_users(self, cluster: str, name: str) -> Iterator[PodHistory]:
+        """Yield the delegates in a cluster that use the Secret `name` and could still run."""
         for delegates in self._history.delegates.values():
             for pod in delegates:
-                if pod.cluster == cluster and pod.could_run and name in _named(pod):
+                if pod.cluster == cluster and pod.could_run and name in _list_secret_names(pod):
                     yield pod
 
 
-def _named(pod: PodHistory) -> list[str]:
-    """The Secrets in a pod's environment, where users of the simulation name them."""
+def _list_secret_names(pod: PodHistory) -> list[str]:
+    """List the Secrets in a pod's `envFrom`, the only place where simulated pods use Secrets."""
     return [
         source["secretRef"]["name"]
         for container in pod.manifest["spec"]["containers"]

@@ -1,4 +1,4 @@
-"""Free capacity of the real nodes, computed from the manifests of all pods."""
+"""The true free capacity of the real nodes, computed from the manifests of nodes and pods."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from mcs.quantities import PODS, Resources, parse
 from mcs.testing.api_server import Json
 from simulator.checkers.object_history import ObjectHistory, PodHistory, is_virtual
 
-MAX_PODS = 110
-"""Of a node without a limit (the default of kubelet's ``--max-pods``)."""
+DEFAULT_MAX_PODS = 110
+"""Pod limit of a node that declares none, which is the default of the kubelet's `--max-pods`."""
 
 
 class FreeCapacity:
-    """The real nodes of all clusters, as they are now."""
+    """A view of the current allocatable and used resources of the real nodes in all clusters."""
 
     def __init__(self, history: ObjectHistory) -> None:
         self._history = history
 
     def nodes(self, cluster: str) -> dict[str, Json]:
-        """The real nodes of a cluster."""
-        known = self._history.nodes[cluster]
-        return {name: node for name, node in known.items() if not is_virtual(node)}
+        """Return the manifests of a cluster's nodes by name, without the virtual nodes."""
+        nodes = self._history.nodes[cluster]
+        return {name: node for name, node in nodes.items() if not is_virtual(node)}
 
     def offered(self, node: Json) -> Resources:
-        """Allocatable amounts."""
-        stated = (node.get("status") or {}).get("allocatable") or {}
-        return {name: parse(name, str(amount)) for name, amount in stated.items()}
+        """Return the allocatable resources of a node."""
+        declared = (node.get("status") or {}).get("allocatable") or {}
+        return {name: parse(name, str(amount)) for name, amount in declared.items()}
 
     def used(self, cluster: str) -> dict[str, Resources]:
-        """By node, the requests of its pods that have not ended; without virtual nodes."""
+        """Sum the requests of the unfinished pods on each real node of a cluster."""
         total: dict[str, Resources] = {}
         for pod in self._history.pods.values():
             if pod.cluster != cluster or not pod.node or pod.gone or pod.ended:
@@ -41,61 +41,78 @@ class FreeCapacity:
             _add(total.setdefault(pod.node, {}), {**asked(pod.manifest["spec"]), PODS: 1})
         return total
 
-    def eligible(self, cluster: str, spec: Json) -> list[str]:
-        """The nodes on which a pod may run, however much is free."""
-        return [name for name, node in self.nodes(cluster).items() if _takes(node, spec)]
+    def list_eligible_nodes(self, cluster: str, spec: Json) -> list[str]:
+        """List the nodes that a pod may run on, regardless of their free capacity."""
+        return [name for name, node in self.nodes(cluster).items() if _is_eligible(node, spec)]
 
-    def copies(self, cluster: str, spec: Json) -> int:
-        """How many such pods fit on the eligible nodes."""
-        used, wanted = self.used(cluster), {**asked(spec), PODS: 1}
+    def count_fitting_pods(self, cluster: str, spec: Json) -> int:
+        """Count how many pods with this spec fit on the eligible nodes of a cluster."""
+        used, requests = self.used(cluster), {**asked(spec), PODS: 1}
         total = 0
-        for node in self.eligible(cluster, spec):
-            offered, taken = self.offered(self._history.nodes[cluster][node]), used.get(node, {})
+        for node in self.list_eligible_nodes(cluster, spec):
+            allocatable, taken = (
+                self.offered(self._history.nodes[cluster][node]),
+                used.get(node, {}),
+            )
             total += min(
-                (offered.get(name, MAX_PODS if name == PODS else 0) - taken.get(name, 0)) // amount
-                for name, amount in wanted.items()
+                (
+                    allocatable.get(name, DEFAULT_MAX_PODS if name == PODS else 0)
+                    - taken.get(name, 0)
+                )
+                // amount
+                for name, amount in requests.items()
                 if amount > 0
             )
         return total
 
-    def lacking(self, cluster: str, node: str, spec: Json) -> list[str]:
-        """The resources of which a node has too little for one more such pod."""
-        offered = self.offered(self._history.nodes[cluster][node])
+    def list_lacking_resources(self, cluster: str, node: str, spec: Json) -> list[str]:
+        """List the resources that a node lacks for one more pod with this spec."""
+        allocatable = self.offered(self._history.nodes[cluster][node])
         used = self.used(cluster).get(node, {})
-        wanted = {**asked(spec), PODS: 1}
+        requests = {**asked(spec), PODS: 1}
         return [
             name
-            for name, amount in sorted(wanted.items())
+            for name, amount in sorted(requests.items())
             if amount > 0
-            and used.get(name, 0) + amount > offered.get(name, MAX_PODS if name == PODS else 0)
+            and used.get(name, 0) + amount
+            > allocatable.get(name, DEFAULT_MAX_PODS if name == PODS else 0)
         ]
 
 
 def asked(spec: Json) -> Resources:
-    """Effective requests: the sum of containers and sidecars, or the maximum during
-    initialization.
+    """Compute the effective requests of a pod, as the kube-scheduler does.
+
+    For each resource, this is the larger of the sum of the containers and sidecars and the peak
+    during
+    initialization, plus the pod overhead.
     """
     total: Resources = {}
     for container in spec.get("containers") or ():
-        _add(total, _requests(container))
+        _add(total, _parse_requests(container))
     sidecars: Resources = {}
-    worst: Resources = {}
+    init_peak: Resources = {}
     for container in spec.get("initContainers") or ():
         if container.get("restartPolicy") == "Always":
-            _add(sidecars, _requests(container))
+            _add(sidecars, _parse_requests(container))
             continue
-        moment = dict(sidecars)
-        _add(moment, _requests(container))
-        worst = {name: max(worst.get(name, 0), moment.get(name, 0)) for name in {**worst, **moment}}
+        # An init container runs together with the sidecars that were started before it.
+        running = dict(sidecars)
+        _add(running, _parse_requests(container))
+        init_peak = {
+            name: max(init_peak.get(name, 0), running.get(name, 0))
+            for name in {**init_peak, **running}
+        }
     _add(total, sidecars)
-    total = {name: max(total.get(name, 0), worst.get(name, 0)) for name in {**total, **worst}}
+    total = {
+        name: max(total.get(name, 0), init_peak.get(name, 0)) for name in {**total, **init_peak}
+    }
     overhead = spec.get("overhead") or {}
     _add(total, {name: parse(name, str(amount)) for name, amount in overhead.items()})
     return {name: amount for name, amount in total.items() if amount}
 
 
 def exit_codes(pod: PodHistory) -> dict[str, int]:
-    """Exit code of each terminated container."""
+    """Return the exit code of each terminated container of a pod, by container name."""
     statuses: Iterable[Any] = (pod.manifest.get("status") or {}).get("containerStatuses") or ()
     return {
         status["name"]: int(status["state"]["terminated"].get("exitCode", 0))
@@ -104,9 +121,9 @@ def exit_codes(pod: PodHistory) -> dict[str, int]:
     }
 
 
-def _requests(container: Json) -> Resources:
-    stated = (container.get("resources") or {}).get("requests") or {}
-    return {name: parse(name, str(amount)) for name, amount in stated.items()}
+def _parse_requests(container: Json) -> Resources:
+    declared = (container.get("resources") or {}).get("requests") or {}
+    return {name: parse(name, str(amount)) for name, amount in declared.items()}
 
 
 def _add(total: Resources, more: Resources) -> None:
@@ -114,14 +131,15 @@ def _add(total: Resources, more: Resources) -> None:
         total[name] = total.get(name, 0) + amount
 
 
-def _takes(node: Json, spec: Json) -> bool:
+def _is_eligible(node: Json, spec: Json) -> bool:
+    """Return whether a node is ready, uncordoned, and matches a pod's selector and tolerations."""
     conditions = (node.get("status") or {}).get("conditions") or ()
     ready = any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
     if not ready or node.get("spec", {}).get("unschedulable"):
         return False
     labels = node["metadata"].get("labels") or {}
-    wanted = (spec.get("nodeSelector") or {}).items()
-    if any(labels.get(key) != value for key, value in wanted):
+    selector = (spec.get("nodeSelector") or {}).items()
+    if any(labels.get(key) != value for key, value in selector):
         return False
     taints = (node.get("spec") or {}).get("taints") or ()
     return all(

@@ -1,7 +1,8 @@
-"""I5: a gang is placed all or none.
+"""Checks that a gang (a pod group) is placed completely or not at all (I5).
 
-The pods that a cycle places, and those that are placed or have ended, are at least as many as the
-gang requires; and all that run are in one cluster, unless the gang may be spread.
+The members that a cycle places, together with the members that are already placed or have finished,
+must reach the size of the gang. All running members must be in one cluster, unless the gang may
+span clusters.
 """
 
 from __future__ import annotations
@@ -16,55 +17,68 @@ from simulator.checkers.causes import Causes
 from simulator.checkers.plain_state import PlainState
 from simulator.checkers.violations import Violations
 
-Name = tuple[str, str, str]
-"""A gang's source, namespace and name."""
+GangKey = tuple[str, str, str]
+"""The source cluster, namespace and name that identify a gang."""
 
 
 class GangPlacements:
-    """Observes each accepted frame, and each cycle before ``plain`` folds it. ``plain`` knows where
-    pods run, ``causes`` which were deleted or must not be tried again.
+    """A checker that detects gangs that are placed partially or in too many clusters.
+
+    It must receive every accepted observation frame, and every cycle before `plain` folds that
+    cycle.
+    `plain` provides the cluster of each live placement. `causes` knows which proxies were deleted,
+    and
+    which may already have run.
     """
 
     def __init__(self, plain: PlainState, causes: Causes, violations: Violations) -> None:
         self._plain, self._causes, self._violations = plain, causes, violations
-        self._members: dict[str, tuple[Name, ProxyObserved]] = {}
+        self._members: dict[str, tuple[GangKey, ProxyObserved]] = {}
 
     def observe(self, frame: ObservationFrame) -> None:
-        """Fold an accepted frame of a cluster."""
+        """Record the gang members that an accepted observation frame reports."""
         for event in frame.events:
             if isinstance(event, ProxyObserved) and event.group:
                 name = (frame.cluster, event.namespace, event.group.name)
-                known, _ = self._members.get(event.uid, (name, event))
-                if known[0] == frame.cluster:
+                recorded, _ = self._members.get(event.uid, (name, event))
+                # Ignore a report about a proxy that belongs to another cluster.
+                if recorded[0] == frame.cluster:
                     self._members[event.uid] = name, event
 
     def decide(self, cycle: int, events: Sequence[Decision]) -> None:
-        """Check a cycle."""
-        placing: dict[Name, dict[str, str]] = defaultdict(dict)
+        """Check each gang that a cycle places members of."""
+        placing: dict[GangKey, dict[str, str]] = defaultdict(dict)
         for event in events:
             if isinstance(event, PodPlaced) and event.uid in self._members:
                 placing[self._members[event.uid][0]][event.uid] = event.target
         for name, targets in placing.items():
-            for problem in self._problems(name, targets):
+            for problem in self._find_problems(name, targets):
                 text = f"cycle {cycle} places {len(targets)} of group {'/'.join(name)}: {problem}"
                 self._violations.add("I5", text)
         for event in events:
-            if isinstance(event, ClusterRemoved):  # if it returns, it reports them again
+            # Forget the members of a removed cluster. If it rejoins, it reports them again.
+            if isinstance(event, ClusterRemoved):
                 gone = [uid for uid, (name, _) in self._members.items() if name[0] == event.cluster]
                 for uid in gone:
                     del self._members[uid]
 
-    def _problems(self, name: Name, placing: Mapping[str, str]) -> Iterator[str]:
-        members = [event for whose, event in self._members.values() if whose == name]
-        there = [each for each in members if not self._causes.leaves(each.uid)]
-        groups = [each.group for each in there if each.group]
-        others = [each for each in there if each.uid not in placing]
-        served = [each for each in others if each.ended or self._causes.holds(each.uid)]
+    def _find_problems(self, name: GangKey, placing: Mapping[str, str]) -> Iterator[str]:
+        members = [event for gang, event in self._members.values() if gang == name]
+        existing = [member for member in members if not self._causes.is_deleted(member.uid)]
+        groups = [member.group for member in existing if member.group]
+        others = [member for member in existing if member.uid not in placing]
+        placed = [
+            member for member in others if member.ended or self._causes.may_have_run(member.uid)
+        ]
         size = max((group.size for group in groups), default=0)
-        if len(placing) + len(served) < size:
-            yield f"with {len(served)} others that is less than {size}"
+        if len(placing) + len(placed) < size:
+            yield f"only {len(placed)} other members are placed, but the group size is {size}"
         spread = all(group.spread for group in groups)
-        where = {**self._plain.running, **placing}
-        clusters = {where[each.uid] for each in there if each.uid in where and not each.pinned_to}
+        targets = {**self._plain.running, **placing}
+        clusters = {
+            targets[member.uid]
+            for member in existing
+            if member.uid in targets and not member.pinned_to
+        }
         if len(clusters) > 1 and not spread:
             yield f"it is spread over {' and '.join(sorted(clusters))}"

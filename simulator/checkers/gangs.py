@@ -1,4 +1,4 @@
-"""The gangs as they really are, by the manifests of all proxies."""
+"""The true status of gangs (pod groups), computed from the manifests of their proxies."""
 
 from __future__ import annotations
 
@@ -10,78 +10,95 @@ from mcs.kubernetes.pods.pod_groups import SPREAD
 from mcs.names import Keys
 from mcs.testing.api_server import Json
 from simulator.checkers.free_capacity import FreeCapacity
-from simulator.checkers.object_history import ObjectHistory, PodHistory, closed_gates
+from simulator.checkers.object_history import ObjectHistory, PodHistory, list_other_gates
 
-INCOMPLETE = "its group waits for members: "
-PARTLY = "not enough room for the whole group"
+GANG_INCOMPLETE = "its group waits for members: "
+"""The text in a proxy's status message that says that its gang has too few members."""
+GANG_DOES_NOT_FIT = "not enough room for the whole group"
+"""The reason that a proxy shows for a cluster in which only a part of its gang fits."""
 
 
 class GangStatus(NamedTuple):
-    """``lacking`` members must be placed at once, ``waiting`` ones are ready. ``led``: the cluster
-    where the others run, which they must join, or nothing.
+    """The scheduling status of one gang.
+
+    Attributes:
+        size: The number of members that the gang requires.
+        spread: Whether the gang may span clusters.
+        unplaced: The number of members that must still be placed together.
+        waiting: The members that are ready to be placed.
+        required_cluster: The cluster where the other members run, or empty if any cluster is
+            allowed.
     """
 
     size: int
     spread: bool
-    lacking: int
+    unplaced: int
     waiting: tuple[PodHistory, ...]
-    led: str
+    required_cluster: str
 
     @property
     def ready(self) -> int:
-        """Number of waiting members."""
+        """The number of members that are ready to be placed."""
         return len(self.waiting)
 
 
-class Gangs:
-    """The gangs of all clusters."""
+class GangView:
+    """A view that computes the status of gangs from the pods in the clusters."""
 
     def __init__(self, history: ObjectHistory, capacity: FreeCapacity, keys: Keys) -> None:
         self._history, self._capacity, self._keys = history, capacity, keys
 
-    def of(self, proxy: PodHistory) -> GangStatus | None:
-        """The gang of a proxy, if it has one."""
-        notes, keys = _annotations(proxy), self._keys
-        if keys.group not in notes:
+    def get_status(self, proxy: PodHistory) -> GangStatus | None:
+        """Return the status of a proxy's gang, or None if the proxy is not in a gang."""
+        annotations, keys = _get_annotations(proxy), self._keys
+        if keys.group not in annotations:
             return None
         members = [
-            each
-            for each in self._history.proxies.values()
-            if (each.cluster, each.namespace) == (proxy.cluster, proxy.namespace)
-            and _annotations(each).get(keys.group) == notes[keys.group]
-            and not (each.gone or each.deleting)
+            member
+            for member in self._history.proxies.values()
+            if (member.cluster, member.namespace) == (proxy.cluster, proxy.namespace)
+            and _get_annotations(member).get(keys.group) == annotations[keys.group]
+            and not (member.gone or member.deleting)
         ]
-        homes = {each.uid: self._home(each) for each in members}
-        served = {each.uid for each in members if each.ended or homes[each.uid]}
+        targets = {member.uid: self._find_target(member) for member in members}
+        placed = {member.uid for member in members if member.ended or targets[member.uid]}
         waiting = [
-            each
-            for each in members
-            if each.uid not in served and not closed_gates(each.manifest["spec"])
+            member
+            for member in members
+            if member.uid not in placed and not list_other_gates(member.manifest["spec"])
         ]
-        size, spread = int(notes[keys.group_size]), notes.get(keys.group_placement) == SPREAD
-        running = Counter(home for home in homes.values() if home)
-        follows = running and not spread and keys.clustername not in notes
+        size, spread = (
+            int(annotations[keys.group_size]),
+            annotations.get(keys.group_placement) == SPREAD,
+        )
+        running = Counter(target for target in targets.values() if target)
+        must_follow = running and not spread and keys.clustername not in annotations
         return GangStatus(
             size=size,
             spread=spread,
-            lacking=max(size - len(served), 0),
+            unplaced=max(size - len(placed), 0),
             waiting=tuple(waiting),
-            led=min(running, key=lambda name: (-running[name], name)) if follows else "",
+            required_cluster=min(running, key=lambda name: (-running[name], name))
+            if must_follow
+            else "",
         )
 
-    def has_room(self, gang: GangStatus, spec: Json, clusters: Sequence[str]) -> bool:
-        """Whether ``lacking`` copies of ``spec`` fit into one of the clusters, or into all together
-        if the gang is spread. With the largest ``spec`` of the gang, the whole gang surely fits, in
+    def fits(self, gang: GangStatus, spec: Json, clusters: Sequence[str]) -> bool:
+        """Return whether all unplaced members of a gang fit, if each of them has this spec.
+
+        They must fit into one of the clusters, or into all of them together if the gang may span
+        clusters.
+        If `spec` has the largest requests in the gang, a true result means that the gang fits in
         any order.
         """
-        copies = [self._capacity.copies(name, spec) for name in clusters]
-        return (sum(copies) if gang.spread else max(copies, default=0)) >= gang.lacking
+        counts = [self._capacity.count_fitting_pods(name, spec) for name in clusters]
+        return (sum(counts) if gang.spread else max(counts, default=0)) >= gang.unplaced
 
-    def _home(self, proxy: PodHistory) -> str:
-        """The cluster of its delegate."""
+    def _find_target(self, proxy: PodHistory) -> str:
+        """Return the cluster of a proxy's existing delegate, or "" if it has none."""
         delegates = self._history.delegates.get(proxy.uid, [])
-        return next((each.cluster for each in delegates if not each.gone), "")
+        return next((delegate.cluster for delegate in delegates if not delegate.gone), "")
 
 
-def _annotations(pod: PodHistory) -> dict[str, str]:
+def _get_annotations(pod: PodHistory) -> dict[str, str]:
     return pod.manifest["metadata"].get("annotations") or {}

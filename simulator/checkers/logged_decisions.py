@@ -1,6 +1,7 @@
-"""Decisions and ends that are in the log now: processes may act only on these.
+"""An index of the decisions and delegate outcomes that the log currently contains.
 
-Messages are read when they are stored, not when they are folded.
+A process may act only on what is in the log. The index is updated as soon as a message is stored,
+not when it is folded, so it is never behind any process.
 """
 
 from __future__ import annotations
@@ -23,73 +24,85 @@ from simulator.checkers.violations import Violations
 
 
 class LoggedDecisions:
-    """Everything decided about proxies and placements, and every reported end.
+    """An index of all decisions about proxies and placements, and of how delegates ended.
 
-    ``answered_s``: when a proxy was first placed, deferred or released. ``ends``: by placement,
-    ``""`` if only the end itself is known. ``late``: placements whose end was reported after their
-    proxy had been released, which no longer shows it.
+    Attributes:
+        placed: The decision that created each placement, by placement.
+        withdrawn: The withdrawals, by placement.
+        released: The releases, by proxy UID.
+        evicted: The UIDs of the evicted proxies.
+        lost: The clusters that have ever been marked as lost.
+        removed: The clusters that have ever been removed.
+        ends: The final phase of each placement that has ended, or "" if the phase is unknown.
+        late: The placements whose end was reported after their proxy had been released, so that the
+            proxy cannot show it.
+        rejected: The placements whose delegate the target rejected.
+        observed: The UIDs of the delegates that an agent has reported.
+        answered_s: The time at which each proxy was first placed, deferred or released, by UID.
     """
 
     def __init__(self, violations: Violations) -> None:
         self.placed: dict[str, PodPlaced] = {}
         self.withdrawn: dict[str, list[PlacementWithdrawn]] = {}
-        self.released: dict[str, list[ProxyReleased]] = {}  # by proxy uid
+        self.released: dict[str, list[ProxyReleased]] = {}
         self.evicted: set[str] = set()
-        self.lost: set[str] = set()  # ever
+        self.lost: set[str] = set()
         self.removed: set[str] = set()
         self.ends: dict[str, str] = {}
         self.late: set[str] = set()
         self.rejected: set[str] = set()
-        self.observed: set[str] = set()  # uids of delegates
+        self.observed: set[str] = set()
         self.answered_s: dict[str, float] = {}
         self._violations = violations
 
-    def stored(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
-        """A message is in the log."""
+    def on_message(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+        """Add the decisions or delegate reports of a newly stored message to the index."""
         if isinstance(frame, DecisionFrame):
             for event in frame.events:
-                self._decided(event)
+                self._record_decision(event)
         elif frame is not None:
-            for seen in frame.events:
-                if isinstance(seen, DelegateObserved | DelegateGone | DelegateRejected):
-                    placed = self.placed.get(seen.placement)
+            for report in frame.events:
+                if isinstance(report, DelegateObserved | DelegateGone | DelegateRejected):
+                    placed = self.placed.get(report.placement)
+                    # Only the target of a placement may report on its delegate.
                     if placed is not None and placed.target == frame.cluster:
-                        self._ended(seen)
+                        self._record_report(report)
 
-    def releases(self, placement: str) -> bool:
-        """Whether a release names this placement."""
+    def is_released(self, placement: str) -> bool:
+        """Return whether a release decision refers to this placement."""
         uid = placement.rpartition(".")[0]
-        return any(each.placement == placement for each in self.released.get(uid, ()))
+        return any(release.placement == placement for release in self.released.get(uid, ()))
 
     def awaits(self, uid: str) -> bool:
-        """Whether the end of one of a proxy's placements has not been reported yet."""
+        """Return whether a proxy has a placement that has neither ended nor been released."""
         return any(
-            each.placement not in self.ends and not self.releases(each.placement)
-            for each in self.of(uid)
+            placed.placement not in self.ends and not self.is_released(placed.placement)
+            for placed in self.of(uid)
         )
 
-    def ending(self) -> list[str]:
-        """Withdrawn placements whose end has not been reported yet: their capacity is still booked,
-        also after their proxy is gone.
+    def list_pending_withdrawals(self) -> list[str]:
+        """List the withdrawn placements whose end has not been reported yet.
+
+        These placements still reserve capacity, even if their proxy is gone.
         """
         return [
             placement
             for placement in self.withdrawn
             if placement not in self.ends
-            and not self.releases(placement)
+            and not self.is_released(placement)
             and placement in self.placed
             and self.placed[placement].target not in self.removed
         ]
 
     def unseen(self, delegate: PodHistory) -> bool:
-        """Whether a delegate was gone before it was reported."""
+        """Return whether a delegate was deleted before any agent reported it."""
         return delegate.gone and delegate.uid not in self.observed
 
     def of(self, uid: str) -> list[PodPlaced]:
-        """All placements of a proxy, oldest first."""
+        """Return all placements of a proxy, oldest first."""
         return [placed for placed in self.placed.values() if placed.uid == uid]
 
-    def _decided(self, event: Decision) -> None:
+    def _record_decision(self, event: Decision) -> None:
         match event:
             case PodPlaced():
                 self.placed[event.placement] = event
@@ -110,8 +123,8 @@ class LoggedDecisions:
             case _:
                 pass
 
-    def _ended(self, event: DelegateObserved | DelegateGone | DelegateRejected) -> None:
-        if event.placement not in self.ends and self.releases(event.placement):
+    def _record_report(self, event: DelegateObserved | DelegateGone | DelegateRejected) -> None:
+        if event.placement not in self.ends and self.is_released(event.placement):
             self.late.add(event.placement)
         match event:
             case DelegateObserved():

@@ -1,7 +1,8 @@
-"""I11: no machine is bought twice.
+"""Checks that mcs never causes two nodes to be provisioned where one is enough (I11).
 
-An autoscaler orders a machine for a delegate only if none boots for the same pod in another
-cluster, and not because mcs sent the delegate to a node that had come for another pod.
+An autoscaler must not provision a node for a delegate while a node is booting for the same pod in
+another cluster. It also must not provision a node because mcs sent the delegate to a new node that
+was provisioned for another pod.
 """
 
 from __future__ import annotations
@@ -20,82 +21,105 @@ from simulator.checkers.object_history import ObjectHistory, PodHistory
 from simulator.checkers.violations import Violations
 
 GROW_WITHIN_S: Final = 30
-"""The policy's. Then mcs tries another cluster."""
+"""The policy's timeout for a scale-up in the simulation, after which mcs tries another cluster."""
+
+EVENT_DELAY_S: Final = 1.0
+"""Time within which the scheduler learns of a scale-up from the autoscaler's Event."""
 
 
-LEARNED_S: Final = 1.0
-"""After which the scheduler knows of an order, by the autoscaler's Event."""
+class ScaleUp(NamedTuple):
+    """A node that an autoscaler has started to provision.
 
-
-class Order(NamedTuple):
-    """A machine, ordered at ``at_s`` for the pod ``uid``, whose user's pod is ``of``."""
+    Attributes:
+        cluster: The cluster that scales up.
+        node: The name of the new node.
+        uid: The UID of the pod that triggered the scale-up.
+        original_uid: The UID of that pod's proxy if it is a delegate, or else its own UID.
+        at_s: The time at which the scale-up started.
+    """
 
     cluster: str
     node: str
     uid: str
-    of: str
+    original_uid: str
     at_s: float
 
 
-class Machines:
-    """Is told of each order, of each change of a pod, and of each message in the log."""
+class ScaleUpChecker:
+    """A checker that compares each scale-up with the earlier scale-ups and placements."""
 
     def __init__(
         self, history: ObjectHistory, logged: LoggedDecisions, violations: Violations
     ) -> None:
-        self.orders: list[Order] = []
+        self.scale_ups: list[ScaleUp] = []
         self._history, self._logged, self._violations = history, logged, violations
-        self._bound_s: dict[str, float] = {}  # by uid
-        self._used_s: dict[tuple[str, str], float] = {}  # by cluster and node: its first pod
-        self._decided_s: dict[str, float] = {}  # by placement
-        self._joined_s: dict[str, float] = {}  # by cluster: the last join of an agent
+        # This is the time at which each pod stopped waiting for a node, by UID.
+        self._bound_s: dict[str, float] = {}
+        # This is the time at which each node got its first pod, by cluster and node name.
+        self._used_s: dict[tuple[str, str], float] = {}
+        # This is the time at which each placement was decided.
+        self._decided_s: dict[str, float] = {}
+        # This is the time at which an agent of each cluster last joined.
+        self._joined_s: dict[str, float] = {}
 
-    def changed(self, _change: Change, pod: PodHistory, _before: Json | None) -> None:
-        """A pod was changed, by any client."""
+    def on_pod_change(self, _change: Change, pod: PodHistory, _before: Json | None) -> None:
+        """Record when a pod stops waiting for a node, and when a node gets its first pod."""
         if pod.node or pod.deleting or pod.gone:
             self._bound_s.setdefault(pod.uid, self._violations.now_s())
         if pod.node:
             self._used_s.setdefault((pod.cluster, pod.node), self._violations.now_s())
 
-    def stored(self, _: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
-        """A message is in the log."""
+    def on_message(self, _: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+        """Record the times of the placements and cluster joins in a newly stored message."""
         for event in frame.events if frame is not None else ():
             if isinstance(event, PodPlaced):
                 self._decided_s.setdefault(event.placement, self._violations.now_s())
             elif isinstance(event, ClusterJoined) and isinstance(frame, ObservationFrame):
                 self._joined_s[frame.cluster] = self._violations.now_s()
 
-    def ordered(self, cluster: str, node: str, pod: Pod) -> None:
-        """An autoscaler ordered a machine for a pod."""
-        known, now_s = self._history.pods[pod.metadata.uid], self._violations.now_s()
-        order = Order(cluster, node, known.uid, known.proxy_uid or known.uid, now_s)
-        text = f"{cluster}/{node} was ordered for {known}"
-        placed = self._logged.placed.get(known.placement) if known.proxy_uid else None
-        decided_s = self._decided_s.get(known.placement, now_s)
-        for other in self.orders:
-            machine = f"{other.cluster}/{other.node}"
-            was_known = other.at_s + LEARNED_S < decided_s
-            elsewhere = other.of == order.of and other.cluster != cluster
-            if elsewhere and was_known and self._boots(other, now_s):
-                self._violations.add("I11", f"{text} while {machine} boots for it")
+    def check_scale_up(self, cluster: str, node: str, pod: Pod) -> None:
+        """Check that a node that an autoscaler provisions for `pod` is not redundant."""
+        pod_history, now_s = self._history.pods[pod.metadata.uid], self._violations.now_s()
+        scale_up = ScaleUp(
+            cluster, node, pod_history.uid, pod_history.proxy_uid or pod_history.uid, now_s
+        )
+        text = f"node {cluster}/{node} was provisioned for {pod_history}"
+        placed = self._logged.placed.get(pod_history.placement) if pod_history.proxy_uid else None
+        decided_s = self._decided_s.get(pod_history.placement, now_s)
+        for other in self.scale_ups:
+            other_node = f"{other.cluster}/{other.node}"
+            was_known = other.at_s + EVENT_DELAY_S < decided_s
+            in_other_cluster = (
+                other.original_uid == scale_up.original_uid and other.cluster != cluster
+            )
+            if in_other_cluster and was_known and self._is_booting(other, now_s):
+                self._violations.add("I11", f"{text} while {other_node} was booting for it")
             sent = placed is not None and (placed.target, placed.node) == other[:2]
-            if sent and other.uid != known.uid and self._was_awaited(other, decided_s):
-                self._violations.add("I11", f"{text}, which mcs sent to {machine} of another pod")
-        self.orders.append(order)
+            if sent and other.uid != pod_history.uid and self._was_awaited(other, decided_s):
+                self._violations.add(
+                    "I11", f"{text} after mcs sent it to {other_node}, another pod's new node"
+                )
+        self.scale_ups.append(scale_up)
 
-    def _boots(self, order: Order, now_s: float) -> bool:
-        """Whether a machine is on its way, and not late."""
-        place = (order.cluster, order.node)
-        seen = order.node in self._history.nodes[order.cluster] or place in self._history.gone_nodes
-        return not seen and now_s < order.at_s + GROW_WITHIN_S
+    def _is_booting(self, scale_up: ScaleUp, now_s: float) -> bool:
+        """Return whether a node is still booting and has not exceeded the scale-up timeout."""
+        key = (scale_up.cluster, scale_up.node)
+        seen = (
+            scale_up.node in self._history.nodes[scale_up.cluster]
+            or key in self._history.gone_nodes
+        )
+        return not seen and now_s < scale_up.at_s + GROW_WITHIN_S
 
-    def _was_awaited(self, order: Order, at_s: float) -> bool:
-        """Whether a machine was new, and its pod not bound yet. An agent that started since the
-        order does not know who waited.
+    def _was_awaited(self, scale_up: ScaleUp, at_s: float) -> bool:
+        """Return whether, at `at_s`, a new node was still unused and its pod was waiting for it.
+
+        The result is false if the cluster's agent has restarted since the scale-up, because the new
+        agent
+        cannot know which pod was waiting.
         """
-        node = self._history.nodes[order.cluster].get(order.node)
-        if node is None or self._joined_s.get(order.cluster, 0.0) > order.at_s:
+        node = self._history.nodes[scale_up.cluster].get(scale_up.node)
+        if node is None or self._joined_s.get(scale_up.cluster, 0.0) > scale_up.at_s:
             return False
         later_s = at_s + PATIENCE_S
-        used_s = self._used_s.get((order.cluster, order.node), later_s)
-        return at_s < min(self._bound_s.get(order.uid, later_s), used_s)
+        used_s = self._used_s.get((scale_up.cluster, scale_up.node), later_s)
+        return at_s < min(self._bound_s.get(scale_up.uid, later_s), used_s)

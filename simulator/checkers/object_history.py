@@ -1,6 +1,6 @@
-"""All pods and nodes of all clusters, now and before.
+"""The current and past pods and nodes of all clusters.
 
-It reads plain manifests, and shares no code with the observers of mcs.
+This module reads the raw manifests, and shares no code with the agent's observers.
 """
 
 from __future__ import annotations
@@ -19,7 +19,25 @@ ENDED = {"Succeeded", "Failed"}
 
 @dataclass
 class PodHistory:
-    """One pod. ``manifest``: the latest; ``phases``: all that it had, in order."""
+    """The latest manifest of one pod, together with its role and the phases that it went through.
+
+    Attributes:
+        cluster: The cluster that contains the pod.
+        uid: The UID of the pod.
+        namespace: The namespace of the pod.
+        name: The name of the pod.
+        seen_s: The time at which the pod was first observed.
+        manifest: The latest manifest.
+        proxy_uid: For a delegate, the UID of its proxy.
+        attempt: For a delegate, the attempt number of its placement.
+        source: For a delegate, its source cluster.
+        elected: Whether the pod is currently a proxy.
+        local: Whether the pod is an elected pod that runs in its source cluster as its own
+            delegate.
+        was_local: Whether the pod was placed locally, but became a proxy again before it started.
+        gone: Whether the pod has been removed from the API server.
+        phases: Every phase that the pod has had, in order.
+    """
 
     cluster: str
     uid: str
@@ -27,38 +45,38 @@ class PodHistory:
     name: str
     seen_s: float
     manifest: Json
-    proxy_uid: str = ""  # of a delegate
+    proxy_uid: str = ""
     attempt: str = ""
     source: str = ""
-    elected: bool = False  # it is a proxy
-    home: bool = False  # an elected pod that runs in its own cluster: its own delegate
-    left: bool = False  # it was to run there, and was bound to a virtual node before it started
+    elected: bool = False
+    home: bool = False
+    was_local: bool = False
     gone: bool = False
     phases: list[str] = field(default_factory=list)
 
     @property
     def placement(self) -> str:
-        """Of a delegate."""
+        """The ID of a delegate's placement, in the form `<proxy uid>.<attempt>`."""
         return f"{self.proxy_uid}.{self.attempt}"
 
     @property
     def phase(self) -> str:
-        """``status.phase``."""
+        """The pod's current `status.phase`."""
         return self.phases[-1] if self.phases else "Pending"
 
     @property
     def ended(self) -> bool:
-        """Whether no container of it will run again."""
+        """Whether the pod has succeeded or failed."""
         return self.phase in ENDED
 
     @property
     def node(self) -> str:
-        """The node to which it is bound."""
+        """The name of the node that the pod is bound to, or empty if it is not bound."""
         return str(self.manifest["spec"].get("nodeName") or "")
 
     @property
     def started(self) -> bool:
-        """Whether it has shown that a container of it ran."""
+        """Whether the pod's status has ever shown that one of its containers ran."""
         statuses = (self.manifest.get("status") or {}).get("containerStatuses") or ()
         states = [each.get("state") or {} for each in statuses]
         ran = any((state.get("terminated") or {}).get("startedAt") for state in states)
@@ -66,27 +84,39 @@ class PodHistory:
 
     @property
     def deleting(self) -> bool:
-        """Whether its deletion was requested."""
+        """Whether the pod has a deletion timestamp."""
         return "deletionTimestamp" in self.manifest["metadata"]
 
     @property
     def could_run(self) -> bool:
-        """Whether a container of it runs or may still start: the pod has not ended, and has a node
-        or can get one (a pod that is being deleted cannot be bound).
+        """Whether a container of the pod is running or may still start.
+
+        This is false for a terminating pod without a node, because such a pod cannot be bound.
         """
         return not self.gone and not self.ended and bool(self.node or not self.deleting)
 
     def __str__(self) -> str:
-        whose = f", {self.placement}" if self.proxy_uid else ""
-        return f"{self.cluster}/{self.namespace}/{self.name} ({self.uid}{whose})"
+        suffix = f", {self.placement}" if self.proxy_uid else ""
+        return f"{self.cluster}/{self.namespace}/{self.name} ({self.uid}{suffix})"
 
 
-Listener = Callable[[Change, PodHistory, Json | None], None]
+PodListener = Callable[[Change, PodHistory, Json | None], None]
 
 
 class ObjectHistory:
-    """Observes from ``begin`` on. ``listeners`` are called for each change of a pod, with the
-    manifest before it; ``writes`` for each write of any object.
+    """A record of all pods and nodes of all clusters, which is updated on every write.
+
+    Attributes:
+        pods: Every pod that has ever existed, by UID.
+        proxies: Every pod that was created as a proxy, by UID, unless a user removed its mcs gate.
+        delegates: Every delegate that a proxy has ever had, by proxy UID.
+        names: The most recent pod with each cluster, namespace and name.
+        nodes: The manifests of the existing nodes, by cluster and name.
+        gone_nodes: The last manifests of the deleted nodes, by cluster and name.
+        ungated_by_user: The UIDs of the pods whose mcs scheduling gate a user removes.
+        pod_listeners: Callbacks for each change of a pod, which also receive its previous manifest.
+        write_listeners: Callbacks for each write of any object, which receive the cluster, the
+            resource and the manifest.
     """
 
     def __init__(
@@ -94,80 +124,91 @@ class ObjectHistory:
     ) -> None:
         self.pods: dict[str, PodHistory] = {}
         self.proxies: dict[str, PodHistory] = {}
-        self.delegates: dict[str, list[PodHistory]] = {}  # by proxy uid, ever
-        self.names: dict[tuple[str, str, str], PodHistory] = {}  # the last pod of that name
+        self.delegates: dict[str, list[PodHistory]] = {}
+        self.names: dict[tuple[str, str, str], PodHistory] = {}
         self.nodes: dict[str, dict[str, Json]] = {name: {} for name in clusters}
         self.gone_nodes: dict[tuple[str, str], Json] = {}
-        self.opened: set[str] = set()  # uids of pods whose gate a user opens
-        self.listeners: list[Listener] = []
-        self.writes: list[Callable[[str, str, Json], None]] = []
+        self.ungated_by_user: set[str] = set()
+        self.pod_listeners: list[PodListener] = []
+        self.write_listeners: list[Callable[[str, str, Json], None]] = []
         self._clusters, self._keys, self._now_s = clusters, keys, now_s
 
-    def begin(self) -> None:
-        """Read existing objects, then observe changes."""
+    def start(self) -> None:
+        """Record the existing nodes and pods, and subscribe to all later changes."""
         for name, cluster in self._clusters.items():
             for kind in (NODES, PODS):
                 for manifest in cluster.objects(kind):
-                    self._see(name, Change.ADDED, kind.path(), manifest, None)
-            cluster.observers.append(self._observer(name))
+                    self._on_write(name, Change.ADDED, kind.path(), manifest, None)
+            cluster.observers.append(self._create_observer(name))
 
-    def on(self, cluster: str, node: str) -> list[PodHistory]:
-        """The pods bound to a node."""
+    def list_pods_on_node(self, cluster: str, node: str) -> list[PodHistory]:
+        """List the existing pods that are bound to a node."""
         return [
             pod
             for pod in self.pods.values()
             if pod.cluster == cluster and pod.node == node and not pod.gone
         ]
 
-    def _observer(self, cluster: str) -> Callable[[Change, str, Json, Json | None], None]:
-        def observe(change: Change, resource: str, now: Json, before: Json | None) -> None:
-            self._see(cluster, change, resource, now, before)
+    def _create_observer(self, cluster: str) -> Callable[[Change, str, Json, Json | None], None]:
+        def observe(change: Change, resource: str, manifest: Json, before: Json | None) -> None:
+            self._on_write(cluster, change, resource, manifest, before)
 
         return observe
 
-    def _see(
-        self, cluster: str, change: Change, resource: str, now: Json, before: Json | None
+    def _on_write(
+        self, cluster: str, change: Change, resource: str, manifest: Json, before: Json | None
     ) -> None:
         if resource == PODS.path():
-            self._pod(cluster, change, now, before)
+            self._on_pod_change(cluster, change, manifest, before)
         elif resource == NODES.path():
-            name = now["metadata"]["name"]
+            name = manifest["metadata"]["name"]
             if change is Change.DELETED:
                 self.gone_nodes[cluster, name] = self.nodes[cluster].pop(name)
             else:
-                self.nodes[cluster][name] = now
-        for write in self.writes:
-            write(cluster, resource, now)
+                self.nodes[cluster][name] = manifest
+        for listener in self.write_listeners:
+            listener(cluster, resource, manifest)
 
-    def _pod(self, cluster: str, change: Change, now: Json, before: Json | None) -> None:
-        metadata = now["metadata"]
+    def _on_pod_change(
+        self, cluster: str, change: Change, manifest: Json, before: Json | None
+    ) -> None:
+        """Update the history and the role of a changed pod, and notify the listeners."""
+        metadata = manifest["metadata"]
         pod = self.pods.get(metadata["uid"])
         if pod is None:
-            pod = self._new(cluster, now)
-        pod.manifest, pod.gone = now, change is Change.DELETED
+            pod = self._add_pod(cluster, manifest)
+        pod.manifest, pod.gone = manifest, change is Change.DELETED
         placement = (metadata.get("annotations") or {}).get(self._keys.placement)
         uid, _, attempt = (placement or "").rpartition(".")
         if uid == pod.uid and not pod.home:
+            # The proxy was placed in its source cluster, so it becomes its own delegate.
             pod.elected, pod.home = False, True
             pod.proxy_uid, pod.attempt = uid, attempt
             pod.source = cluster
             self.delegates.setdefault(pod.proxy_uid, []).append(pod)
-        elif pod.uid in self.opened and before and _is_opened(before["spec"], now["spec"]):
+        elif (
+            pod.uid in self.ungated_by_user
+            and before
+            and _is_ungated(before["spec"], manifest["spec"])
+        ):
+            # A user removed the mcs gate, so the proxy becomes an ordinary pod.
             pod.elected = False
             del self.proxies[pod.uid]
         elif pod.home and not placement:
-            pod.elected, pod.home, pod.left = True, False, True
+            # The local placement was given up, so the pod becomes a proxy again.
+            pod.elected, pod.home, pod.was_local = True, False, True
             self.delegates[pod.proxy_uid].remove(pod)
             pod.proxy_uid = pod.attempt = pod.source = ""
-        phase = (now.get("status") or {}).get("phase") or "Pending"
+        phase = (manifest.get("status") or {}).get("phase") or "Pending"
         if phase != pod.phase or not pod.phases:
             pod.phases.append(phase)
-        for listener in self.listeners:
+        for listener in self.pod_listeners:
             listener(change, pod, before)
 
-    def _new(self, cluster: str, manifest: Json) -> PodHistory:
+    def _add_pod(self, cluster: str, manifest: Json) -> PodHistory:
+        """Start the history of a new pod, and classify it as a delegate, a proxy or neither."""
         metadata, keys = manifest["metadata"], self._keys
-        labels, notes = metadata.get("labels") or {}, metadata.get("annotations") or {}
+        labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
         key = (metadata["namespace"], metadata["name"])
         pod = PodHistory(cluster, metadata["uid"], *key, self._now_s(), manifest)
         self.pods[pod.uid] = self.names[cluster, *key] = pod
@@ -175,7 +216,7 @@ class ObjectHistory:
             pod.proxy_uid, pod.source = labels[keys.proxy_uid], labels[keys.source]
             pod.attempt = labels.get(keys.attempt, "")
             self.delegates.setdefault(pod.proxy_uid, []).append(pod)
-        elif keys.elect in notes and (
+        elif keys.elect in annotations and (
             manifest["spec"].get("schedulerName") == SCHEDULER_NAME or _is_gated(manifest["spec"])
         ):
             pod.elected = True
@@ -183,8 +224,8 @@ class ObjectHistory:
         return pod
 
 
-def closed_gates(spec: Json) -> list[Json]:
-    """The scheduling gates of others."""
+def list_other_gates(spec: Json) -> list[Json]:
+    """List the scheduling gates of a pod, except for the gate of mcs."""
     return [gate for gate in spec.get("schedulingGates") or () if gate["name"] != GATE]
 
 
@@ -192,17 +233,17 @@ def _is_gated(spec: Json) -> bool:
     return {"name": GATE} in (spec.get("schedulingGates") or ())
 
 
-def _is_opened(before: Json, now: Json) -> bool:
-    """Whether the gate of mcs was removed, and any node may take the pod."""
-    bound = VIRTUAL_NODE_TAINT in (now.get("nodeSelector") or {})
-    return _is_gated(before) and not _is_gated(now) and not bound
+def _is_ungated(before: Json, after: Json) -> bool:
+    """Return whether the mcs gate was removed without restricting the pod to a virtual node."""
+    virtual_only = VIRTUAL_NODE_TAINT in (after.get("nodeSelector") or {})
+    return _is_gated(before) and not _is_gated(after) and not virtual_only
 
 
 def claims(spec: Json) -> bool:
-    """Whether a pod uses a PersistentVolumeClaim."""
+    """Return whether a pod uses a PersistentVolumeClaim."""
     return any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
 
 
 def is_virtual(node: Json) -> bool:
-    """Whether a Node is a virtual node of mcs."""
+    """Return whether a Node is a virtual node of mcs."""
     return (node["metadata"].get("labels") or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER

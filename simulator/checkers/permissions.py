@@ -1,7 +1,8 @@
-"""I9: each process reads and writes only the subjects of its role.
+"""Checks of the subjects that processes access, and of leaked secrets.
 
-I10  No content of a Secret or a pod is in the log, in a log record, in another object, or in an
-     error.
+- I9: Each process reads and writes only the subjects that its role allows.
+- I10: The content of a Secret or a pod never appears in the event log, in a log record, in another
+  kind of object, or in an error message.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from mcs.ports import Stored
 from mcs.testing.api_server import Json
 from simulator.checkers.violations import Violations
 
-READS: Final[Mapping[str, Sequence[str]]] = {
+READABLE_SUBJECTS: Final[Mapping[str, Sequence[str]]] = {
     "source": (
         *("mcs.obs.*.cluster", "mcs.obs.*.delegate.{name}", "mcs.dec.*.{name}", "mcs.dec._._"),
         "mcs.obs.{name}.*",
@@ -31,76 +32,86 @@ READS: Final[Mapping[str, Sequence[str]]] = {
     ),
     "scheduler": ("mcs.obs.>", "mcs.dec.>", "mcs.ctl.*._scheduler.resync"),
 }
-WRITES: Final[Mapping[str, Sequence[str]]] = {
+"""The subjects that each role may read or send requests on. `{name}` is the agent's cluster."""
+WRITABLE_SUBJECTS: Final[Mapping[str, Sequence[str]]] = {
     "source": ("mcs.obs.{name}.cluster", "mcs.obs.{name}.capacity", "mcs.obs.{name}.proxy"),
     "target": ("mcs.obs.{name}.cluster", "mcs.obs.{name}.capacity", "mcs.obs.{name}.delegate.*"),
     "scheduler": ("mcs.dec.>", "mcs.obs._clock"),
 }
+"""The subjects that each role may append to. `{name}` is the agent's cluster."""
 
 
-class Permissions:
-    """Processes are named ``scheduler…`` or ``agent-<cluster>-<number>``. The roles of a cluster
-    are those of its joins, and both before the first one.
+class PermissionChecker:
+    """A checker that allows each process only the NATS subjects of its roles.
+
+    The name of a process must start with `scheduler` or have the form `agent-<cluster>-<number>`.
+    An
+    agent has all roles with which its cluster has ever joined. Before the first join, it has both
+    the
+    source and the target role.
     """
 
     def __init__(self, violations: Violations) -> None:
         self._violations = violations
         self._roles: dict[str, set[str]] = {}
-        self._known: dict[tuple[bool, str, str], bool] = {}  # a cache
+        self._cache: dict[tuple[bool, str, str], bool] = {}
 
-    def stored(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
-        """A message is in the log; a join contains its cluster's roles."""
+    def on_message(self, _message: Stored, frame: DecisionFrame | ObservationFrame | None) -> None:
+        """Record the roles of a cluster if a newly stored message contains a join."""
         if isinstance(frame, ObservationFrame):
             for event in frame.events:
                 if isinstance(event, ClusterJoined):
                     self._roles.setdefault(frame.cluster, set()).update(event.roles)
-                    self._known.clear()
+                    self._cache.clear()
 
-    def read(self, process: str, subject: str) -> None:
-        """A process reads a subject, or sends a request on it."""
-        if not self._allowed(READS, process, subject):
+    def check_read(self, process: str, subject: str) -> None:
+        """Check that a process may read a subject or send a request on it."""
+        if not self._is_allowed(READABLE_SUBJECTS, process, subject):
             self._violations.add("I9", f"{process} reads {subject}, which its role does not allow")
 
-    def wrote(self, process: str, messages: Sequence[tuple[str, bytes]]) -> None:
-        """A process has appended messages."""
+    def check_append(self, process: str, messages: Sequence[tuple[str, bytes]]) -> None:
+        """Check that a process may write to the subjects of the messages that it appended."""
         for subject, _ in messages:
-            if not self._allowed(WRITES, process, subject):
+            if not self._is_allowed(WRITABLE_SUBJECTS, process, subject):
                 self._violations.add(
                     "I9", f"{process} wrote on {subject}, which its role does not allow"
                 )
 
-    def _allowed(self, table: Mapping[str, Sequence[str]], process: str, subject: str) -> bool:
-        question = (table is READS, process, subject)
-        if question not in self._known:
-            self._known[question] = self._answer(table, process, subject)
-        return self._known[question]
+    def _is_allowed(self, table: Mapping[str, Sequence[str]], process: str, subject: str) -> bool:
+        key = (table is READABLE_SUBJECTS, process, subject)
+        if key not in self._cache:
+            self._cache[key] = self._matches_role(table, process, subject)
+        return self._cache[key]
 
-    def _answer(self, table: Mapping[str, Sequence[str]], process: str, subject: str) -> bool:
+    def _matches_role(self, table: Mapping[str, Sequence[str]], process: str, subject: str) -> bool:
         name, roles = "", {"scheduler"}
         if process.startswith("agent-"):
             name = process.removeprefix("agent-").rpartition("-")[0]
             roles = self._roles.get(name) or {"source", "target"}
         patterns = [row.format(name=name) for role in sorted(roles) for row in table[role]]
-        return any(covers(pattern, subject) for pattern in patterns)
+        return any(includes_subject(pattern, subject) for pattern in patterns)
 
 
-def covers(pattern: str, subject: str) -> bool:
-    """Whether ``pattern`` matches everything that ``subject`` (which may have wildcards)
-    matches.
+def includes_subject(pattern: str, subject: str) -> bool:
+    """Return whether `pattern` matches every subject that `subject` matches.
+
+    Both arguments may contain NATS wildcards.
     """
-    wanted, tokens = pattern.split("."), subject.split(".")
-    for at, want in enumerate(wanted):
-        if want == ">":
-            return at < len(tokens)
-        if at >= len(tokens) or tokens[at] == ">" or (want not in {"*", tokens[at]}):
+    pattern_tokens, tokens = pattern.split("."), subject.split(".")
+    for index, expected in enumerate(pattern_tokens):
+        if expected == ">":
+            return index < len(tokens)
+        if index >= len(tokens) or tokens[index] == ">" or (expected not in {"*", tokens[index]}):
             return False
-    return len(wanted) == len(tokens)
+    return len(pattern_tokens) == len(tokens)
 
 
 class SecretScanner(logging.Handler):
-    """Searches for planted texts. ``close`` it at the end: it handles the log records of mcs.
+    """A checker that searches messages, objects and log records for secret marker strings.
 
-    ``secrets``: each text, with the resource whose objects may have it.
+    It is a handler of the `mcs` logger, so call `close` at the end of a run. `secrets` maps each
+    marker
+    string to the only resource whose objects may contain it.
     """
 
     def __init__(self, secrets: Mapping[str, str], violations: Violations) -> None:
@@ -111,29 +122,36 @@ class SecretScanner(logging.Handler):
             logging.getLogger("mcs").addHandler(self)
 
     def close(self) -> None:
-        """Stop handling log records."""
+        """Remove this handler from the `mcs` logger."""
         logging.getLogger("mcs").removeHandler(self)
         super().close()
 
     def emit(self, record: logging.LogRecord) -> None:
-        """See ``logging.Handler``."""
+        """Search a log record for secrets."""
         self.scan(f"a log record of {record.name}", record.getMessage())
 
-    def stored(self, message: Stored, _frame: object) -> None:
-        """A message is in the log."""
+    def on_message(self, message: Stored, _frame: object) -> None:
+        """Search the subject and data of a newly stored message for secrets."""
         for secret in self._secrets:
             if secret.encode() in message.data or secret in message.subject:
                 where = f"message {message.sequence} on {message.subject}"
-                self._violations.add("I10", f"a secret is in {where}")
+                self._violations.add("I10", f"a secret leaked into {where}")
 
-    def written(self, cluster: str, resource: str, manifest: Json) -> None:
-        """An object was written."""
+    def on_object_write(self, cluster: str, resource: str, manifest: Json) -> None:
+        """Search a Kubernetes object that was written for secrets."""
         if self._secrets:
             metadata = manifest["metadata"]
-            what = f"{resource} {metadata.get('namespace', '')}/{metadata['name']} in {cluster}"
-            self.scan(what, msgspec.json.encode(manifest).decode(), allowed=resource)
+            where = f"{resource} {metadata.get('namespace', '')}/{metadata['name']} in {cluster}"
+            self.scan(where, msgspec.json.encode(manifest).decode(), allowed=resource)
 
     def scan(self, where: str, text: str, *, allowed: str | None = None) -> None:
-        """Search any text, such as an error; objects of the resource ``allowed`` may have some."""
-        if any(secret in text for secret, place in self._secrets.items() if place != allowed):
-            self._violations.add("I10", f"a secret is in {where}")
+        """Record a violation if `text` contains a secret.
+
+        Args:
+            where: The origin of the text, for the message of the violation.
+            text: The text to search.
+            allowed: The resource of the object that the text encodes. The secrets that belong in
+                this resource are ignored.
+        """
+        if any(secret in text for secret, resource in self._secrets.items() if resource != allowed):
+            self._violations.add("I10", f"a secret leaked into {where}")

@@ -1,12 +1,13 @@
-"""A second, plain fold of the log: which frames count, where pods are placed, what nodes have left.
+"""A reference implementation of the fold, which is independent of the projections of mcs.
 
-It computes in the slow and obvious way what the product keeps in indexes, so that a defect there is
-found here.
+It decides which frames are accepted, where pods are placed, and how much capacity is free. It uses
+slow and obvious algorithms where mcs maintains indexes, so that it detects bugs in those indexes.
 
-I1  At most one placement of a proxy is live, and none is decided twice.
-I5  A cycle books no more on a node than is free there, or will be once less important pods made
-    room, and only on nodes that accept pods.
-I6  On each channel of an epoch, accepted frames have no gap, and each counts once.
+- I1: A proxy has at most one live placement, and no placement is decided twice.
+- I5: A cycle reserves no more on a node than is free, or will be free once the lower-priority pods
+  that it names are preempted. It reserves only on nodes that accept pods.
+- I6: Within an epoch, the accepted frames of a channel have no gaps, and no frame is accepted
+  twice.
 """
 
 from __future__ import annotations
@@ -39,160 +40,188 @@ from mcs.names import split_placement
 from mcs.quantities import PODS, Resources
 from simulator.checkers.violations import Violations
 
-MAX_PODS = 110
-"""Of a node without a limit (the default of kubelet's ``--max-pods``)."""
+DEFAULT_MAX_PODS = 110
+"""Pod limit of a node that declares none, which is the default of the kubelet's `--max-pods`."""
 
-Place = tuple[str, str]
-"""Cluster and node."""
+ClusterKey = tuple[str, str]
+"""A cluster name, and the name of a node, channel or other object in that cluster."""
 
 
-class Joined(NamedTuple):
-    """The join that began a cluster's epoch."""
+class EpochStart(NamedTuple):
+    """The join that started a cluster's current epoch."""
 
     epoch: int
     id: str
     uid: str
 
 
-class Charged(NamedTuple):
-    """The requests of a pod, delegate or booking; ``named``: the last resync that reported it."""
+class NodeCharge(NamedTuple):
+    """The resources that a pod, a delegate or a reservation takes on a node.
 
-    place: Place
+    Attributes:
+        place: The cluster and the node.
+        requests: The requested resources.
+        reported_in: The sequence number of the last resync that reported the pod.
+        reserved: Whether this is a reservation for a delegate that has not been seen on a node yet.
+    """
+
+    place: ClusterKey
     requests: Resources
-    named: int = 0
-    booked: bool = False
+    reported_in: int = 0
+    reserved: bool = False
 
 
 class PlainState:
-    """Folds frames in the order of the log."""
+    """A simple model of nodes, placements and accepted frames, which is folded in log order.
+
+    Attributes:
+        nodes: The last observation of each node, and the resync that reported it.
+        pools: The last observation of each node pool.
+        charges: The resources in use, by placement, or by `<cluster>/<uid>` for ordinary pods.
+        live: The live placement of each proxy, by proxy UID.
+        placed: Every placement that was ever decided.
+    """
 
     def __init__(self, violations: Violations) -> None:
-        self.nodes: dict[Place, tuple[NodeObserved, int]] = {}
-        self.pools: dict[Place, NodePoolObserved] = {}
-        self.charges: dict[str, Charged] = {}
-        self.live: dict[str, str] = {}  # by proxy uid
-        self.placed: dict[str, PodPlaced] = {}  # ever
-        self._classes: dict[Place, str] = {}  # what PriorityClasses are worth, by cluster and name
-        self._class_of: dict[str, str] = {}  # by proxy uid
-        self._priorities: dict[str, int] = {}  # of other pods, by cluster and uid
+        self.nodes: dict[ClusterKey, tuple[NodeObserved, int]] = {}
+        self.pools: dict[ClusterKey, NodePoolObserved] = {}
+        self.charges: dict[str, NodeCharge] = {}
+        self.live: dict[str, str] = {}
+        self.placed: dict[str, PodPlaced] = {}
+        # This holds the value of each PriorityClass, by cluster and name.
+        self._classes: dict[ClusterKey, str] = {}
+        # This holds the name of each proxy's PriorityClass, by proxy UID.
+        self._class_of: dict[str, str] = {}
+        # This holds the priority of each ordinary pod, by `<cluster>/<uid>`.
+        self._priorities: dict[str, int] = {}
         self._violations = violations
-        self._joined: dict[str, Joined] = {}
+        self._joined: dict[str, EpochStart] = {}
         self._removed: set[str] = set()
-        self._last: dict[Place, tuple[int, str]] = {}  # by cluster and channel
-        self._broken: set[Place] = set()
-        self._gaps: dict[Place, range] = {}  # the numbers that the last resync passed over
-        self._resyncs: dict[Place, int] = {}  # the last ResyncStarted, by cluster and channel
+        # The remaining attributes are keyed by cluster and channel.
+        self._last_frames: dict[ClusterKey, tuple[int, str]] = {}
+        """The number and the digest of the last accepted frame."""
+        self._broken: set[ClusterKey] = set()
+        """The channels that have a gap, and accept no frames until the next resync."""
+        self._gaps: dict[ClusterKey, range] = {}
+        """The frame numbers that the last resync skipped."""
+        self._resyncs: dict[ClusterKey, int] = {}
+        """The sequence number of the last `ResyncStarted` event."""
 
     @property
     def running(self) -> dict[str, str]:
-        """The target of each live placement, by proxy."""
+        """The target cluster of each live placement, by proxy UID."""
         return {uid: self.placed[placement].target for uid, placement in self.live.items()}
 
     # -- observations --------------------------------------------------------------------------
 
     def admits(self, frame: ObservationFrame, sequence: int, digest: str) -> bool:
-        """Whether a cluster's frame counts."""
+        """Decide whether a cluster's frame is accepted, and update the state of its channel."""
         source, first = frame.cluster, frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:
-            return self._joins(source, first, sequence, digest)
+            return self._accept_join(source, first, sequence, digest)
         joined = self._joined.get(source)
         if joined is None or source in self._removed or frame.epoch != joined.epoch:
             return False
         key = (source, frame.channel)
-        number, before = self._last.get(key, (-1, ""))
+        number, previous_digest = self._last_frames.get(key, (-1, ""))
         late = frame.number in self._gaps.get(key, ())
+        # A frame with an old number is a duplicate, unless a resync skipped that number.
         if frame.number <= number and not late:
             return False
-        follows = frame.number == number + 1 and frame.previous == before
+        follows = frame.number == number + 1 and frame.previous == previous_digest
+        # Only a resync can start a channel, or repair a channel that has a gap.
         if isinstance(first, ResyncStarted):
-            counts = follows or key in self._broken
+            accepted = follows or key in self._broken
         else:
-            counts = follows and key in self._last and key not in self._broken
-        if not counts:
+            accepted = follows and key in self._last_frames and key not in self._broken
+        if not accepted:
             self._broken.add(key)
             return False
         self._broken.discard(key)
         if not follows:
             begin = self._gaps[key].start if late else number + 1
             self._gaps[key] = range(begin, frame.number)
-        self._last[key] = (frame.number, digest)
+        self._last_frames[key] = (frame.number, digest)
         return True
 
     def observe(self, frame: ObservationFrame, sequence: int) -> None:
-        """Fold an accepted frame."""
+        """Fold the events of an accepted observation frame."""
         for event in frame.events:
             self._observe(frame.cluster, frame.channel, event, sequence)
 
-    def _joins(self, source: str, join: ClusterJoined, sequence: int, digest: str) -> bool:
-        known = self._joined.get(source) if source not in self._removed else None
-        if known is not None and (known.id == join.id or known.uid != join.uid):
+    def _accept_join(self, source: str, join: ClusterJoined, sequence: int, digest: str) -> bool:
+        """Start a new epoch unless the join is a duplicate or has another cluster's UID."""
+        current = self._joined.get(source) if source not in self._removed else None
+        if current is not None and (current.id == join.id or current.uid != join.uid):
             return False
         self._removed.discard(source)
-        self._joined[source] = Joined(sequence, join.id, join.uid)
-        for key in [key for key in self._last if key[0] == source]:
-            del self._last[key]
+        self._joined[source] = EpochStart(sequence, join.id, join.uid)
+        for key in [key for key in self._last_frames if key[0] == source]:
+            del self._last_frames[key]
         self._broken = {key for key in self._broken if key[0] != source}
         self._gaps = {key: gap for key, gap in self._gaps.items() if key[0] != source}
-        self._resyncs = {key: at for key, at in self._resyncs.items() if key[0] != source}
-        self._last[source, subjects.CLUSTER] = (0, digest)
+        self._resyncs = {key: resync for key, resync in self._resyncs.items() if key[0] != source}
+        self._last_frames[source, subjects.CLUSTER] = (0, digest)
         return True
 
     def _observe(self, source: str, channel: str, event: Observation, sequence: int) -> None:
-        named = self._resyncs.get((source, channel), 0)
+        resync = self._resyncs.get((source, channel), 0)
         match event:
             case ResyncStarted():
                 self._resyncs[source, channel] = sequence
             case ResyncCompleted(started=started):
                 # The agent may refer to a later copy of the frame that began the resync.
-                if channel == subjects.CAPACITY and started >= named:
-                    self._sweep(source, named)
+                if channel == subjects.CAPACITY and started >= resync:
+                    self._sweep(source, resync)
             case NodeObserved():
-                self.nodes[source, event.name] = (event, named)
+                self.nodes[source, event.name] = (event, resync)
             case NodePoolObserved():
                 self.pools[source, event.name] = event
             case NodeGone():
                 self.nodes.pop((source, event.name), None)
             case PodObserved():
                 place = (source, event.node)
-                self.charges[f"{source}/{event.uid}"] = Charged(place, event.requests, named)
+                self.charges[f"{source}/{event.uid}"] = NodeCharge(place, event.requests, resync)
                 self._priorities[f"{source}/{event.uid}"] = event.priority
             case ObjectObserved(kind="PriorityClass"):
                 self._classes[source, event.name] = event.value
             case ProxyObserved():
-                stated = [each.name for each in event.dependencies if each.kind == "PriorityClass"]
-                self._class_of[event.uid] = "".join(stated) or self._class_of.get(event.uid, "")
+                classes = [each.name for each in event.dependencies if each.kind == "PriorityClass"]
+                self._class_of[event.uid] = "".join(classes) or self._class_of.get(event.uid, "")
             case PodsObserved() if event.fits:
                 for pod in event.each():
                     self._observe(source, channel, pod, sequence)
             case PodGone():
                 self.charges.pop(f"{source}/{event.uid}", None)
             case DelegateObserved() | DelegateRejected() | DelegateGone():
-                self._delegate(source, channel, event)
+                self._observe_delegate(source, channel, event)
             case _:
-                pass  # changes no requests
+                # The remaining events do not affect capacity.
+                pass
 
     def _sweep(self, source: str, started: int) -> None:
-        """Remove what a completed resync has not reported."""
-        for place in [p for p, (_, named) in self.nodes.items() if named < started]:
+        """Remove the nodes and pods of a cluster that its completed resync did not report."""
+        for place in [p for p, (_, resync) in self.nodes.items() if resync < started]:
             if place[0] == source:
                 del self.nodes[place]
-        for key in [key for key, charge in self.charges.items() if charge.named < started]:
+        for key in [key for key, charge in self.charges.items() if charge.reported_in < started]:
             if key.startswith(source + "/"):
                 del self.charges[key]
 
-    def _delegate(
+    def _observe_delegate(
         self, source: str, channel: str, event: DelegateObserved | DelegateRejected | DelegateGone
     ) -> None:
+        """Apply a report about a delegate, unless it comes from the wrong cluster or channel."""
         try:
             uid, _ = split_placement(event.placement)
         except BadName:
             return
         placed = self.placed.get(event.placement)
         if placed is not None:
-            right = (placed.target, subjects.delegate_channel(placed.source))
-            if (source, channel) != right:
+            expected = (placed.target, subjects.delegate_channel(placed.source))
+            if (source, channel) != expected:
                 return
-        elif self.charges.get(event.placement, Charged((source, ""), {})).place[0] != source:
+        elif self.charges.get(event.placement, NodeCharge((source, ""), {})).place[0] != source:
             return
         if not isinstance(event, DelegateObserved):
             self.charges.pop(event.placement, None)
@@ -201,12 +230,12 @@ class PlainState:
         elif event.phase.ended:
             self.charges.pop(event.placement, None)
         elif event.node:
-            self.charges[event.placement] = Charged((source, event.node), event.requests)
+            self.charges[event.placement] = NodeCharge((source, event.node), event.requests)
 
     # -- decisions -----------------------------------------------------------------------------
 
     def decide(self, cycle: int, events: list[Decision]) -> None:
-        """Fold a whole cycle."""
+        """Fold all decisions of a cycle, and check that each placement fits on its node."""
         for event in events:
             match event:
                 case PodPlaced():
@@ -218,14 +247,20 @@ class PlainState:
                 case _:
                     pass
         placed = [event for event in events if isinstance(event, PodPlaced)]
+        # Capacity that one placement frees by preemption is available to all placements that the
+        # cycle puts on the same node.
         for event in placed:
-            there = [
-                each for each in placed if (each.target, each.node) == (event.target, event.node)
+            on_same_node = [
+                other
+                for other in placed
+                if (other.target, other.node) == (event.target, event.node)
             ]
-            self._check_room(cycle, event, {id for each in there for id in each.victims})
+            self._check_capacity(
+                cycle, event, {id for other in on_same_node for id in other.victims}
+            )
 
-    def used(self, place: Place) -> Resources:
-        """The sum of the requests on a node."""
+    def used(self, place: ClusterKey) -> Resources:
+        """Sum the requests and count the pods on a node, including reservations."""
         total: Resources = {}
         for charge in self.charges.values():
             if charge.place == place:
@@ -239,59 +274,69 @@ class PlainState:
             self._violations.add("I1", f"{where}, which was placed before")
         if live := self.live.get(event.uid):
             target = self.placed[live].target
-            self._violations.add("I1", f"{where} in {event.target} while {live} lives in {target}")
+            self._violations.add(
+                "I1", f"{where} in {event.target} while {live} is live in {target}"
+            )
         self.placed[event.placement] = event
         self.live[event.uid] = event.placement
         place = (event.target, event.node)
-        self.charges[event.placement] = Charged(place, event.requests, booked=True)
+        self.charges[event.placement] = NodeCharge(place, event.requests, reserved=True)
 
     def _release(self, event: ProxyReleased) -> None:
-        """Free the booking of a delegate that was never seen on a node."""
+        """End a released placement, and free its reservation if no delegate was seen on a node."""
         if self.live.get(event.uid) == event.placement:
             del self.live[event.uid]
         charge = self.charges.get(event.placement)
-        if charge is not None and charge.booked:
+        if charge is not None and charge.reserved:
             del self.charges[event.placement]
 
-    def _check_room(self, cycle: int, event: PodPlaced, victims: set[str]) -> None:
+    def _check_capacity(self, cycle: int, event: PodPlaced, victims: set[str]) -> None:
+        """Check that a placement's node accepts pods and is not overcommitted (I5).
+
+        The requests of `victims`, the pods that the cycle preempts on this node, count as free.
+        """
         place = (event.target, event.node)
-        where = f"cycle {cycle} books {event.placement} on {event.target}/{event.node}"
+        where = f"cycle {cycle} reserves node {event.target}/{event.node} for {event.placement}"
         pool = self.pools.get((event.target, event.node[1:].rpartition("/")[0]))
-        if event.node.startswith("+") and pool is not None:  # a node that may still come
+        # A name that starts with "+" denotes a prospective node, which an autoscaler can add.
+        if event.node.startswith("+") and pool is not None:
             node = NodeObserved(name=event.node, allocatable=pool.allocatable)
         elif place in self.nodes:
             node, _ = self.nodes[place]
         else:
-            self._violations.add("I5", f"{where}, which was never observed")
+            self._violations.add("I5", f"{where}, but the node was never observed")
             return
         if not node.ready or node.cordoned:
             state = "cordoned" if node.cordoned else "not ready"
-            self._violations.add("I5", f"{where}, which is {state}")
-        used, mine = self.used(place), self._worth(event.target, event.uid)
+            self._violations.add("I5", f"{where}, but the node is {state}")
+        used, priority = self.used(place), self._resolve_priority(event.target, event.uid)
         for id in victims:
             elected = id in self.placed
             charge = self.charges[id if elected else f"{event.target}/{id}"]
             if elected:
-                theirs = self._worth(event.target, self.placed[id].uid)
+                victim_priority = self._resolve_priority(event.target, self.placed[id].uid)
             else:
-                theirs = self._priorities[f"{event.target}/{id}"]
-            if charge.place != place or (id in event.victims and theirs >= mine):
+                victim_priority = self._priorities[f"{event.target}/{id}"]
+            if charge.place != place or (id in event.victims and victim_priority >= priority):
                 self._violations.add(
-                    "I5", f"{where}, where {id} of priority {theirs} cannot make room"
+                    "I5", f"{where}, but cannot preempt {id} (priority {victim_priority}) there"
                 )
             for name, amount in (*charge.requests.items(), (PODS, 1)):
                 used[name] -= amount
-        for name in [PODS, *(name for name, asked in event.requests.items() if asked > 0)]:
-            offered = node.allocatable.get(name, MAX_PODS if name == PODS else 0)
-            if used[name] > offered:
-                text = f"{used[name]} of {offered} {name} are taken then"
+        for name in [
+            PODS,
+            *(name for name, amount_requested in event.requests.items() if amount_requested > 0),
+        ]:
+            allocatable = node.allocatable.get(name, DEFAULT_MAX_PODS if name == PODS else 0)
+            if used[name] > allocatable:
+                text = f"the node would be overcommitted, with {used[name]} of {allocatable} {name}"
                 self._violations.add("I5", f"{where}: {text}")
 
-    def _worth(self, cluster: str, uid: str) -> int:
-        """The priority of an elected pod in a cluster."""
+    def _resolve_priority(self, cluster: str, uid: str) -> int:
+        """Return an elected pod's priority in a cluster, or 0 if its class is unknown there."""
         value = self._classes.get((cluster, self._class_of.get(uid, "")), "")
-        found = re.match(r"-?\d{1,12}", value)
-        return int(found[0]) if found else 0
+        match = re.match(r"-?\d{1,12}", value)
+        return int(match[0]) if match else 0
 
     def _remove(self, cluster: str) -> None:
         self._removed.add(cluster)

@@ -1,4 +1,4 @@
-"""I3: compares states field by field, and finds fields that a digest does not cover."""
+"""Field-by-field comparison of states, and checks that the digest covers every field (I3)."""
 
 from __future__ import annotations
 
@@ -15,104 +15,111 @@ from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
 
 MAX_DIFFERENCES: Final = 5
-"""Number of reported differences."""
+"""Maximum number of differences that a comparison reports."""
 
-UNCOVERED: Final = frozenset(
-    # The position in the log, which every frame has itself; the random id of a claim; the longest
-    # jump and past runs, on which no decision depends; an index.
+NOT_IN_DIGEST: Final = frozenset(
     {"observed", "decided", "tip", "foreign", "lasts", "cycle", "claim", "longest_gap_ms"}
     | {"history"}
 )
-"""Attributes of a state that its digest leaves out, for the reasons above."""
+"""The attributes of a state that its digest deliberately leaves out.
+
+They are the position in the log, which every frame records separately, the random ID of a claim, an
+index, and data that no decision depends on, such as the longest gap in time and past runs.
+"""
 
 _CHANGED: Final = "changed by a checker"
 
 
-def copied(state: State) -> State:
-    """A copy of a state, to fold further. A dump is about ten times as fast as ``copy.deepcopy``,
-    and if it leaves something out, a comparison finds it.
+def copy_state(state: State) -> State:
+    """Return an independent copy of a state, which can be folded further.
+
+    Serializing and restoring is about ten times as fast as `copy.deepcopy`. If the serialization
+    omits
+    a field, a later comparison detects that.
     """
     return restore(dump(state))
 
 
-def differences(mine: State, other: State) -> list[str]:
-    """Where two states differ, as sentences. All attributes of ``other`` are compared, private
-    indexes too, but not digests.
+def find_differences(first: State, second: State) -> list[str]:
+    """Describe the first few differences between two states.
+
+    The comparison covers all attributes of `second`, including private ones, but not the digests.
     """
-    found: list[str] = []
-    for text in _differ(mine, other, "state"):
-        found.append(text)
-        if len(found) == MAX_DIFFERENCES:
+    descriptions: list[str] = []
+    for text in _compare(first, second, "state"):
+        descriptions.append(text)
+        if len(descriptions) == MAX_DIFFERENCES:
             break
-    return found
+    return descriptions
 
 
-def stale_digests(state: State) -> list[str]:
-    """Tables whose digest was not updated after a change of an entry."""
-    found = []
+def find_stale_digests(state: State) -> list[str]:
+    """Describe each table whose cached digest was not updated after an entry changed."""
+    problems = []
     if restore(dump(state)).inventory.digest() != state.inventory.digest():
-        found.append("the digests kept of the inventory are not those of what it holds")
-    for name, (table, kept) in _tables(state).items():
+        problems.append("the cached digests of the inventory do not match its content")
+    for name, (table, cached) in _list_tables(state).items():
         fresh: Digest[Any] = Digest()
         for key in table:
             fresh.touch(key)
-        if fresh.settle(table.get) != kept.settle(table.get):
-            found.append(f"the digest kept of {name} is not that of its entries")
-    return found
+        if fresh.settle(table.get) != cached.settle(table.get):
+            problems.append(f"the cached digest of {name} does not match its entries")
+    return problems
 
 
-def digest_defects(state: State) -> list[str]:
-    """Stale digests, and fields that may change without a change of the state's digest."""
-    found = stale_digests(state)
-    plain = copied(state)
-    for table, kept in _tables(plain).values():
+def find_digest_defects(state: State) -> list[str]:
+    """Describe the stale digests, and the fields that can change without changing the digest."""
+    problems = find_stale_digests(state)
+    copy = copy_state(state)
+    for table, cached in _list_tables(copy).values():
         for key in table:
-            kept.touch(key)  # so that each entry is read again
-    right = plain.digest()
-    for what, alter in _alterations(plain):
-        restore = alter()
-        if plain.digest() == right:
-            found.append(f"{what} may change, and the digest does not")
-        restore()
-    return found
+            # Mark every entry as changed, so that the digest is recomputed from scratch.
+            cached.touch(key)
+    original = copy.digest()
+    for field, alter in _list_alterations(copy):
+        undo = alter()
+        if copy.digest() == original:
+            problems.append(f"the digest does not cover {field}")
+        undo()
+    return problems
 
 
-def _differ(mine: Any, other: Any, path: str) -> Iterator[str]:
-    if isinstance(other, Digest) or mine is other:
+def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
+    if isinstance(second, Digest) or first is second:
         return
-    if isinstance(other, msgspec.Struct):
-        if mine != other and type(mine) is type(other):
-            for name in other.__struct_fields__:
-                yield from _differ(getattr(mine, name), getattr(other, name), f"{path}.{name}")
-        elif mine != other:
-            yield f"{path} is {mine!r}, not {other!r}"
-    elif isinstance(other, dict):
-        for key in [*other, *(key for key in mine if key not in other)]:
-            if key not in mine or key not in other:
-                yield f"{path}[{key}] is only in {'one' if key in mine else 'the other'}"
+    if isinstance(second, msgspec.Struct):
+        if first != second and type(first) is type(second):
+            for name in second.__struct_fields__:
+                yield from _compare(getattr(first, name), getattr(second, name), f"{path}.{name}")
+        elif first != second:
+            yield f"{path} is {first!r}, not {second!r}"
+    elif isinstance(second, dict):
+        for key in [*second, *(key for key in first if key not in second)]:
+            if key not in first or key not in second:
+                yield f"{path}[{key}] is only in the {'first' if key in first else 'second'} state"
             else:
-                yield from _differ(mine[key], other[key], f"{path}[{key}]")
-    elif isinstance(other, Inventory | Backlog | Ledger):
-        held = contents(mine)
-        for name, value in contents(other).items():
-            yield from _differ(held[name], value, f"{path}.{name}")
-    elif hasattr(other, "__dict__"):
-        for name, value in vars(other).items():
-            yield from _differ(getattr(mine, name), value, f"{path}.{name}")
-    elif mine != other:
-        yield f"{path} is {mine!r}, not {other!r}"
+                yield from _compare(first[key], second[key], f"{path}[{key}]")
+    elif isinstance(second, Inventory | Backlog | Ledger):
+        first_contents = contents(first)
+        for name, value in contents(second).items():
+            yield from _compare(first_contents[name], value, f"{path}.{name}")
+    elif hasattr(second, "__dict__"):
+        for name, value in vars(second).items():
+            yield from _compare(getattr(first, name), value, f"{path}.{name}")
+    elif first != second:
+        yield f"{path} is {first!r}, not {second!r}"
 
 
 def contents(projection: Inventory | Backlog | Ledger) -> dict[str, object]:
-    """The data of a projection, without its indexes."""
+    """Return the data of a projection in a comparable form, without its indexes and caches."""
     if isinstance(projection, Backlog):
         lines = {kind: list(line.orders) for kind, line in sorted(projection.queue.lines.items())}
         leaving = sorted(projection.leaving)
         return {"proxies": projection.proxies, "lines": lines, "leaving": leaving}
     if isinstance(projection, Ledger):
         living = {name: sorted(ids) for name, ids in sorted(projection.living.items()) if ids}
-        found = vars(projection) | {"living": living, "cache": None}
-        return {name: value for name, value in found.items() if not isinstance(value, Digest)}
+        attributes = vars(projection) | {"living": living, "cache": None}
+        return {name: value for name, value in attributes.items() if not isinstance(value, Digest)}
     charges = dict(sorted(projection.charges.items()))
     places = {(charge.cluster, charge.node) for charge in charges.values()}
     return {
@@ -127,13 +134,13 @@ def contents(projection: Inventory | Backlog | Ledger) -> dict[str, object]:
     }
 
 
-def _tables(state: State) -> dict[str, tuple[dict[Any, Any], Digest[Any]]]:
-    """Each table of entries by key, with its digest."""
+def _list_tables(state: State) -> dict[str, tuple[dict[Any, Any], Digest[Any]]]:
+    """Return the entries and the cached digest of each table of a state, by table name."""
     inventory = state.inventory
     nodes = {
         (cluster, name): node
-        for cluster, known in inventory.nodes.items()
-        for name, node in known.items()
+        for cluster, cluster_nodes in inventory.nodes.items()
+        for name, node in cluster_nodes.items()
     }
     objects = {
         (cluster, namespace): place
@@ -144,57 +151,59 @@ def _tables(state: State) -> dict[str, tuple[dict[Any, Any], Digest[Any]]]:
     placements = state.ledger.placements
     # The digests are private.
     return {
-        "members": (members, _kept(state.membership)),
-        "proxies": (proxies, _kept(state.backlog)),
-        "placements": (placements, _kept(state.ledger)),
-        "placed": (inventory.placed, _kept(inventory, "_placed_digest")),
-        "nodes": (nodes, _kept(inventory, "_nodes_digest")),
-        "objects": (objects, _kept(state.objects)),
+        "members": (members, _get_cached_digest(state.membership)),
+        "proxies": (proxies, _get_cached_digest(state.backlog)),
+        "placements": (placements, _get_cached_digest(state.ledger)),
+        "placed": (inventory.placed, _get_cached_digest(inventory, "_placed_digest")),
+        "nodes": (nodes, _get_cached_digest(inventory, "_nodes_digest")),
+        "objects": (objects, _get_cached_digest(state.objects)),
     }
 
 
-def _kept(table: object, name: str = "_digest") -> Digest[Any]:
+def _get_cached_digest(table: object, name: str = "_digest") -> Digest[Any]:
+    """Return the cached digest of a table, which is a private attribute."""
     digest: Digest[Any] = getattr(table, name)
     return digest
 
 
-def _alterations(state: State) -> Iterator[tuple[str, Callable[[], Callable[[], None]]]]:
-    """Each field that a digest must cover, with a function that changes it and returns how to undo
-    it.
+def _list_alterations(state: State) -> Iterator[tuple[str, Callable[[], Callable[[], None]]]]:
+    """Yield the name of each field that the digest must cover, and a function that changes it.
+
+    That function returns another function, which undoes the change.
     """
     for name in vars(State()):
         value = getattr(state, name)
         if name == "rests":
-            yield "state.rests.known", _alteration(value, "known", lambda: None)
-        elif name not in UNCOVERED and not hasattr(value, "digest"):
-            yield f"state.{name}", _alteration(state, name, lambda: None)
-    for table, (entries, digest) in _tables(state).items():
+            yield "state.rests.known", _create_alteration(value, "known", lambda: None)
+        elif name not in NOT_IN_DIGEST and not hasattr(value, "digest"):
+            yield f"state.{name}", _create_alteration(state, name, lambda: None)
+    for table, (entries, digest) in _list_tables(state).items():
         for key in list(entries)[-1:]:
             for field in entries[key].__struct_fields__:
-                mark = _marker(digest, key)
-                yield f"{field} of {table}", _alteration(entries[key], field, mark)
+                mark = _create_marker(digest, key)
+                yield f"{field} of {table}", _create_alteration(entries[key], field, mark)
 
 
-def _alteration(
-    thing: Any, name: str, mark: Callable[[], None]
+def _create_alteration(
+    owner: Any, name: str, mark: Callable[[], None]
 ) -> Callable[[], Callable[[], None]]:
-    value = getattr(thing, name)
+    value = getattr(owner, name)
     altered: object = {_CHANGED: 1} if isinstance(value, dict) else _CHANGED
 
     def alter() -> Callable[[], None]:
-        setattr(thing, name, altered)
+        setattr(owner, name, altered)
         mark()
 
-        def restore() -> None:
-            setattr(thing, name, value)
+        def undo() -> None:
+            setattr(owner, name, value)
             mark()
 
-        return restore
+        return undo
 
     return alter
 
 
-def _marker(digest: Digest[Any], key: object) -> Callable[[], None]:
+def _create_marker(digest: Digest[Any], key: object) -> Callable[[], None]:
     def mark() -> None:
         digest.touch(key)
 

@@ -1,4 +1,4 @@
-"""I2: the reason that a waiting proxy shows is true by the clusters' real nodes and pods."""
+"""Checks that the reason shown on a waiting proxy matches the real nodes and pods (I2)."""
 
 from __future__ import annotations
 
@@ -14,20 +14,25 @@ from mcs.projections.state import State
 from mcs.quantities import CPU
 from mcs.testing.api_server import Json
 from simulator.checkers.free_capacity import FreeCapacity, asked
-from simulator.checkers.gangs import INCOMPLETE, PARTLY, Gangs, GangStatus
+from simulator.checkers.gangs import GANG_DOES_NOT_FIT, GANG_INCOMPLETE, GangStatus, GangView
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ObjectHistory, PodHistory, claims, closed_gates
+from simulator.checkers.object_history import ObjectHistory, PodHistory, claims, list_other_gates
 
 REASONS: Final = {"WaitingForCluster", "WaitingForDelegate", "DelegateRejected"}
-_ROUND: Final = "no cluster takes the pod: "
+"""The valid values of `reason` in the PodScheduled condition of a waiting proxy."""
+# These patterns must match the text that mcs writes into the status of a proxy.
+_REASONS_PREFIX: Final = "no cluster takes the pod: "
 _NO_CLUSTER: Final = "no cluster has joined the federation"
-_LACKS: Final = re.compile(r"not enough (\S+) on any one node\Z")
+_SHORTAGE: Final = re.compile(r"not enough (\S+) on any one node\Z")
 _EXCLUDED: Final = tuple(reason_text(each) for each in Exclusion)
 
 
 class WaitingReasons:
-    """Checks the messages of waiting proxies at the end. What only the log knows (members, cordons
-    of clusters, back-off) comes from ``state``, which was replayed.
+    """A checker of the status messages that waiting proxies show at the end of a run.
+
+    Facts that exist only in the log, such as membership, cordoned clusters and back-off, come from
+    the
+    replayed `state`. All other facts come from the clusters.
     """
 
     def __init__(
@@ -40,120 +45,132 @@ class WaitingReasons:
     ) -> None:
         self._history, self._capacity, self._logged = history, capacity, logged
         self._keys, self._state = keys, state
-        self._gangs = Gangs(history, capacity, keys)
+        self._gangs = GangView(history, capacity, keys)
 
     def problems(self, proxy: PodHistory) -> Iterator[str]:
-        """What is wrong with the reason of a proxy without a node."""
-        if closed_gates(proxy.manifest["spec"]):
+        """Yield a description of each error in the reason that an unbound proxy shows."""
+        if list_other_gates(proxy.manifest["spec"]):
             return
         conditions = (proxy.manifest.get("status") or {}).get("conditions") or ()
-        said: Json = next((each for each in conditions if each["type"] == "PodScheduled"), {})
-        reason, message = said.get("reason", ""), said.get("message", "")
+        condition: Json = next((each for each in conditions if each["type"] == "PodScheduled"), {})
+        reason, message = condition.get("reason", ""), condition.get("message", "")
         delegates = self._history.delegates.get(proxy.uid, [])
-        tried = any(each.could_run and not each.started for each in delegates)
+        starting = any(each.could_run and not each.started for each in delegates)
         if any(each.could_run and each.started for each in delegates):
             yield "waits, though its delegate has started"
-        elif said.get("status") != "False" or reason not in REASONS:
-            yield f"waits without a reason (PodScheduled {said.get('status')}, {reason!r})"
-        elif tried:
-            return  # it is being tried: the message is about the last attempt
+        elif condition.get("status") != "False" or reason not in REASONS:
+            yield f"waits without a reason (PodScheduled {condition.get('status')}, {reason!r})"
+        elif starting:
+            # A delegate is about to start, so the message may still describe the previous attempt.
+            return
         elif reason == "WaitingForDelegate":
-            yield f"shows that it is tried, but has no delegate: {message}"
+            yield f"shows WaitingForDelegate, but has no delegate: {message}"
         else:
             if reason == "DelegateRejected" and not self._was_rejected(proxy):
                 yield f"shows a rejection that never happened: {message}"
-            yield from self._group(proxy, message)
+            yield from self._check_message(proxy, message)
 
-    def _group(self, proxy: PodHistory, message: str) -> Iterator[str]:
-        """Check the message about an incomplete gang, if it is one."""
-        gang = self._gangs.of(proxy)
-        if INCOMPLETE not in message:
-            yield from self._round(proxy, message)
-        elif gang is None or gang.ready >= gang.lacking:
+    def _check_message(self, proxy: PodHistory, message: str) -> Iterator[str]:
+        """Check a message that reports an incomplete gang, or else the reason for each cluster."""
+        gang = self._gangs.get_status(proxy)
+        if GANG_INCOMPLETE not in message:
+            yield from self._check_cluster_reasons(proxy, message)
+        elif gang is None or gang.ready >= gang.unplaced:
             yield f"shows {message!r}, which is wrong: {gang}"
 
     def _was_rejected(self, proxy: PodHistory) -> bool:
         return any(each.placement in self._logged.rejected for each in self._logged.of(proxy.uid))
 
-    def _round(self, proxy: PodHistory, message: str) -> Iterator[str]:
-        """Check each cluster's verdict in the message."""
-        members = self._targets()
-        _, found, verdicts = message.partition(_ROUND)
-        said = dict(_verdict(part) for part in verdicts.split("; ")) if found else {}
+    def _check_cluster_reasons(self, proxy: PodHistory, message: str) -> Iterator[str]:
+        """Check that the message gives a correct reason for each target cluster."""
+        members = self._list_targets()
+        _, has_reasons, reasons = message.partition(_REASONS_PREFIX)
+        shown = dict(_split_reason(part) for part in reasons.split("; ")) if has_reasons else {}
         pin = (proxy.manifest["metadata"].get("annotations") or {}).get(self._keys.clustername, "")
-        if members and not found:
-            yield f"waits, but its message has no verdicts: {message!r}"
+        if members and not has_reasons:
+            yield f"waits, but its message lists no clusters: {message!r}"
             return
-        for name in sorted({*said, *members}):
+        for name in sorted({*shown, *members}):
             if name not in members:
                 if name != pin and not (name == proxy.cluster and claims(proxy.manifest["spec"])):
-                    yield f"names {name}, which is no target: {message}"
-            elif name not in said:
+                    yield f"names {name}, which is not a target: {message}"
+            elif name not in shown:
                 yield f"does not name {name}: {message}"
             elif name in self._history.nodes:
-                for problem in self._verdict(proxy, members[name], said[name], pin):
-                    yield f"shows {said[name]!r} for {name}, but {problem}"
+                for problem in self._check_cluster_reason(proxy, members[name], shown[name], pin):
+                    yield f"shows {shown[name]!r} for {name}, but {problem}"
 
-    def _targets(self) -> dict[str, Member]:
+    def _list_targets(self) -> dict[str, Member]:
         return {
             name: member
             for name, member in self._state.membership.members.items()
             if not member.removed and "target" in member.roles
         }
 
-    def _verdict(self, proxy: PodHistory, member: Member, words: str, pin: str) -> Iterator[str]:
+    def _check_cluster_reason(
+        self, proxy: PodHistory, member: Member, reason: str, pin: str
+    ) -> Iterator[str]:
+        """Yield the errors in the reason that a proxy shows for one target cluster."""
         spec, capacity, name = proxy.manifest["spec"], self._capacity, member.name
         if (spec.get("affinity") or {}).get("nodeAffinity"):
-            return  # not checked
-        closed = self._closed(proxy, member, pin)
-        eligible = capacity.eligible(name, spec)
-        lacking = {node: capacity.lacking(name, node, spec) for node in eligible}
-        lacks, excluded = _LACKS.match(words), words.startswith(_EXCLUDED)
+            # The checker does not evaluate node affinity, so it cannot judge this reason.
+            return
+        exclusion = self._find_exclusion(proxy, member, pin)
+        eligible = capacity.list_eligible_nodes(name, spec)
+        lacking = {node: capacity.list_lacking_resources(name, node, spec) for node in eligible}
+        shortage, excluded = _SHORTAGE.match(reason), reason.startswith(_EXCLUDED)
         free = [node for node, short in lacking.items() if not short]
-        if words == PARTLY:
-            gang = self._gangs.of(proxy)
-            if closed or not free or gang is None or self._has_room(proxy, gang, pin, name):
-                yield f"that is wrong: {closed or lacking}, {gang}"
-        elif not closed and free:
-            yield f"node {free[0]} has room for it"
-        elif lacks and closed:
-            yield f"it is {closed}"
-        elif lacks and not any(lacks[1] in short for short in lacking.values()):
-            yield f"no eligible node is short of that: {lacking}"
-        elif excluded and not closed and eligible:
+        if reason == GANG_DOES_NOT_FIT:
+            gang = self._gangs.get_status(proxy)
+            if exclusion or not free or gang is None or self._gang_fits(proxy, gang, pin, name):
+                yield f"that is wrong: {exclusion or lacking}, {gang}"
+        elif not exclusion and free:
+            yield f"the pod fits on node {free[0]}"
+        elif shortage and exclusion:
+            yield f"the real reason is that {exclusion}"
+        elif shortage and not any(shortage[1] in short for short in lacking.values()):
+            yield f"no eligible node is short of that resource: {lacking}"
+        elif excluded and not exclusion and eligible:
             yield f"nothing excludes {eligible[0]}, which is short of {lacking[eligible[0]]}"
-        elif not lacks and not excluded:
-            yield "that is not a verdict"
+        elif not shortage and not excluded:
+            yield "that is not a known reason"
 
-    def _has_room(self, proxy: PodHistory, gang: GangStatus, pin: str, cluster: str) -> bool:
-        """Whether the whole gang fits there, or into all open clusters if it is spread."""
-        targets = self._targets() if gang.spread else {cluster: self._targets()[cluster]}
-        clusters = [name for name, each in targets.items() if not self._closed(proxy, each, pin)]
+    def _gang_fits(self, proxy: PodHistory, gang: GangStatus, pin: str, cluster: str) -> bool:
+        """Return whether a gang fits into `cluster`, or into all allowed ones if it is spread."""
+        targets = self._list_targets() if gang.spread else {cluster: self._list_targets()[cluster]}
+        clusters = [
+            name for name, each in targets.items() if not self._find_exclusion(proxy, each, pin)
+        ]
         waiting = (each.manifest["spec"] for each in (proxy, *gang.waiting))
         largest = max(waiting, key=lambda spec: asked(spec).get(CPU, 0))
-        return self._gangs.has_room(gang, largest, clusters)
+        return self._gangs.fits(gang, largest, clusters)
 
-    def _closed(self, proxy: PodHistory, member: Member, pin: str) -> str:
-        """Why a cluster accepts no pod of this proxy, however much is free; or nothing."""
-        known = self._state.backlog.proxies.get(proxy.uid)
-        backoff = known.backoff.get(member.name) if known is not None else None
+    def _find_exclusion(self, proxy: PodHistory, member: Member, pin: str) -> str:
+        """Return the reason, other than capacity, that rules out a cluster for a proxy, or ""."""
+        projected = self._state.backlog.proxies.get(proxy.uid)
+        backoff = projected.backoff.get(member.name) if projected is not None else None
         node = self._history.nodes[proxy.cluster].get(VIRTUAL_NODE_PREFIX + member.name)
-        gang = self._gangs.of(proxy)
-        led = gang.led if gang is not None else ""
-        closed = {
-            f"its group runs in {led}": bool(led) and led != member.name,
-            f"pinned to {pin}": bool(pin) and pin != member.name,
-            "without its claim": member.name != proxy.cluster and claims(proxy.manifest["spec"]),
-            "lost": member.lost,
-            "left": member.left,
-            "cordoned": member.cordoned,
-            "behind a cordoned virtual node": bool(node and node["spec"].get("unschedulable")),
-            "not known yet": not member.current,
-            "tried later": backoff is not None and self._state.elapsed_ms < backoff.until_ms,
+        gang = self._gangs.get_status(proxy)
+        required_cluster = gang.required_cluster if gang is not None else ""
+        exclusions = {
+            f"its group runs in {required_cluster}": bool(required_cluster)
+            and required_cluster != member.name,
+            f"it is pinned to {pin}": bool(pin) and pin != member.name,
+            "its volume claim is in the source cluster": (
+                member.name != proxy.cluster and claims(proxy.manifest["spec"])
+            ),
+            "the cluster is lost": member.lost,
+            "the cluster has left": member.left,
+            "the cluster is cordoned": member.cordoned,
+            "the virtual node is cordoned": bool(node and node["spec"].get("unschedulable")),
+            "the cluster has not completed its resync": not member.current,
+            "the cluster is in back-off": (
+                backoff is not None and self._state.elapsed_ms < backoff.until_ms
+            ),
         }
-        return next((why for why, holds in closed.items() if holds), "")
+        return next((reason for reason, applies in exclusions.items() if applies), "")
 
 
-def _verdict(part: str) -> tuple[str, str]:
-    name, _, words = part.partition(": ")
-    return name, words
+def _split_reason(part: str) -> tuple[str, str]:
+    name, _, reason = part.partition(": ")
+    return name, reason

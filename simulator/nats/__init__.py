@@ -1,1 +1,1 @@
-"""A NATS server in memory, with JetStream: what the product's NATS adapter needs of one."""
+"""An in-memory NATS server with the JetStream features that the real NATS adapter uses."""

@@ -1,7 +1,8 @@
-"""JetStream's API in memory, over the streams of a ``MemoryBroker``: what the adapter uses of it.
+"""The part of the JetStream API that the NATS adapter uses, backed by a `MemoryBroker`.
 
-Appends (single ones and atomic batches, ADR-50), STREAM.INFO, single messages and pull consumers
-(ADR-13), which are forgotten when the server restarts. A pull request's limit of bytes is ignored.
+It supports single appends, atomic batches (NATS ADR-50), stream info, purges, reads of single
+messages, and pull consumers (NATS ADR-13). Consumers are lost when the server restarts. The byte
+limit of a pull request is ignored.
 """
 
 from __future__ import annotations
@@ -18,42 +19,47 @@ from mcs.errors import AppendRejected, BadSubject
 from mcs.ports import Stored, Stream
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.stream import MemoryStream
-from simulator.nats.consumer import Consumer
+from simulator.nats.consumer import MemoryConsumer
 
-if TYPE_CHECKING:  # imports this module
+# The server module imports this module, so a runtime import would be circular.
+if TYPE_CHECKING:
     from simulator.nats.server import MemoryNats
 
-Answer = dict[str, Any]
+JsonResponse = dict[str, Any]
 
-API: Final = "$JS.API."
+API_PREFIX: Final = "$JS.API."
 CONSUMER_NOT_FOUND: Final = 10014
-WRONG_LAST: Final = 10071
-INCOMPLETE: Final = 10176
+WRONG_LAST_SEQUENCE: Final = 10071
+BATCH_INCOMPLETE: Final = 10176
 
 
 class MemoryJetStream:
-    """Answers requests on ``$JS.API``, and stores messages published on the streams' subjects."""
+    """An in-memory JetStream, which serves `$JS.API` requests and stores published messages."""
 
     def __init__(self, broker: MemoryBroker, server: MemoryNats) -> None:
         self._broker, self._server = broker, server
-        self.consumers: dict[str, Consumer] = {}
+        self.consumers: dict[str, MemoryConsumer] = {}
         self._batches: dict[str, tuple[list[tuple[str, bytes]], int | None]] = {}
         broker.observers.append(self)
 
-    def take(self, subject: str, data: bytes, reply: str, headers: Mapping[str, str]) -> bool:
-        """Handle a message; returns False if it is not for JetStream."""
-        if subject.startswith(API):
-            answer = self._ask(subject.removeprefix(API).split("."), data, reply)
-        elif (stream := self._stream(subject)) is not None:
-            answer = self._append(stream, subject, data, headers)
+    def handle(self, subject: str, data: bytes, reply: str, headers: Mapping[str, str]) -> bool:
+        """Handle a message if it is an API request or an append, and return whether it was one."""
+        if subject.startswith(API_PREFIX):
+            response = self._handle_request(
+                subject.removeprefix(API_PREFIX).split("."), data, reply
+            )
+        elif (stream := self._find_stream(subject)) is not None:
+            response = self._append(stream, subject, data, headers)
         else:
             return False
-        if answer is not None and reply:
-            self._server.send(reply, json.dumps(answer).encode() if answer else b"")
+        # None means that no response is due here. An empty response acknowledges a message of a
+        # batch that is not committed yet.
+        if response is not None and reply:
+            self._server.send(reply, json.dumps(response).encode() if response else b"")
         return True
 
     def forget_consumers(self, name: Stream | None = None) -> None:
-        """Delete all consumers, as by a restart; or those of one stream, as when it is deleted."""
+        """Delete the consumers of the stream `name`, or all consumers, as a server restart does."""
         for consumer in list(self.consumers.values()):
             if name is None or consumer.stream is name:
                 consumer.end()
@@ -61,24 +67,24 @@ class MemoryJetStream:
     # -- called by the broker ----------------------------------------------------------------------
 
     def stored(self, stream: Stream, message: Stored) -> None:
-        """See ``mcs.testing.event_log.Observer``."""
+        """Notify the consumers of a stream that a message was stored."""
         for consumer in list(self.consumers.values()):
             if consumer.stream is stream:
                 consumer.stored(message)
 
-    def trimmed(self, stream: Stream, first: int) -> None:  # noqa: ARG002 (consumers look at the stream)
-        """See ``mcs.testing.event_log.Observer``."""
+    def trimmed(self, stream: Stream, first: int) -> None:  # noqa: ARG002 (required by the protocol)
+        """Notify the consumers of a stream that its oldest messages were removed."""
         for consumer in self.consumers.values():
             if consumer.stream is stream:
                 consumer.trimmed()
 
-    def lost(self, stream: Stream, last: int) -> None:  # noqa: ARG002 (all start again)
-        """See ``mcs.testing.event_log.Observer``."""
+    def lost(self, stream: Stream, last: int) -> None:  # noqa: ARG002 (required by the protocol)
+        """Delete the consumers of a stream that has lost its newest messages."""
         self.forget_consumers(stream)
 
     # -- appends -----------------------------------------------------------------------------------
 
-    def _stream(self, subject: str) -> MemoryStream | None:
+    def _find_stream(self, subject: str) -> MemoryStream | None:
         try:
             return self._broker.streams.get(stream_of(subject))
         except BadSubject:
@@ -86,7 +92,8 @@ class MemoryJetStream:
 
     def _append(
         self, stream: MemoryStream, subject: str, data: bytes, headers: Mapping[str, str]
-    ) -> Answer:
+    ) -> JsonResponse:
+        """Store a single message, or add it to an atomic batch that is stored on commit."""
         fence = headers.get("Nats-Expected-Last-Sequence")
         expected = None if fence is None else int(fence)
         batch = headers.get("Nats-Batch-Id")
@@ -95,91 +102,94 @@ class MemoryJetStream:
         number = int(headers["Nats-Batch-Sequence"])
         if number == 1:
             if expected not in (None, stream.last):
-                return error(WRONG_LAST, f"wrong last sequence: {stream.last}")
+                return build_error(WRONG_LAST_SEQUENCE, f"wrong last sequence: {stream.last}")
             self._batches[batch] = [], expected
         messages, expected = self._batches.get(batch, ([], None))
         if number != len(messages) + 1:
             self._batches.pop(batch, None)
-            return error(INCOMPLETE, "batch incomplete")
+            return build_error(BATCH_INCOMPLETE, "batch incomplete")
         messages.append((subject, data))
         if "Nats-Batch-Commit" not in headers:
             return {}
         del self._batches[batch]
         return self._store(messages, expected)
 
-    def _store(self, messages: list[tuple[str, bytes]], expected: int | None) -> Answer:
+    def _store(self, messages: list[tuple[str, bytes]], expected: int | None) -> JsonResponse:
         try:
             last = self._broker.store(messages, expected)
-        except AppendRejected as refused:
-            return error(WRONG_LAST, f"wrong last sequence: {refused.actual}")
+        except AppendRejected as rejection:
+            return build_error(WRONG_LAST_SEQUENCE, f"wrong last sequence: {rejection.actual}")
         return {"stream": stream_of(messages[0][0]), "seq": last}
 
     # -- requests ----------------------------------------------------------------------------------
 
-    def _ask(self, what: list[str], data: bytes, reply: str) -> Answer | None:
+    def _handle_request(self, api: list[str], data: bytes, reply: str) -> JsonResponse | None:
         request: dict[str, Any] = json.loads(data or b"{}")
-        match what:
+        match api:
             case ["CONSUMER", "MSG", "NEXT", _, name]:
                 if name in self.consumers:
                     self.consumers[name].pull(request, reply)
                 return None
             case ["CONSUMER", "DELETE", _, name]:
                 if name not in self.consumers:
-                    return error(CONSUMER_NOT_FOUND, "consumer not found")
+                    return build_error(CONSUMER_NOT_FOUND, "consumer not found")
                 self.consumers[name].end()
                 return {"success": True}
             case ["DIRECT", "GET", name, *tokens]:
-                self._last(Stream(name), ".".join(tokens), reply)
+                self._send_last_message(Stream(name), ".".join(tokens), reply)
                 return None
             case ["STREAM", "INFO", name] | ["STREAM", "MSG", "GET", name]:
                 stream = self._broker.streams.get(Stream(name))
                 if stream is None:
-                    return error(STREAM_NOT_FOUND, "stream not found")
-                return _info(stream) if what[1] == "INFO" else _message(stream, request)
+                    return build_error(STREAM_NOT_FOUND, "stream not found")
+                return (
+                    _describe_stream(stream) if api[1] == "INFO" else _get_message(stream, request)
+                )
             case ["STREAM", "PURGE", name]:
                 self._broker.trim(Stream(name), request["seq"])
                 return {"success": True}
             case ["CONSUMER", "CREATE", name, consumer, *_]:
-                return self._create(Stream(name), consumer, request["config"])
+                return self._create_consumer(Stream(name), consumer, request["config"])
             case _:
-                raise NotImplementedError(f"no such API: {'.'.join(what)}")
+                raise NotImplementedError(f"unsupported JetStream API request: {'.'.join(api)}")
 
-    def _last(self, name: Stream, subject: str, reply: str) -> None:
+    def _send_last_message(self, name: Stream, subject: str, reply: str) -> None:
         stream = self._broker.streams.get(name)
-        found = None if stream is None else stream.last_on(subject)
-        if found is None:
+        message = None if stream is None else stream.last_on(subject)
+        if message is None:
             headers = {"Status": "503" if stream is None else "404"}
         else:
             headers = {
-                "Nats-Subject": found.subject,
-                "Nats-Sequence": str(found.sequence),
-                "Nats-Time-Stamp": _time(found),
+                "Nats-Subject": message.subject,
+                "Nats-Sequence": str(message.sequence),
+                "Nats-Time-Stamp": _format_time(message),
             }
-        self._server.send(reply, found.data if found else b"", headers=headers)
+        self._server.send(reply, message.data if message else b"", headers=headers)
 
-    def _create(self, name: Stream, consumer: str, config: dict[str, Any]) -> Answer:
+    def _create_consumer(self, name: Stream, consumer: str, config: dict[str, Any]) -> JsonResponse:
         stream = self._broker.streams.get(name)
         if stream is None:
-            return error(STREAM_NOT_FOUND, "stream not found")
+            return build_error(STREAM_NOT_FOUND, "stream not found")
 
-        if consumer in self.consumers:  # a repeated request
+        # A repeated request must not reset the consumer that the first request created.
+        if consumer in self.consumers:
             return {"name": consumer}
 
         def forget() -> None:
             self.consumers.pop(consumer, None)
 
-        self.consumers[consumer] = Consumer(
+        self.consumers[consumer] = MemoryConsumer(
             stream, consumer, config, server=self._server, forget=forget
         )
         return {"name": consumer}
 
 
-def error(code: int, text: str) -> Answer:
-    """An error answer with its code (nats-server, server/errors.json)."""
+def build_error(code: int, text: str) -> JsonResponse:
+    """Build an error response with a code from `server/errors.json` in nats-server."""
     return {"error": {"code": 400, "err_code": code, "description": text}}
 
 
-def _info(stream: MemoryStream) -> Answer:
+def _describe_stream(stream: MemoryStream) -> JsonResponse:
     state = {
         "messages": len(stream.messages) - stream.lacks,
         "first_seq": stream.first if stream.last else 0,
@@ -188,15 +198,20 @@ def _info(stream: MemoryStream) -> Answer:
     return {"config": {"metadata": {IDENTITY: stream.identity}}, "state": state}
 
 
-def _message(stream: MemoryStream, request: Mapping[str, Any]) -> Answer:
-    found = stream.get(request["seq"])
-    if found is None:
-        return error(MESSAGE_NOT_FOUND, "no message found")
-    data = base64.b64encode(found.data).decode()
-    message = {"subject": found.subject, "seq": found.sequence, "time": _time(found), "data": data}
+def _get_message(stream: MemoryStream, request: Mapping[str, Any]) -> JsonResponse:
+    stored = stream.get(request["seq"])
+    if stored is None:
+        return build_error(MESSAGE_NOT_FOUND, "no message found")
+    data = base64.b64encode(stored.data).decode()
+    message = {
+        "subject": stored.subject,
+        "seq": stored.sequence,
+        "time": _format_time(stored),
+        "data": data,
+    }
     return {"message": message}
 
 
-def _time(message: Stored) -> str:
+def _format_time(message: Stored) -> str:
     seconds, fraction = divmod(message.time_ns, 1_000_000_000)
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{fraction:09d}Z"

@@ -1,8 +1,8 @@
-"""A NATS server in memory, below the adapter's ``Connection``: it takes the place of nats-py.
+"""An in-memory NATS server and client, which replace nats-py below the adapter's `Connection`.
 
-So the adapter itself runs in virtual time, while messages are lost, duplicated and delayed. Here
-are subjects, clients and the network; JetStream is in ``jetstream``. Unlike the real one it has one
-task for each client, not for each subscription, and no queue groups.
+This lets the real adapter run in virtual time while messages are lost, duplicated and delayed. This
+module implements subjects, clients and the network, and `jetstream` implements JetStream. Unlike
+nats-py, a client has one task for all of its subscriptions. Queue groups are not supported.
 """
 
 from __future__ import annotations
@@ -23,24 +23,25 @@ from mcs.testing.event_log import MemoryBroker
 from simulator.nats.jetstream import MemoryJetStream
 
 Delays = Callable[[str], Sequence[float]]
-"""The delay in seconds of each copy of a message to this subject: none if it is lost, several if it
-is duplicated.
+"""A function that returns the delay in seconds of each copy of a message on a subject.
+
+An empty result drops the message, and several delays duplicate it.
 """
-Take = Callable[[Msg], Awaitable[None]]
+MessageCallback = Callable[[Msg], Awaitable[None]]
 NO_RESPONDERS: Headers = {"Status": "503"}
 
 
-async def no_wait() -> None:
-    """Return at once."""
+async def return_immediately() -> None:
+    """Return immediately, for a client whose process is never paused."""
 
 
-def without_delay(_subject: str) -> Sequence[float]:
-    """Deliver every message once, at once."""
+def deliver_immediately(_subject: str) -> Sequence[float]:
+    """Return the delays that deliver a message exactly once and immediately."""
     return (0.0,)
 
 
 class MemoryNats:
-    """The server: the streams of ``broker``, and its clients."""
+    """An in-memory NATS server, which routes messages between clients and to JetStream."""
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.broker = broker
@@ -51,19 +52,23 @@ class MemoryNats:
     def client(
         self,
         *,
-        delays: Delays = without_delay,
-        until_running: Callable[[], Awaitable[None]] = no_wait,
+        delays: Delays = deliver_immediately,
+        wait_until_running: Callable[[], Awaitable[None]] = return_immediately,
     ) -> MemoryClient:
-        """A new client, connected. ``until_running`` is awaited before each message is sent or
-        received: its process may be paused.
+        """Create a client that is connected to this server.
+
+        Args:
+            delays: The function that decides which messages are lost, duplicated or delayed.
+            wait_until_running: A function that is awaited before each message is sent or received.
+                It blocks while the client's process is paused.
         """
-        client = MemoryClient(self, next(self._numbers), delays, until_running)
+        client = MemoryClient(self, next(self._numbers), delays, wait_until_running)
         self.clients.append(client)
         return client
 
     def has_subscriber(self, subject: str) -> bool:
-        """Whether a connected client has subscribed to ``subject``."""
-        return any(each.subscribed(subject) for each in self.clients)
+        """Return whether a connected client has a subscription that matches `subject`."""
+        return any(client.find_subscriptions(subject) for client in self.clients)
 
     def send(
         self,
@@ -74,94 +79,114 @@ class MemoryNats:
         reply: str = "",
         headers: Headers | None = None,
     ) -> bool:
-        """Deliver to the subscribers of ``to``, optionally with another ``subject`` in the message;
-        returns whether there were any.
-        """
-        heard = False
-        for client in list(self.clients):
-            for subscription in client.subscribed(to):
-                heard = True
-                client.arrive(subscription, to, message(subject or to, data, reply, headers))
-        return heard
+        """Deliver a message to the subscribers of `to`, and return whether there were any.
 
-    def take(self, subject: str, data: bytes, reply: str, headers: Headers | None) -> None:
-        """Handle a message from a client."""
-        if self.jetstream.take(subject, data, reply, headers or {}):
+        If `subject` is given, the message carries that subject instead of `to`. JetStream uses this
+        to
+        deliver a stored message to an inbox.
+        """
+        delivered = False
+        for client in list(self.clients):
+            for subscription in client.find_subscriptions(to):
+                delivered = True
+                client.receive(subscription, to, build_message(subject or to, data, reply, headers))
+        return delivered
+
+    def route(self, subject: str, data: bytes, reply: str, headers: Headers | None) -> None:
+        """Route a message from a client to JetStream or to the subscribers of its subject."""
+        if self.jetstream.handle(subject, data, reply, headers or {}):
             return
         if not self.send(subject, data, reply=reply, headers=headers) and reply:
             self.send(reply, b"", headers=NO_RESPONDERS)
 
 
 class MemorySubscription:
-    """A client's subscription."""
+    """A client's subscription to a subject, with the callback that receives its messages."""
 
-    def __init__(self, client: MemoryClient, subject: str, take: Take) -> None:
-        self.subject, self.take = subject, take
-        self.begin = subject.partition("*")[0].removesuffix(">")  # of all subjects that match
+    def __init__(self, client: MemoryClient, subject: str, callback: MessageCallback) -> None:
+        self.subject, self.callback = subject, callback
+        # Every matching subject starts with this prefix, which allows a fast first comparison.
+        self.prefix = subject.partition("*")[0].removesuffix(">")
         self._client = client
 
     async def unsubscribe(self) -> None:
-        """End it."""
+        """Remove the subscription from its client."""
         self._client.subscriptions.pop(self, None)
 
 
 class MemoryClient:
-    """The part of nats-py's client that ``Connection`` uses."""
+    """An in-memory replacement for the part of the nats-py client that `Connection` uses."""
 
     def __init__(
         self,
         server: MemoryNats,
         number: int,
         delays: Delays,
-        until_running: Callable[[], Awaitable[None]],
+        wait_until_running: Callable[[], Awaitable[None]],
     ) -> None:
         self.connected = True
         self.is_closed = False
-        self.servers = ()  # no others
+        # There are no other servers to fail over to.
+        self.servers = ()
         self.max_payload = server.broker.max_payload
         self.subscriptions: dict[MemorySubscription, None] = {}
-        self._pending: list[bytes] = []  # as in nats-py; always empty
+        # The adapter accesses this private send buffer of nats-py. Here it is always empty.
+        self._pending: list[bytes] = []
         self._pending_data_size = 0
-        self._server, self._delays, self._until_running = server, delays, until_running
+        self._server, self._delays, self._wait_until_running = server, delays, wait_until_running
         self._name, self._numbers = f"_INBOX.{number}", itertools.count(1)
-        self._arrived: deque[tuple[MemorySubscription, Msg]] = deque()
-        self._news = asyncio.Event()
+        self._received: deque[tuple[MemorySubscription, Msg]] = deque()
+        self._has_messages = asyncio.Event()
         self._connection: Connection | None = None
-        self._connected = 1  # count; messages of an earlier connection are dropped
+        # This counter increases with each disconnect, so that messages that were in transit on an
+        # earlier connection can be dropped.
+        self._generation = 1
         self._tasks: set[asyncio.Task[None]] = set()
-        self._handing = asyncio.create_task(self._hand_out())
+        self._dispatcher = asyncio.create_task(self._dispatch())
 
     @property
     def is_connected(self) -> bool:
-        """Whether published messages are sent now."""
+        """Whether the client is currently connected to the server."""
         return self.connected
 
     def connect(self, *, request_timeout_s: float) -> Connection:
-        """The adapter's connection over this client; ``connected`` is set once the client is."""
-        made = Connection(cast(Client, self), "nats://memory", request_timeout_s=request_timeout_s)
-        self._connection = made
+        """Create the adapter's `Connection` on top of this client.
+
+        The connection's `connected` event is set as soon as the client is connected.
+        """
+        connection = Connection(
+            cast(Client, self), "nats://memory", request_timeout_s=request_timeout_s
+        )
+        self._connection = connection
         if self.connected:
-            self._run(self._connection_up(made, again=False))
-        return made
+            self._run(self._finish_connecting(connection, reconnected=False))
+        return connection
 
     def new_inbox(self) -> str:
-        """A new subject of this client."""
+        """Return a new unique subject for replies to this client."""
         return f"{self._name}.{next(self._numbers)}"
 
     async def publish(
         self, subject: str, data: bytes = b"", reply: str = "", headers: Headers | None = None
     ) -> None:
-        """Send a message. Raises the errors of nats-py."""
-        await self._until_running()
+        """Send a message to the server, which may be lost, duplicated or delayed on the way.
+
+        Raises:
+            nats.errors.ConnectionClosedError: The client is disconnected.
+            nats.errors.MaxPayloadError: The message is too large.
+        """
+        await self._wait_until_running()
         if not self.connected:
             raise nats.errors.ConnectionClosedError
         if len(data) > self.max_payload:
             raise nats.errors.MaxPayloadError
         for delay_s in self._delays(subject):
-            self._later(delay_s, lambda: self._server.take(subject, data, reply, headers))
+            self._run_later(delay_s, lambda: self._server.route(subject, data, reply, headers))
 
-    async def subscribe(self, subject: str, *, cb: Take, **_other: object) -> MemorySubscription:
-        """Subscribe; the other options of nats-py are ignored."""
+    async def subscribe(
+        self, subject: str, *, cb: MessageCallback, **_other: object
+    ) -> MemorySubscription:
+        """Subscribe the callback `cb` to a subject, ignoring the other options of nats-py."""
         if not self.connected:
             raise nats.errors.ConnectionClosedError
         subscription = MemorySubscription(self, subject, cb)
@@ -169,85 +194,89 @@ class MemoryClient:
         return subscription
 
     async def close(self) -> None:
-        """Close for good."""
+        """Close the client permanently."""
         self.end()
 
     def end(self) -> None:
-        """As ``close``."""
+        """Close the client permanently, from synchronous code."""
         self.is_closed = True
         self.cut()
         if self in self._server.clients:
             self._server.clients.remove(self)
-        self._handing.cancel()
+        self._dispatcher.cancel()
 
-    def subscribed(self, subject: str) -> list[MemorySubscription]:
-        """The subscriptions that match ``subject``, while connected."""
+    def find_subscriptions(self, subject: str) -> list[MemorySubscription]:
+        """Return the subscriptions that match `subject`. A disconnected client has none."""
         if not self.connected:
             return []
         return [
-            each
-            for each in self.subscriptions
-            if subject.startswith(each.begin) and matches(each.subject, subject)
+            subscription
+            for subscription in self.subscriptions
+            if subject.startswith(subscription.prefix) and matches(subscription.subject, subject)
         ]
 
-    def arrive(self, subscription: MemorySubscription, to: str, message: Msg) -> None:
-        """Receive a message from the server."""
+    def receive(self, subscription: MemorySubscription, to: str, message: Msg) -> None:
+        """Receive a message from the server, which may be lost, duplicated or delayed."""
         for delay_s in self._delays(to):
-            self._later(delay_s, lambda: self._take(subscription, message))
+            self._run_later(delay_s, lambda: self._enqueue(subscription, message))
 
     def cut(self) -> None:
-        """Break the connection; messages in transit are lost."""
+        """Break the connection, and drop the messages that are in transit."""
         if not self.connected:
             return
         self.connected = False
-        self._connected += 1
-        self._arrived.clear()
+        self._generation += 1
+        self._received.clear()
         if self._connection is not None:
             self._run(self._connection.on_disconnected())
 
     def mend(self) -> None:
-        """Restore the connection, with its subscriptions."""
+        """Restore the connection and its subscriptions."""
         if self.connected or self.is_closed:
             return
         self.connected = True
         if self._connection is not None:
-            self._run(self._connection_up(self._connection, again=True))
+            self._run(self._finish_connecting(self._connection, reconnected=True))
 
-    async def _connection_up(self, connection: Connection, *, again: bool) -> None:
-        if not self.connected:  # it was cut meanwhile
+    async def _finish_connecting(self, connection: Connection, *, reconnected: bool) -> None:
+        # The connection may have been broken again before this task started.
+        if not self.connected:
             return
         if not self.subscriptions:
             await connection.subscribe_inbox()
-        if again:
+        if reconnected:
             await connection.on_reconnected()
 
-    def _take(self, subscription: MemorySubscription, message: Msg) -> None:
-        self._arrived.append((subscription, message))
-        self._news.set()
+    def _enqueue(self, subscription: MemorySubscription, message: Msg) -> None:
+        self._received.append((subscription, message))
+        self._has_messages.set()
 
-    def _later(self, delay_s: float, work: Callable[[], None]) -> None:
+    def _run_later(self, delay_s: float, work: Callable[[], None]) -> None:
+        """Run `work` after a delay, unless the connection breaks in the meantime."""
         if not delay_s:
             work()
             return
-        connection = self._connected
+        generation = self._generation
 
         def arrive() -> None:
-            if self._connected == connection:
+            if self._generation == generation:
                 work()
 
         asyncio.get_running_loop().call_later(delay_s, arrive)
 
-    async def _hand_out(self) -> None:
+    async def _dispatch(self) -> None:
+        """Pass received messages to the callbacks of their subscriptions, one at a time."""
         while True:
-            await self._news.wait()
-            self._news.clear()
-            while self._arrived:
-                await self._until_running()
-                if not self._arrived:  # it was cut meanwhile
+            await self._has_messages.wait()
+            self._has_messages.clear()
+            while self._received:
+                await self._wait_until_running()
+                # A disconnect during the pause has dropped the received messages.
+                if not self._received:
                     break
-                subscription, message = self._arrived.popleft()
+                subscription, message = self._received.popleft()
                 if subscription in self.subscriptions:
-                    await subscription.take(message)
+                    await subscription.callback(message)
 
     def _run(self, work: Awaitable[None]) -> None:
         task = asyncio.ensure_future(work)
@@ -255,6 +284,6 @@ class MemoryClient:
         task.add_done_callback(self._tasks.discard)
 
 
-def message(subject: str, data: bytes, reply: str, headers: Headers | None) -> Msg:
-    """A message of nats-py without a client."""
+def build_message(subject: str, data: bytes, reply: str, headers: Headers | None) -> Msg:
+    """Build a nats-py message that is not attached to a client."""
     return Msg(cast(Client, None), subject, reply, data, headers)

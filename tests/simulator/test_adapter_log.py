@@ -1,4 +1,4 @@
-"""Faults of single messages between a process and NATS."""
+"""`AdapterLog` injects faults into single messages between a process and NATS."""
 
 import asyncio
 from random import Random
@@ -13,18 +13,18 @@ from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.nats.server import MemoryNats
 from simulator.process_instance import Network, ProcessInstance
-from tests.simulator.desk import TICKS, Notes
+from tests.simulator.desk import TICKS, RecordingObserver
 
 OBS = Stream.OBSERVATIONS
 
 
-class Desk:
+class AdapterFixture:
     def __init__(self):
-        self.faults, self.notes = ActiveFaults(), Notes()
+        self.faults, self.observer = ActiveFaults(), RecordingObserver()
         self.broker = MemoryBroker(VirtualClock())
         self.server = MemoryNats(self.broker)
         self.instance = ProcessInstance("p#1", Network(), Random(3))
-        self.log = AdapterLog(self.instance, self.server, self.faults, self.notes, "p")
+        self.log = AdapterLog(self.instance, self.server, self.faults, self.observer, "p")
 
     @property
     def stored(self):
@@ -45,53 +45,57 @@ async def echo(_, data):
     return data
 
 
-def test_without_faults_everything_arrives_once_in_order():
+def test_messages_arrive_once_and_in_order_without_faults():
     async def main():
-        desk = Desk()
+        fixture = AdapterFixture()
         for number in range(20):
-            assert await desk.log.append([(TICKS, b"%d" % number)]) == number + 1
-        assert await desk.read(20) == desk.stored
-        assert (await desk.log.info(OBS)).last == desk.log.known[OBS] == 20
-        found = await desk.log.get(OBS, 3), await desk.log.last(OBS, TICKS)
+            assert await fixture.log.append([(TICKS, b"%d" % number)]) == number + 1
+        assert await fixture.read(20) == fixture.stored
+        assert (await fixture.log.info(OBS)).last == fixture.log.known[OBS] == 20
+        found = await fixture.log.get(OBS, 3), await fixture.log.last(OBS, TICKS)
         assert [each.data for each in found] == [b"2", b"19"]
-        assert len(desk.notes.answers) == 20
-        await desk.log.answer("mcs.ctl.c1.>", echo)
-        assert await desk.log.ask("mcs.ctl.c1.x.resync", b"please") == b"please"
-        assert not desk.faults.counts
+        assert len(fixture.observer.acknowledgements) == 20
+        await fixture.log.answer("mcs.ctl.c1.>", echo)
+        assert await fixture.log.ask("mcs.ctl.c1.x.resync", b"please") == b"please"
+        assert not fixture.faults.counts
 
     run_virtually(main())
 
 
-def test_lost_duplicated_and_late_messages_are_repaired():
+def test_reader_recovers_from_lost_duplicated_and_late_messages():
     async def main():
-        desk = Desk()
-        desk.store(50)
-        desk.faults.losses["p"] = 40
-        reading = asyncio.create_task(desk.read(100))
+        fixture = AdapterFixture()
+        fixture.store(50)
+        fixture.faults.losses["p"] = 40
+        reading = asyncio.create_task(fixture.read(100))
         await asyncio.sleep(5)
-        desk.store(50)
+        fixture.store(50)
         await asyncio.sleep(5)
-        desk.faults.clear()
-        assert await reading == desk.stored
-        assert {"message lost", "message duplicated", "message late"} <= desk.faults.counts.keys()
+        fixture.faults.clear()
+        assert await reading == fixture.stored
+        assert {
+            "message lost",
+            "message duplicated",
+            "message late",
+        } <= fixture.faults.counts.keys()
 
     run_virtually(main())
 
 
-def test_lost_and_late_appends_are_uncertain():
+def test_failed_append_may_still_be_stored():
     async def main():
-        desk, believed = Desk(), []
-        desk.faults.appends["p"] = 60
+        fixture, acknowledged = AdapterFixture(), []
+        fixture.faults.appends["p"] = 60
         for number in range(30):
             try:
-                await desk.log.append([(TICKS, b"%d" % number)])
+                await fixture.log.append([(TICKS, b"%d" % number)])
             except LogError:
                 continue
-            believed.append(b"%d" % number)
+            acknowledged.append(b"%d" % number)
         await asyncio.sleep(10)
-        assert set(believed) <= set(desk.stored)
-        assert len(believed) < len(desk.stored) < 30
-        assert {"message lost", "append late"} <= desk.faults.counts.keys()
+        assert set(acknowledged) <= set(fixture.stored)
+        assert len(acknowledged) < len(fixture.stored) < 30
+        assert {"message lost", "append late"} <= fixture.faults.counts.keys()
 
     run_virtually(main())
 
@@ -99,40 +103,41 @@ def test_lost_and_late_appends_are_uncertain():
 @pytest.mark.parametrize("pause", [True, False])
 def test_a_paused_or_dead_process_neither_reads_nor_appends(pause):
     async def main():
-        desk = Desk()
-        desk.store(1)
-        assert await desk.read(1) == [b"0"]
+        fixture = AdapterFixture()
+        fixture.store(1)
+        assert await fixture.read(1) == [b"0"]
         if pause:
-            desk.instance.pause()
+            fixture.instance.pause()
         else:
-            desk.instance.kill()
-            desk.log.disconnect()
-        desk.store(1)
+            fixture.instance.kill()
+            fixture.log.disconnect()
+        fixture.store(1)
         tasks = [
-            asyncio.create_task(each) for each in (desk.read(2), desk.log.append([(TICKS, b"x")]))
+            asyncio.create_task(each)
+            for each in (fixture.read(2), fixture.log.append([(TICKS, b"x")]))
         ]
         await asyncio.sleep(100)
-        assert desk.stored == [b"0", b"1"]
+        assert fixture.stored == [b"0", b"1"]
         assert [task.cancelled() for task in tasks] == [not pause, not pause]
-        desk.instance.resume()
+        fixture.instance.resume()
         if pause:
             await asyncio.gather(*tasks)
-            assert desk.stored[2:] == [b"x"]
+            assert fixture.stored[2:] == [b"x"]
 
     run_virtually(main())
 
 
 def test_a_reader_continues_when_its_connection_is_restored():
     async def main():
-        desk = Desk()
-        desk.log.connection.cut()
+        fixture = AdapterFixture()
+        fixture.log.connection.cut()
         with pytest.raises(LogError):
-            await desk.log.append([(TICKS, b"x")])
-        reading = asyncio.create_task(desk.read(3))
-        desk.store(3)
+            await fixture.log.append([(TICKS, b"x")])
+        reading = asyncio.create_task(fixture.read(3))
+        fixture.store(3)
         await asyncio.sleep(20)
         assert not reading.done()
-        desk.log.connection.mend()
-        assert await reading == desk.stored
+        fixture.log.connection.mend()
+        assert await reading == fixture.stored
 
     run_virtually(main())

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from simulator.campaign import BLOCK, Block, run_block, run_seeds, silenced
+from simulator.campaign import SEEDS_PER_BLOCK, SeedBlock, run_block, run_seeds, silenced
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
 from tests.support.clocks import HandClock
 from tools.polling import eventually
 
 
-def test_a_block_has_the_sums_of_its_runs():
+def test_seed_block_sums_the_results_of_its_runs():
     block = run_block(1, 3)
     assert (block.begin, block.end) == (1, 3)
     assert block.failures == []
@@ -27,41 +27,44 @@ def test_a_block_has_the_sums_of_its_runs():
 @pytest.mark.soak
 def test_a_campaign_resumes_from_its_journal(tmp_path):
     journal = tmp_path / "sim" / "journal.jsonl"
-    whole = list(run_seeds(1, 3, jobs=1, journal=journal))
-    assert [(block.begin, block.end) for block in whole] == [(1, 4)]
+    first_run = list(run_seeds(1, 3, jobs=1, journal=journal))
+    assert [(block.begin, block.end) for block in first_run] == [(1, 4)]
     text = journal.read_bytes()
-    journal.write_bytes(text + b'{"begin": 4, "en')  # killed while it wrote
+    # Simulate a campaign that was killed in the middle of a write.
+    journal.write_bytes(text + b'{"begin": 4, "en')
 
-    again = list(run_seeds(1, 3, jobs=1, journal=journal))
-    assert again == whole
+    second_run = list(run_seeds(1, 3, jobs=1, journal=journal))
+    assert second_run == first_run
     assert journal.read_bytes() == text
 
 
-def test_workers_end_with_their_parent():
+def test_workers_exit_when_their_parent_is_killed():
     command = [sys.executable, "-m", "simulator", "--seeds", "500", "--jobs", "2"]
     killed = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
-        workers = asyncio.run(eventually(lambda: len(found := children(killed.pid)) == 2 and found))
+        workers = asyncio.run(
+            eventually(lambda: len(found := list_workers(killed.pid)) == 2 and found)
+        )
     finally:
         killed.kill()
         killed.wait()
     asyncio.run(eventually(lambda: not any(Path(f"/proc/{each}").exists() for each in workers)))
 
 
-def children(pid):
-    """The workers of a process: those of its children that run seeds."""
+def list_workers(pid):
+    """Return the process IDs of the children of `pid` that are campaign workers."""
     found = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
     return [each for each in found if b"spawn_main" in Path(f"/proc/{each}/cmdline").read_bytes()]
 
 
-def test_blocks_add_up():
-    total = Block(begin=0, end=0, fault_counts={"Kill": 1})
-    total.add(Block(begin=0, end=BLOCK, pods=3, fault_counts={"Kill": 2, "Pause": 1}))
+def test_adding_seed_blocks_sums_their_counts():
+    total = SeedBlock(begin=0, end=0, fault_counts={"Kill": 1})
+    total.add(SeedBlock(begin=0, end=SEEDS_PER_BLOCK, pods=3, fault_counts={"Kill": 2, "Pause": 1}))
     assert (total.pods, total.fault_counts) == (3, {"Kill": 3, "Pause": 1})
 
 
-def test_silenced_log_records_are_still_checked(caplog):
-    """Otherwise no secret in a log record would be found (I10)."""
+def test_suppressed_log_records_are_still_scanned_for_secrets(caplog):
+    """The scanner must see suppressed log records, or it would miss leaked secrets (I10)."""
     violations = Violations(HandClock())
     scanner = SecretScanner({"hidden": ""}, violations)
     logger = logging.getLogger("mcs.agent.executor.executor")

@@ -1,4 +1,4 @@
-"""Controllers of a simulated cluster."""
+"""A simulated cluster garbage collects and evicts pods, and survives an API server outage."""
 
 import asyncio
 from random import Random
@@ -7,22 +7,22 @@ from mcs.kubernetes.kinds import NODES, PODS
 from mcs.names import Keys
 from mcs.ports import Patch
 from mcs.testing.virtual_time import VirtualClock, run_virtually
-from simulator.clusters import NAMESPACE, ORPHAN_S, SimulatedCluster
+from simulator.clusters import NAMESPACE, ORPHAN_GC_DELAY_S, SimulatedCluster
 from simulator.plan import ClusterPlan
 
 
-def played(scene):
+def run_scenario(scenario):
     async def main():
         plan = ClusterPlan(name="c1", nodes=(1000, 500))
         cluster = SimulatedCluster(plan, VirtualClock(), Keys(), Random(1))
         await cluster.set_up()
-        living = asyncio.create_task(cluster.run())
+        running = asyncio.create_task(cluster.run())
         await asyncio.sleep(1)
         try:
-            await scene(cluster)
+            await scenario(cluster)
         finally:
-            living.cancel()
-            await asyncio.wait({living})
+            running.cancel()
+            await asyncio.wait({running})
 
     run_virtually(main())
 
@@ -32,27 +32,27 @@ def pod(name, **spec):
     return {"metadata": {"name": name}, "spec": {"containers": [container], **spec}}
 
 
-async def there(cluster):
+async def list_pod_names(cluster):
     return {each.metadata.name for each in (await cluster.api.list(PODS)).items}
 
 
-def test_pods_of_a_removed_node_are_collected():
-    async def scene(cluster):
+def test_pods_of_a_deleted_node_are_garbage_collected():
+    async def scenario(cluster):
         await cluster.api.create(PODS, pod("p"), namespace=NAMESPACE)
         await asyncio.sleep(2)
         found = await cluster.api.get(PODS, "p", namespace=NAMESPACE)
         assert found.status.phase == "Running"
         await cluster.remove_node(found.spec.node_name)
         await asyncio.sleep(2)
-        assert await there(cluster) == {"p"}
-        await asyncio.sleep(ORPHAN_S + 2)
-        assert await there(cluster) == set()
+        assert await list_pod_names(cluster) == {"p"}
+        await asyncio.sleep(ORPHAN_GC_DELAY_S + 2)
+        assert await list_pod_names(cluster) == set()
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_pods_are_evicted_when_their_tolerations_end():
-    async def scene(cluster):
+def test_pods_are_evicted_when_their_tolerations_expire():
+    async def scenario(cluster):
         short = {
             "key": "node.kubernetes.io/not-ready",
             "operator": "Exists",
@@ -61,22 +61,23 @@ def test_pods_are_evicted_when_their_tolerations_end():
         }
         on = {"nodeName": "c1-n1"}
         await cluster.api.create(PODS, pod("a", **on, tolerations=[short]), namespace=NAMESPACE)
-        await cluster.api.create(PODS, pod("b", **on), namespace=NAMESPACE)  # 300 s by default
+        # This pod gets the default toleration of 300 seconds.
+        await cluster.api.create(PODS, pod("b", **on), namespace=NAMESPACE)
         condition = {"type": "Ready", "status": "False"}
         patch = {"status": {"conditions": [condition]}}
         await cluster.api.patch(NODES, "c1-n1", patch, subresource="status", type=Patch.STRATEGIC)
         await asyncio.sleep(9)
-        assert await there(cluster) == {"a", "b"}
+        assert await list_pod_names(cluster) == {"a", "b"}
         await asyncio.sleep(100)
-        assert await there(cluster) == {"b"}
+        assert await list_pod_names(cluster) == {"b"}
         await asyncio.sleep(300)
-        assert await there(cluster) == set()
+        assert await list_pod_names(cluster) == set()
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_a_cluster_continues_after_an_outage():
-    async def scene(cluster):
+def test_cluster_runs_pods_after_an_api_server_outage():
+    async def scenario(cluster):
         cluster.api.stop()
         await asyncio.sleep(20)
         cluster.api.start()
@@ -85,4 +86,4 @@ def test_a_cluster_continues_after_an_outage():
         found = await cluster.api.get(PODS, "p", namespace=NAMESPACE)
         assert found.status.phase == "Running"
 
-    played(scene)
+    run_scenario(scenario)

@@ -1,10 +1,10 @@
-"""Faults are injected, and end with the fault phase."""
+"""Faults take effect when injected, and end after their duration or with the fault phase."""
 
 import asyncio
 
 import pytest
 
-from mcs.errors import BadFrame as Unreadable
+from mcs.errors import BadFrame as BadFrameError
 from mcs.errors import Unreachable
 from mcs.events import codec
 from mcs.events.frames import ObservationFrame, digest
@@ -13,10 +13,10 @@ from mcs.kubernetes.kinds import NODES
 from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
 from simulator.campaign import silenced
-from simulator.fault_injector import FaultInjector, bad_frame, forged
+from simulator.fault_injector import FaultInjector, build_bad_frame, forge_frame
 from simulator.fault_phase import FaultPhase
 from simulator.plan import (
-    FORGED,
+    FORGED_KINDS,
     ApiDown,
     ApiErrors,
     BadAppends,
@@ -34,25 +34,25 @@ from simulator.plan_generator import generate_plan
 from simulator.runner import run
 from simulator.world import World
 from tests.defects.table import DEFECTS
-from tests.simulator.test_runner import QUIET
+from tests.simulator.test_runner import FAULT_FREE_PLAN
 
 
-def during(item, look, *, at_s=1.0):
-    """Results of ``look`` one second after a fault of five seconds began, and after its end."""
+def probe_during_fault(item, probe, *, at_s=1.0):
+    """Inject a fault, and return the results of `probe` after `at_s` seconds and after its end."""
 
     async def main():
-        world, fault_phase = World(QUIET), FaultPhase()
-        living = asyncio.create_task(world.run())
+        world, fault_phase = World(FAULT_FREE_PLAN), FaultPhase()
+        running = asyncio.create_task(world.run())
         await asyncio.sleep(3)
-        happening = asyncio.create_task(FaultInjector(world, fault_phase).inject(item))
+        injection = asyncio.create_task(FaultInjector(world, fault_phase).inject(item))
         await asyncio.sleep(at_s)
-        then = look(world)
-        await happening
-        after = look(world)
+        during = probe(world)
+        await injection
+        after = probe(world)
         assert world.faults.counts[type(item).__name__] == 1
-        living.cancel()
-        await asyncio.wait({living})
-        return then, after
+        running.cancel()
+        await asyncio.wait({running})
+        return during, after
 
     return run_virtually(main())
 
@@ -61,45 +61,45 @@ def connected(world):
     return {name: connection.connection.connected for name, connection in world._logs.items()}
 
 
-def test_a_partition_cuts_the_named_processes():
-    then, after = during(Partition(at_s=0, who="c1", for_s=5), connected)
-    assert then == {"scheduler-1": True, "agent-c1-1": False, "agent-c2-1": True}
+def test_partition_disconnects_only_the_named_processes():
+    during, after = probe_during_fault(Partition(at_s=0, who="c1", for_s=5), connected)
+    assert during == {"scheduler-1": True, "agent-c1-1": False, "agent-c2-1": True}
     assert all(after.values())
-    then, _ = during(Partition(at_s=0, who="scheduler-1", for_s=5), connected)
-    assert then == {"scheduler-1": False, "agent-c1-1": True, "agent-c2-1": True}
+    during, _ = probe_during_fault(Partition(at_s=0, who="scheduler-1", for_s=5), connected)
+    assert during == {"scheduler-1": False, "agent-c1-1": True, "agent-c2-1": True}
 
 
-def test_an_outage_of_nats_cuts_every_process():
-    then, after = during(NatsDown(at_s=0, for_s=5), connected)
-    assert not any(then.values())
+def test_nats_outage_disconnects_every_process():
+    during, after = probe_during_fault(NatsDown(at_s=0, for_s=5), connected)
+    assert not any(during.values())
     assert all(after.values())
 
 
-def test_rates_change_for_a_while():
-    for item, look in (
+def test_failure_rates_apply_only_while_the_fault_is_active():
+    for item, probe in (
         (BadAppends(at_s=0, process="p", for_s=5, rate=20), lambda w: w.faults.appends.get("p")),
         (ApiErrors(at_s=0, cluster="c1", for_s=5, rate=20), lambda w: w.faults.api.get("c1")),
     ):
-        assert during(item, look) == (20, None)
+        assert probe_during_fault(item, probe) == (20, None)
     closed = NoPods(at_s=0, cluster="c1", for_s=5, stored=True)
-    assert during(closed, lambda world: world.faults.no_pods.get("c1")) == (True, None)
+    assert probe_during_fault(closed, lambda world: world.faults.no_pods.get("c1")) == (True, None)
     slow = SlowDelivery(at_s=0, process="p", for_s=5, delay_s=0.5)
-    assert during(slow, lambda world: world.faults.delivery_s.get("p")) == (0.5, None)
+    assert probe_during_fault(slow, lambda world: world.faults.delivery_s.get("p")) == (0.5, None)
 
 
-def test_the_end_of_a_stream_is_lost():
+def test_lose_tail_removes_the_last_messages_of_a_stream():
     def last(world):
         return world.broker.streams[Stream.OBSERVATIONS].last
 
     item = LoseTail(at_s=0, stream="OBSERVATIONS", count=3, for_s=1)
-    before, after = during(item, last, at_s=0.1)
+    before, after = probe_during_fault(item, last, at_s=0.1)
     assert after == before - 3
 
 
-def test_a_paused_process_does_nothing():
+def test_paused_scheduler_runs_no_cycles():
     async def main():
-        world, fault_phase = World(QUIET), FaultPhase()
-        living = asyncio.create_task(world.run())
+        world, fault_phase = World(FAULT_FREE_PLAN), FaultPhase()
+        running = asyncio.create_task(world.run())
         await asyncio.sleep(5)
         scheduler = world.schedulers["scheduler-1"]
         pausing = FaultInjector(world, fault_phase).inject(
@@ -114,16 +114,16 @@ def test_a_paused_process_does_nothing():
         await task
         await asyncio.sleep(5)
         assert scheduler.state.cycle > cycle
-        living.cancel()
-        await asyncio.wait({living})
+        running.cancel()
+        await asyncio.wait({running})
 
     run_virtually(main())
 
 
-def test_an_api_server_is_down_for_a_while():
+def test_watches_recover_after_an_api_outage_and_after_being_broken():
     async def main():
-        world, fault_phase = World(QUIET), FaultPhase()
-        living = asyncio.create_task(world.run())
+        world, fault_phase = World(FAULT_FREE_PLAN), FaultPhase()
+        running = asyncio.create_task(world.run())
         await asyncio.sleep(1)
         cluster = world.clusters["c1"].api
         faults = FaultInjector(world, fault_phase)
@@ -141,22 +141,23 @@ def test_an_api_server_is_down_for_a_while():
         assert cluster.watches == 0
         await asyncio.sleep(15)
         assert cluster.watches == watches
-        living.cancel()
-        await asyncio.wait({living})
+        running.cancel()
+        await asyncio.wait({running})
 
     run_virtually(main())
 
 
-def test_bad_frames_are_skipped():
+def test_malformed_frames_fail_to_decode():
     refused = 0
-    for kind in range(FORGED[0]):
-        subject, data = bad_frame(BadFrame(at_s=0, cluster="c1", kind=kind))
+    for kind in range(FORGED_KINDS[0]):
+        subject, data = build_bad_frame(BadFrame(at_s=0, cluster="c1", kind=kind))
         assert subject.startswith("mcs.obs.c1.")
         try:
             codec.decode_observation(subject, data)
-        except Unreadable:
+        except BadFrameError:
             refused += 1
-    assert refused == 5  # one is well formed, of an epoch that never was
+    # The sixth frame is well formed, but has an epoch that never existed.
+    assert refused == 5
 
 
 def test_forged_frames_are_made_from_real_ones():
@@ -171,36 +172,36 @@ def test_forged_frames_are_made_from_real_ones():
         return f"mcs.obs.{at}.capacity", codec.encode(frame)
 
     async def main():
-        broker = World(QUIET).broker
-        items = [BadFrame(at_s=0, cluster="c1", kind=kind) for kind in FORGED]
-        assert [forged(item, broker) for item in items] == [None, None, None]
+        broker = World(FAULT_FREE_PLAN).broker
+        items = [BadFrame(at_s=0, cluster="c1", kind=kind) for kind in FORGED_KINDS]
+        assert [forge_frame(item, broker) for item in items] == [None, None, None]
         broker.store([("mcs.obs.c1.capacity", b"nothing")])
         broker.store([frame("c1", 3)])
         broker.store([frame("c2", 8, "c2", 2)])
         broker.store([frame("c1", 7, epoch=999)])
-        again, beyond, misrouted = (forged(item, broker) for item in items)
+        again, beyond, misrouted = (forge_frame(item, broker) for item in items)
         assert again == frame("c1", 3)
         assert beyond == frame("c1", 8)
         broker.store([frame("c1", 4)])
-        begins = codec.decode_observation(*forged(items[1], broker))[0]
+        begins = codec.decode_observation(*forge_frame(items[1], broker))[0]
         assert (begins.number, begins.events[0]) == (9, ResyncStarted(reason="forged"))
         broker.store([frame("c1", 5, event=ResyncStarted(reason="on request"))])
-        begins = codec.decode_observation(*forged(items[1], broker))[0]
+        begins = codec.decode_observation(*forge_frame(items[1], broker))[0]
         assert (begins.number, begins.events[0]) == (10, ResyncStarted(reason="forged"))
         subject, data = misrouted
         assert subject == "mcs.obs.c1.capacity"
         frame_of_c2 = codec.decode_observation("mcs.obs.c2.capacity", data)[0]
         assert (frame_of_c2.number, frame_of_c2.previous) == (9, digest(*frame("c2", 8, "c2", 2)))
-        with pytest.raises(Unreadable):
+        with pytest.raises(BadFrameError):
             codec.decode_observation(subject, data)
 
     run_virtually(main())
 
 
-def test_silence_alone_finds_a_reader_that_does_not_notice_it():
+def test_dropped_traffic_exposes_a_reader_that_ignores_gaps():
     plan = generate_plan(15)
     silences = tuple(item for item in plan.faults if isinstance(item, Silence))
-    plan = plan.only(faults=silences, adapter=True)
+    plan = plan.replace(faults=silences, adapter=True)
     defect = DEFECTS["a reader does not notice what a silence swallowed"]
 
     with silenced(), defect.switched_on():

@@ -1,4 +1,4 @@
-"""Faults of requests to an API server."""
+"""The faulty connection to an API server fails requests before or after they are executed."""
 
 from collections import Counter
 
@@ -7,54 +7,54 @@ import pytest
 from mcs.errors import ClusterError, NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.testing.virtual_time import run_virtually
-from tests.simulator.desk import Desk
+from tests.simulator.desk import ProcessFixture
 
 
-def test_requests_fail_before_or_after_they_are_carried_out():
+def test_requests_fail_before_or_after_they_are_executed():
     async def main():
-        desk, failed = Desk(), Counter()
-        desk.faults.api["c1"] = 60
+        fixture, failed = ProcessFixture(), Counter()
+        fixture.faults.api["c1"] = 60
         for number in range(80):
             try:
-                await desk.cluster.create(NAMESPACES, {"metadata": {"name": f"n{number}"}})
+                await fixture.cluster.create(NAMESPACES, {"metadata": {"name": f"n{number}"}})
             except ClusterError as error:
                 failed[type(error).__name__] += 1
-        desk.faults.clear()
-        made = [each.metadata.name for each in (await desk.cluster.list(NAMESPACES)).items]
-        acted = [name for _, _, verb, name in desk.notes.acts if verb == "create"]
+        fixture.faults.clear()
+        created = [each.metadata.name for each in (await fixture.cluster.list(NAMESPACES)).items]
+        observed = [name for _, _, verb, name in fixture.observer.object_writes if verb == "create"]
         assert {"Busy", "Conflict", "Unreachable"} <= set(failed)
-        assert desk.faults.counts["api answer lost"] > 0
-        assert len(acted) == len([name for name in made if name.startswith("n")])
-        assert len(acted) == 80 - sum(failed.values()) + desk.faults.counts["api answer lost"]
+        assert fixture.faults.counts["api answer lost"] > 0
+        assert len(observed) == len([name for name in created if name.startswith("n")])
+        assert len(observed) == 80 - sum(failed.values()) + fixture.faults.counts["api answer lost"]
 
     run_virtually(main())
 
 
-@pytest.mark.parametrize(("stored", "made"), [(False, 0), (True, 1)])
-def test_a_cluster_creates_no_pods_or_breaks_off_the_connection_after_it(stored, made):
+@pytest.mark.parametrize(("stored", "created"), [(False, 0), (True, 1)])
+def test_pod_creation_fails_before_or_after_the_pod_is_stored(stored, created):
     async def main():
-        desk = Desk()
-        desk.faults.no_pods["c1"] = stored
+        fixture = ProcessFixture()
+        fixture.faults.no_pods["c1"] = stored
         pod = {
             "metadata": {"name": "a"},
             "spec": {"containers": [{"name": "main", "image": "busybox"}]},
         }
         with pytest.raises(Unreachable):
-            await desk.cluster.create(PODS, pod, namespace="default")
-        assert len((await desk.cluster.list(PODS)).items) == made
+            await fixture.cluster.create(PODS, pod, namespace="default")
+        assert len((await fixture.cluster.list(PODS)).items) == created
 
     run_virtually(main())
 
 
 def test_only_successful_writes_are_observed():
     async def main():
-        desk = Desk()
+        fixture = ProcessFixture()
         with pytest.raises(NotFound):
-            await desk.cluster.delete(NAMESPACES, "nobody")
-        await desk.cluster.delete(NAMESPACES, "default")
-        desk.api.stop()
+            await fixture.cluster.delete(NAMESPACES, "nobody")
+        await fixture.cluster.delete(NAMESPACES, "default")
+        fixture.api.stop()
         with pytest.raises(Unreachable):
-            await desk.cluster.get(NAMESPACES, "default")
-        assert desk.notes.acts == [("p", "c1", "delete", "default")]
+            await fixture.cluster.get(NAMESPACES, "default")
+        assert fixture.observer.object_writes == [("p", "c1", "delete", "default")]
 
     run_virtually(main())

@@ -1,15 +1,15 @@
-"""Hotspots move events closer together."""
+"""Hotspots move the items of a plan closer together in time."""
 
 from random import Random
 
 from simulator.hotspots import Hotspots
 from simulator.plan import Kill, Pause
 
-ACT_S = 30.0
+FAULT_PHASE_S = 30.0
 
 
 def gathered(seed, items):
-    return Hotspots(Random(seed), ACT_S).gather(items)
+    return Hotspots(Random(seed), FAULT_PHASE_S).gather(items)
 
 
 def test_hotspots_keep_all_events_in_the_fault_phase():
@@ -17,7 +17,7 @@ def test_hotspots_keep_all_events_in_the_fault_phase():
     for seed in range(50):
         found = gathered(seed, items)
         assert [item.process for item in found] == [item.process for item in items]
-        assert all(4 <= item.at_s <= ACT_S * 0.95 for item in found)
+        assert all(4 <= item.at_s <= FAULT_PHASE_S * 0.95 for item in found)
         assert all(0 < item.for_s <= 10.0 for item in found)
 
 

@@ -1,65 +1,66 @@
-"""What can prove a loss of messages."""
+"""Running processes, stored messages and Leases are evidence that messages were lost."""
 
 import asyncio
 
 from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
-from simulator.losses import Loss
+from simulator.losses import MessageLoss
 from simulator.world import World
-from tests.simulator.test_runner import QUIET
+from tests.simulator.test_runner import FAULT_FREE_PLAN
 
 DEC, OBS = Stream.DECISIONS, Stream.OBSERVATIONS
 
 
-def after(seconds, look):
-    """What ``look`` gives in a world that has run for so long."""
+def probe_after(seconds, probe):
+    """Run a world for `seconds`, and return the result of `probe`."""
 
     async def main():
-        world = World(QUIET)
-        living = asyncio.create_task(world.run())
+        world = World(FAULT_FREE_PLAN)
+        running = asyncio.create_task(world.run())
         await asyncio.sleep(seconds)
-        found = look(world)
-        living.cancel()
-        await asyncio.wait({living})
-        return found
+        result = probe(world)
+        running.cancel()
+        await asyncio.wait({running})
+        return result
 
     return run_virtually(main())
 
 
 def lost(world, stream, count):
-    return Loss(world, stream, world.broker.streams[stream].last - count)
+    return MessageLoss(world, stream, world.broker.streams[stream].last - count)
 
 
-def test_a_live_process_can_prove_a_loss():
-    def look(world):
+def test_running_process_is_evidence_of_a_message_loss():
+    def probe(world):
         loss = lost(world, DEC, 1)
-        before = loss.witnesses
+        before = loss.evidence
         world.processes["scheduler-1"].instance.kill()
-        return before, loss.witnesses
+        return before, loss.evidence
 
-    before, later = after(10, look)
+    before, later = probe_after(10, probe)
     assert "scheduler-1#1" in before
     assert set(before) - set(later) == {"scheduler-1#1"}
 
 
-def test_messages_and_leases_can_prove_a_loss():
-    def look(world):
+def test_stored_messages_and_leases_are_evidence_of_a_message_loss():
+    def probe(world):
         losses = [lost(world, DEC, 8), lost(world, OBS, 20)]
         for process in world.processes.values():
             process.instance.kill()
-        return [loss.witnesses for loss in losses]
+        return [loss.evidence for loss in losses]
 
-    decisions, observations = after(20, look)
-    assert any(each.startswith("OBSERVATIONS") for each in decisions)  # heartbeats
+    decisions, observations = probe_after(20, probe)
+    # The heartbeats of agents refer to the last decision that they have read.
+    assert any(each.startswith("OBSERVATIONS") for each in decisions)
     assert any(each.startswith("DECISIONS") for each in observations)
     assert {"the Lease of c1", "the Lease of c2"} <= {*decisions}
     assert {"the Lease of c1", "the Lease of c2"} <= {*observations}
 
 
-def test_a_loss_of_unread_messages_cannot_be_proved():
-    def look(world):
+def test_loss_of_unread_messages_leaves_no_evidence():
+    def probe(world):
         last = world.broker.streams[DEC].last
         world.broker.store([("mcs.dec._._", b"read by nobody yet")])
-        return Loss(world, DEC, last).witnesses
+        return MessageLoss(world, DEC, last).evidence
 
-    assert after(10, look) == []
+    assert probe_after(10, probe) == []

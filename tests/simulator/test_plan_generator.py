@@ -1,4 +1,4 @@
-"""Plans: the same from the same seed, of all kinds from many."""
+"""A seed always produces the same plan, and many seeds cover every operation and fault."""
 
 import msgspec
 
@@ -13,28 +13,30 @@ from simulator.plan import (
     Operation,
     Plan,
     Upgrade,
-    process_names,
+    list_process_names,
 )
-from simulator.plan_generator import HOSTILE, generate_plan
+from simulator.plan_generator import FIRST_HOSTILE_SEED, generate_plan
 
 SEEDS = range(400)
 
 
-def test_a_seed_gives_one_plan():
+def test_each_seed_produces_its_own_reproducible_plan():
     assert all(generate_plan(seed) == generate_plan(seed) for seed in range(20))
-    assert len({msgspec.json.encode(generate_plan(seed).only(seed=0)) for seed in SEEDS}) == len(
+    assert len({msgspec.json.encode(generate_plan(seed).replace(seed=0)) for seed in SEEDS}) == len(
         SEEDS
     )
 
 
-def test_a_plan_is_data():
+def test_plan_survives_a_json_round_trip():
     for seed in range(50):
         plan = generate_plan(seed)
         assert msgspec.json.decode(msgspec.json.encode(plan), type=Plan) == plan
 
 
-def test_every_kind_of_event_is_generated():
-    plans = [generate_plan(seed) for seed in (*SEEDS, *range(HOSTILE, HOSTILE + 9))]
+def test_every_kind_of_operation_and_fault_is_generated():
+    plans = [
+        generate_plan(seed) for seed in (*SEEDS, *range(FIRST_HOSTILE_SEED, FIRST_HOSTILE_SEED + 9))
+    ]
     assert {type(item) for plan in plans for item in plan.workload} == set(Operation.__args__)
     assert {type(item) for plan in plans for item in plan.faults} == set(Fault.__args__)
     assert any(isinstance(item, Job) and item.size for plan in plans for item in plan.workload)
@@ -49,10 +51,10 @@ def test_every_kind_of_event_is_generated():
     )
 
 
-def test_plans_make_sense():
+def test_generated_plans_have_valid_times_and_process_names():
     for seed in SEEDS:
         plan = generate_plan(seed)
-        names = process_names(plan.clusters, plan.schedulers)
+        names = list_process_names(plan.clusters, plan.schedulers)
         assert "source" in plan.clusters[0].roles
         assert all(item.at_s < plan.fault_phase_s for item in (*plan.workload, *plan.faults))
         assert all(item.process in names for item in plan.faults if isinstance(item, Kill))
@@ -61,6 +63,6 @@ def test_plans_make_sense():
         assert list(plan.workload) == sorted(plan.workload, key=lambda item: item.at_s)
 
 
-def test_an_event_is_printed_with_its_fields():
+def test_plan_item_is_printed_with_its_fields():
     item = Kill(at_s=3.25, process="agent-c1-1", calls=2, down_s=1.0)
     assert str(item) == "   3.25 s  Kill process=agent-c1-1 calls=2 down_s=1.0"

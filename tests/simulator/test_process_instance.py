@@ -1,4 +1,4 @@
-"""Latency, pauses and the death of a process."""
+"""A process instance has network latency, and can be paused and killed."""
 
 import asyncio
 from random import Random
@@ -9,46 +9,47 @@ from mcs.testing.virtual_time import run_virtually
 from simulator.process_instance import LATENCY_S, Network, ProcessInstance
 
 
-def instance():
+def create_instance():
     return ProcessInstance("p#1", Network(), Random(1))
 
 
 def test_a_request_has_latency():
     async def main():
-        mine = instance()
+        instance = create_instance()
 
         async def work():
             return asyncio.get_running_loop().time()
 
-        arrived = await mine.request(work)
+        arrived = await instance.request(work)
         answered = asyncio.get_running_loop().time()
         assert LATENCY_S[0] <= arrived <= LATENCY_S[1]
         assert LATENCY_S[0] <= answered - arrived <= LATENCY_S[1]
-        assert mine.requests == 1
+        assert instance.requests == 1
 
     run_virtually(main())
 
 
 def test_requests_of_a_killed_process_still_arrive():
     async def main():
-        mine, done, answers = instance(), [], []
+        instance, done, answers = create_instance(), [], []
 
         async def work():
             done.append("stored")
 
         async def process():
             try:
-                await mine.request(work)
+                await instance.request(work)
                 answers.append("known")
             finally:
-                await mine.request(clean_up)
+                await instance.request(clean_up)
 
         async def clean_up():
             done.append("cleaned up")
 
         task = asyncio.create_task(process())
-        await asyncio.sleep(LATENCY_S[0] / 2)  # it is on its way
-        mine.kill()
+        # Kill the process while the request is in transit.
+        await asyncio.sleep(LATENCY_S[0] / 2)
+        instance.kill()
         task.cancel()
         await asyncio.sleep(1)
         assert task.cancelled()
@@ -57,30 +58,30 @@ def test_requests_of_a_killed_process_still_arrive():
     run_virtually(main())
 
 
-def test_a_paused_process_continues_later():
+def test_request_of_a_paused_process_completes_after_resume():
     async def main():
-        mine = instance()
+        instance = create_instance()
 
         async def work():
             return asyncio.get_running_loop().time()
 
-        mine.pause()
-        asked = asyncio.create_task(mine.request(work))
+        instance.pause()
+        request_task = asyncio.create_task(instance.request(work))
         await asyncio.sleep(5)
-        assert not asked.done()
-        mine.resume()
-        assert await asked > 5
+        assert not request_task.done()
+        instance.resume()
+        assert await request_task > 5
 
     run_virtually(main())
 
 
-def test_a_paused_process_that_is_killed_ends():
+def test_killing_a_paused_process_cancels_its_tasks():
     async def main():
-        mine = instance()
-        mine.pause()
-        waiting = asyncio.create_task(mine.until_running())
+        instance = create_instance()
+        instance.pause()
+        waiting = asyncio.create_task(instance.wait_until_running())
         await asyncio.sleep(1)
-        mine.kill()
+        instance.kill()
         await asyncio.wait({waiting})
         assert waiting.cancelled()
 
@@ -89,7 +90,7 @@ def test_a_paused_process_that_is_killed_ends():
 
 def test_errors_and_cancellations_reach_the_sender():
     async def main():
-        mine = instance()
+        instance = create_instance()
 
         async def fail():
             raise ValueError("no")
@@ -98,8 +99,8 @@ def test_errors_and_cancellations_reach_the_sender():
             raise asyncio.CancelledError
 
         with pytest.raises(ValueError, match="no"):
-            await mine.request(fail)
+            await instance.request(fail)
         with pytest.raises(asyncio.CancelledError):
-            await mine.request(give_up)
+            await instance.request(give_up)
 
     run_virtually(main())

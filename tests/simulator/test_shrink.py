@@ -1,4 +1,4 @@
-"""Failing plans are made smaller."""
+"""Shrinking reduces a failing plan to the items that cause its violation."""
 
 from simulator.plan import Burst, Kill
 from simulator.plan_generator import generate_plan
@@ -24,7 +24,7 @@ def rich_plan(condition):
     )
 
 
-def test_a_failing_plan_is_reduced_to_what_it_needs():
+def test_failing_plan_is_reduced_to_the_items_that_cause_the_failure():
     def condition(plan):
         kinds = [type(item) for item in plan.faults]
         return Kill in kinds and any(isinstance(item, Burst) for item in plan.workload)
@@ -39,14 +39,14 @@ def test_a_failing_plan_is_reduced_to_what_it_needs():
     assert 0 < runs <= 150
 
 
-def test_a_plan_with_another_failure_is_not_taken():
+def test_shrinking_rejects_a_plan_that_violates_another_invariant():
     plan = rich_plan(lambda plan: True)
     failed = RunResult(plan=plan, failure="I1: two", invariant="I1")
     smallest, _ = shrink(failed, fails_if(lambda plan: True))
     assert smallest is failed
 
 
-def test_the_number_of_runs_is_limited():
+def test_shrinking_stops_at_the_maximum_number_of_runs():
     count = []
 
     def run(plan):

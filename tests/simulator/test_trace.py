@@ -1,20 +1,20 @@
-"""Traces and summaries of runs."""
+"""The trace and the summary of a run show its plan, events and result."""
 
 from mcs.text.phrases import plain
 from simulator.plan import CordonNode, Kill
 from simulator.runner import run
-from simulator.trace import plan_lines, summary, trace_lines
-from tests.simulator.test_runner import QUIET
+from simulator.trace import format_plan, format_summary, format_trace
+from tests.simulator.test_runner import FAULT_FREE_PLAN
 
 
-def test_a_trace_has_plan_log_and_writes():
+def test_trace_shows_the_plan_log_events_and_api_writes():
     kill = Kill(at_s=6, process="agent-c2-1", calls=0, down_s=1)
-    result = run(QUIET.only(faults=(kill,)), keep_trace=True)
-    plan = [plain(words) for words in plan_lines(result)]
+    result = run(FAULT_FREE_PLAN.replace(faults=(kill,)), keep_trace=True)
+    plan = [plain(styled) for styled in format_plan(result)]
     assert plan[0] == "  c1: source and target; nodes 1000m; agents 1"
     assert plan[-1].startswith("  fault        6.00 s  Kill process=agent-c2-1")
 
-    lines = [plain(words) for words in trace_lines(result)]
+    lines = [plain(styled) for styled in format_trace(result)]
     assert lines == sorted(lines, key=lambda line: float(line.split(" s ")[0]))
     text = "\n".join(lines)
     assert "—— 6.00 s  Kill process=agent-c2-1" in text
@@ -24,18 +24,20 @@ def test_a_trace_has_plan_log_and_writes():
     assert "patch pods b-0 in c1" in text
     assert "a scheduler became active: term 1" in text
     assert "recovery begins" in text
-    assert [plain(words) for words in trace_lines(result, last=3)] == lines[-3:]
+    assert [plain(styled) for styled in format_trace(result, last=3)] == lines[-3:]
 
 
-def test_the_summary_is_a_sentence():
-    result = run(QUIET)
-    assert plain(summary(result)).startswith("seed 3: ")
-    assert plain(summary(result)).endswith(" frames, 4 pods, no fault: every invariant held")
+def test_summary_shows_the_seed_totals_and_result():
+    result = run(FAULT_FREE_PLAN)
+    assert plain(format_summary(result)).startswith("seed 3: ")
+    assert plain(format_summary(result)).endswith(" frames, 4 pods, no fault: every invariant held")
     result.failure = "I1: two of them"
-    assert plain(summary(result)).endswith("no fault: I1: two of them")
+    assert plain(format_summary(result)).endswith("no fault: I1: two of them")
 
 
 def test_operations_are_in_the_trace():
     item = CordonNode(at_s=1, cluster="c1", number=0, for_s=2)
-    result = run(QUIET.only(workload=(*QUIET.workload, item)), keep_trace=True)
-    assert any("CordonNode cluster=c1" in plain(words) for words in trace_lines(result))
+    result = run(
+        FAULT_FREE_PLAN.replace(workload=(*FAULT_FREE_PLAN.workload, item)), keep_trace=True
+    )
+    assert any("CordonNode cluster=c1" in plain(styled) for styled in format_trace(result))

@@ -1,4 +1,4 @@
-"""The workload reaches the clusters, also if an API server is down at first."""
+"""Each workload operation has its effect on the clusters, even after an API server outage."""
 
 import asyncio
 
@@ -31,23 +31,23 @@ from simulator.plan import (
 )
 from simulator.users import Users
 from simulator.world import World
-from tests.simulator.test_runner import QUIET
+from tests.simulator.test_runner import FAULT_FREE_PLAN
 
 BURST = Burst(at_s=0, cluster="c1", name="b", count=2, milli=100, run_s=50)
 
 
-def played(scene, plan=QUIET):
-    """Let a world settle, then play ``scene(world, users)``."""
+def run_scenario(scenario, plan=FAULT_FREE_PLAN):
+    """Run a world for five seconds, and then run `scenario(world, users)` in it."""
 
     async def main():
         world = World(plan)
-        living = asyncio.create_task(world.run())
+        running = asyncio.create_task(world.run())
         await asyncio.sleep(5)
         try:
-            await scene(world, Users(world, FaultPhase()))
+            await scenario(world, Users(world, FaultPhase()))
         finally:
-            living.cancel()
-            await asyncio.wait({living})
+            running.cancel()
+            await asyncio.wait({running})
 
     run_virtually(main())
 
@@ -57,8 +57,8 @@ async def pods(world, cluster):
     return {pod.metadata.name: pod for pod in found}
 
 
-def test_a_burst_is_elected_and_runs():
-    async def scene(world, users):
+def test_burst_is_created_after_an_api_outage_and_its_pods_run():
+    async def scenario(world, users):
         world.clusters["c1"].api.stop()
         asyncio.get_running_loop().call_later(3, world.clusters["c1"].api.start)
         await users.perform(BURST)
@@ -66,90 +66,93 @@ def test_a_burst_is_elected_and_runs():
         proxies = await pods(world, "c1")
         assert {proxies[name].status.phase for name in ("b-0", "b-1")} == {"Running"}
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_a_pod_leaves_home_if_an_ordinary_one_took_its_room():
-    async def scene(world, users):
-        async def rival():
+def test_pod_runs_remotely_if_ordinary_pods_take_its_local_capacity():
+    async def scenario(world, users):
+        async def create_competitors():
             await asyncio.sleep(0.008)
             await users.perform(msgspec.structs.replace(BURST, name="r", milli=800, plain=True))
 
         pod = msgspec.structs.replace(BURST, count=1, milli=600)
-        await asyncio.gather(users.perform(pod), rival())
+        await asyncio.gather(users.perform(pod), create_competitors())
         await asyncio.sleep(30)
         nodes = {name: pod.spec.node_name for name, pod in (await pods(world, "c1")).items()}
         assert nodes == {"b-0": "mcs-c2", "r-0": "c1-n1", "r-1": "c1-n1"}
-        assert [pod.left for pod in world.checkers.history.proxies.values()] == [True]
+        assert [pod.was_local for pod in world.checkers.history.proxies.values()] == [True]
 
     sizes = {"c1": 2000, "c2": 1000}
     clusters = tuple(ClusterPlan(name=name, nodes=(size,)) for name, size in sizes.items())
-    played(scene, QUIET.only(clusters=clusters))
+    run_scenario(scenario, FAULT_FREE_PLAN.replace(clusters=clusters))
 
 
-def test_a_gated_pod_waits_for_its_gate():
-    async def scene(world, users):
+def test_gated_pod_runs_after_its_gate_is_removed():
+    async def scenario(world, users):
         gated = Burst(at_s=0, cluster="c1", name="g", count=1, milli=100, run_s=1, gate_s=4)
-        doing = asyncio.create_task(users.perform(gated))
+        operation = asyncio.create_task(users.perform(gated))
         await asyncio.sleep(3)
         assert [each.name for each in (await pods(world, "c1"))["g-0"].spec.scheduling_gates]
-        await doing
+        await operation
         await asyncio.sleep(5)
         assert (await pods(world, "c1"))["g-0"].status.phase == "Succeeded"
 
-    played(scene)
+    run_scenario(scenario)
 
 
 def test_a_gang_waits_for_late_members():
-    async def scene(world, users):
+    async def scenario(world, users):
         shape = {"count": 3, "size": 3, "milli": 100, "run_s": 50}
         gang = Gang(at_s=0, cluster="c1", name="g", late=1, late_s=6, **shape)
-        doing = asyncio.create_task(users.perform(gang))
+        operation = asyncio.create_task(users.perform(gang))
         await asyncio.sleep(4)
         proxies = await pods(world, "c1")
         assert {proxies[name].status.phase for name in ("g-0", "g-1")} == {"Pending"}
         assert len(proxies) == 2
-        await doing
+        await operation
         await asyncio.sleep(5)
         clusters = {each.spec.node_name for each in (await pods(world, "c1")).values()}
         assert len(clusters) == 1 and "" not in clusters
 
-    played(scene)
+    run_scenario(scenario)
 
 
 def test_members_of_a_gang_may_have_different_requests():
-    async def scene(world, users):
+    async def scenario(world, users):
         shape = {"count": 4, "size": 4, "milli": 100, "run_s": 50}
         await users.perform(Gang(at_s=0, cluster="c1", name="g", other_milli=300, **shape))
-        made = await pods(world, "c1")
-        asks = [made[f"g-{n}"].spec.containers[0].resources.requests["cpu"] for n in range(4)]
-        assert asks == ["100m", "300m", "100m", "300m"]
+        created = await pods(world, "c1")
+        requests = [
+            created[f"g-{n}"].spec.containers[0].resources.requests["cpu"] for n in range(4)
+        ]
+        assert requests == ["100m", "300m", "100m", "300m"]
 
-    played(scene)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("size", [0, 2])
-def test_a_job_replaces_what_fails_until_it_is_complete(size):
-    """One of a group is waited for by nobody, since its company may never come."""
+def test_job_replaces_failed_pods_until_it_completes(size):
+    """Recovery does not wait for a Job that is a gang, because the gang may never be complete."""
 
-    async def scene(world, users):
+    async def scenario(world, users):
         shape = {"completions": 2, "failures": 1, "milli": 100, "run_s": 1, "size": size}
         job = Job(at_s=0, cluster="c1", name="j", **shape)
-        doing = asyncio.create_task(users.perform(job))
+        operation = asyncio.create_task(users.perform(job))
         await asyncio.sleep(1)
         assert users.jobs == (set() if size else {"j"})
-        await doing
+        await operation
         assert users.jobs == set()
         phases = {name: pod.status.phase for name, pod in (await pods(world, "c1")).items()}
         wanted = {"j-0-0": "Failed", "j-0-1": "Succeeded", "j-1-0": "Failed", "j-1-1": "Succeeded"}
         assert wanted.items() <= phases.items()
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_pods_are_deleted_from_both_sides():
-    async def scene(world, users):
-        await users.perform(DeletePod(at_s=0, number=3))  # nobody there: nothing happens
+def test_deleting_either_the_proxy_or_the_delegate_removes_the_pod():
+    async def scenario(world, users):
+        # No pod exists yet, so this operation does nothing.
+        await users.perform(DeletePod(at_s=0, number=3))
         await users.perform(BURST)
         await asyncio.sleep(3)
         await users.perform(DeletePod(at_s=0, number=0))
@@ -157,13 +160,14 @@ def test_pods_are_deleted_from_both_sides():
         assert "b-0" not in await pods(world, "c1")
         await users.perform(DeleteDelegate(at_s=0, number=0, grace_s=0))
         await asyncio.sleep(10)
-        assert "b-1" not in await pods(world, "c1")  # evicted with its delegate
+        # The proxy is evicted because its delegate was deleted.
+        assert "b-1" not in await pods(world, "c1")
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_nodes_are_cordoned_and_removed_for_a_while():
-    async def scene(world, users):
+def test_nodes_are_temporarily_cordoned_and_removed():
+    async def scenario(world, users):
         cluster = world.clusters["c2"].api
 
         async def cordoned():
@@ -171,30 +175,30 @@ def test_nodes_are_cordoned_and_removed_for_a_while():
             return [node.metadata.name for node in nodes if node.spec.unschedulable]
 
         item = CordonNode(at_s=0, cluster="c2", number=0, for_s=5)
-        doing = asyncio.create_task(users.perform(item))
+        operation = asyncio.create_task(users.perform(item))
         await asyncio.sleep(1)
         assert await cordoned() == ["c2-n1"]
-        await doing
+        await operation
         assert await cordoned() == []
         item = CordonNode(at_s=0, cluster="c2", number=1, for_s=5, virtual=True)
-        doing = asyncio.create_task(users.perform(item))
+        operation = asyncio.create_task(users.perform(item))
         await asyncio.sleep(1)
         assert await cordoned() == ["mcs-c2"]
-        await doing
+        await operation
 
-        doing = asyncio.create_task(
+        operation = asyncio.create_task(
             users.perform(RemoveNode(at_s=0, cluster="c2", number=0, for_s=5))
         )
         await asyncio.sleep(1)
         assert world.clusters["c2"].nodes == set()
-        await doing
+        await operation
         assert world.clusters["c2"].nodes == {"c2-n1x"}
 
-    played(scene)
+    run_scenario(scenario)
 
 
 def test_clusters_are_cordoned_by_a_command_in_the_log():
-    async def scene(world, users):
+    async def scenario(world, users):
         await users.perform(CordonCluster(at_s=0, cluster="c2", for_s=5))
         verbs = []
         for stored in world.broker.streams[Stream.OBSERVATIONS].messages:
@@ -202,51 +206,52 @@ def test_clusters_are_cordoned_by_a_command_in_the_log():
             verbs += [each.verb for each in frame.events if isinstance(each, OperatorCommanded)]
         assert verbs == ["cordon", "uncordon"]
 
-    played(scene)
+    run_scenario(scenario)
 
 
 def test_agents_are_stopped_and_started():
-    async def scene(world, users):
-        doing = asyncio.create_task(users.perform(StopAgents(at_s=0, cluster="c2", for_s=20)))
+    async def scenario(world, users):
+        operation = asyncio.create_task(users.perform(StopAgents(at_s=0, cluster="c2", for_s=20)))
         await asyncio.sleep(10)
         state = world.schedulers["scheduler-1"].state
         assert state.membership.members["c2"].left
-        await doing
+        await operation
         await asyncio.sleep(10)
         assert not state.membership.members["c2"].left
 
-    played(scene)
+    run_scenario(scenario)
 
 
 def test_a_pod_is_released_by_a_command():
-    async def scene(world, users):
+    async def scenario(world, users):
         await users.perform(BURST)
         await asyncio.sleep(3)
-        world.clusters["c2"].api.stop()  # so that its delegate's end is not told
+        # Stop the target's API server, so that its agent cannot report the end of the delegate.
+        world.clusters["c2"].api.stop()
         await users.perform(ReleasePod(at_s=0, number=0))
         await asyncio.sleep(20)
         assert "b-0" not in await pods(world, "c1")
 
-    played(scene)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("cut", [False, True], ids=["dead", "cut off"])
 def test_a_cluster_is_removed_and_returns(cut):
-    async def scene(world, users):
+    async def scenario(world, users):
         state = world.schedulers["scheduler-1"].state
         removal = RemoveCluster(at_s=0, cluster="c2", cut=cut, silent_s=1, for_s=10)
-        doing = asyncio.create_task(users.perform(removal))
+        operation = asyncio.create_task(users.perform(removal))
         await asyncio.sleep(5)
         assert state.membership.members["c2"].removed
-        await doing
+        await operation
         await asyncio.sleep(30)
         assert not state.membership.members["c2"].removed
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_a_closed_namespace_takes_no_delegates_for_a_while():
-    async def scene(world, users):
+def test_disabled_namespace_gets_no_delegates_until_it_is_enabled():
+    async def scenario(world, users):
         closing = asyncio.create_task(users.perform(CloseNamespace(at_s=0, cluster="c2", for_s=10)))
         await asyncio.sleep(0.5)
         pinned = msgspec.structs.replace(BURST, pin="c2")
@@ -259,11 +264,11 @@ def test_a_closed_namespace_takes_no_delegates_for_a_while():
         await asyncio.sleep(20)
         assert len(await pods(world, "c2")) == 2
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_a_pod_whose_gate_a_user_opens_runs_at_home():
-    async def scene(world, users):
+def test_pod_runs_locally_after_a_user_removes_the_mcs_gate():
+    async def scenario(world, users):
         await users.perform(msgspec.structs.replace(BURST, name="w", count=1, milli=9000))
         await asyncio.sleep(3)
         await users.perform(OpenGate(at_s=0, number=0))
@@ -273,27 +278,27 @@ def test_a_pod_whose_gate_a_user_opens_runs_at_home():
         assert (pod.spec.node_name, pod.status.phase) == ("large", "Running")
         assert not pod.metadata.finalizers
 
-    played(scene)
+    run_scenario(scenario)
 
 
-def test_schedulers_know_the_newest_events_only_after_their_upgrade():
+def test_schedulers_use_the_current_schema_only_after_their_upgrade():
     upgrade = Upgrade(at_s=0, for_s=1)
 
-    async def scene(world, users):
+    async def scenario(world, users):
         schemas = [world.schedulers["scheduler-1"].state.schema]
         await users.perform(upgrade)
         await asyncio.sleep(10)
         schemas.append(world.schedulers["scheduler-1"].state.schema)
         assert schemas == [SCHEMA - 1, SCHEMA]
 
-    played(scene, QUIET.only(workload=(upgrade,)))
+    run_scenario(scenario, FAULT_FREE_PLAN.replace(workload=(upgrade,)))
 
 
 @pytest.mark.parametrize("schema", [1, 2])
-def test_agents_of_an_earlier_schema_make_delegates_at_home_until_their_upgrade(schema):
+def test_older_agents_create_delegates_for_local_pods_until_their_upgrade(schema):
     upgrade = Upgrade(at_s=0, for_s=1, agents=schema)
 
-    async def scene(world, users):
+    async def scenario(world, users):
         await users.perform(msgspec.structs.replace(BURST, count=1, pin="c1"))
         await asyncio.sleep(3)
         await users.perform(upgrade)
@@ -303,4 +308,4 @@ def test_agents_of_an_earlier_schema_make_delegates_at_home_until_their_upgrade(
         nodes = {name: pod.spec.node_name for name, pod in (await pods(world, "c1")).items()}
         assert nodes == {"b-0": "mcs-c1", "c1-work-b-0": "c1-n1", "n-0": "c1-n1"}
 
-    played(scene, QUIET.only(workload=(upgrade,)))
+    run_scenario(scenario, FAULT_FREE_PLAN.replace(workload=(upgrade,)))

@@ -1,4 +1,4 @@
-"""Decisions without a cause are found."""
+"""The checker reports decisions that have no cause in the log (I1, I7)."""
 
 import pytest
 
@@ -27,8 +27,8 @@ DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"uid": "u1", "source": "c1", "namespace": "default", "name": "pod-u1"}
 
 
-class Caused(Watched):
-    """One proxy with one placement."""
+class PlacedWorld(Watched):
+    """A log with one proxy that has been placed once."""
 
     def __init__(self):
         super().__init__()
@@ -36,15 +36,15 @@ class Caused(Watched):
         self.cycle()
         self.observe("c1", DELEGATES, ResyncStarted())
 
-    def see(self, **fields):
+    def observe_delegate(self, **fields):
         self.observe("c1", DELEGATES, delegate("u1.1", **fields))
 
-    def gone(self, end):
+    def observe_gone(self, end):
         event = DelegateGone(placement="u1.1", namespace="default", name="d", end=end)
         self.observe("c1", DELEGATES, event)
 
-    def causes(self, words):
-        return [text for text in self.found() if words in text]
+    def find_violations(self, fragment):
+        return [text for text in self.found() if fragment in text]
 
 
 def withdrawn(**fields):
@@ -62,63 +62,65 @@ def evicted():
     return ProxyEvicted(**PLACE, placement="u1.1", reason=Cause.DELEGATE_DELETED)
 
 
-def again():
+def placed_again():
     return PodPlaced(**PLACE, placement="u1.2", target="c1", delegate="d", digest="d1", node="n1")
 
 
 @pytest.mark.parametrize("caused", [True, False])
-def test_i7_withdrawn_without_a_deletion_of_the_proxy(caused):
-    world = Caused()
+def test_i7_withdrawal_requires_a_deleted_proxy(caused):
+    world = PlacedWorld()
     if caused:
         world.observe("c1", subjects.PROXY, deleted())
     world.decide(withdrawn())
 
-    found = world.causes(
+    found = world.find_violations(
         "I7: cycle 3 withdraws u1.1 (default/pod-u1), but its proxy was not deleted"
     )
     assert bool(found) is not caused
 
 
-def test_a_proxy_missing_in_a_resync_is_gone():
-    world = Caused()
+def test_proxy_missing_from_a_resync_counts_as_deleted():
+    world = PlacedWorld()
     started = world.observe("c1", subjects.PROXY, ResyncStarted())
     world.observe("c1", subjects.PROXY, ResyncCompleted(started=started))
     world.decide(withdrawn())
 
-    assert world.causes("I7") == []
+    assert world.find_violations("I7") == []
 
 
 @pytest.mark.parametrize(
     ("seen", "caused"),
     [({"problem": "no"}, True), ({}, False), ({"started": True, "problem": "no"}, False)],
 )
-def test_i7_withdrawn_as_one_that_cannot_start(seen, caused):
-    world = Caused()
-    world.see(**seen)
+def test_i7_withdrawal_for_a_start_failure_requires_a_stuck_delegate(seen, caused):
+    world = PlacedWorld()
+    world.observe_delegate(**seen)
     world.decide(withdrawn(unstarted_only=True))
 
-    assert bool(world.causes("I7: cycle 3 withdraws u1.1")) is not caused
+    assert bool(world.find_violations("I7: cycle 3 withdraws u1.1")) is not caused
 
 
 @pytest.mark.parametrize(
     ("how", "caused"), [("seen", True), ("gone", True), ("ours", False), ("not", False)]
 )
-def test_i7_evicted_without_a_deletion_of_the_delegate(how, caused):
-    world = Caused()
+def test_i7_eviction_requires_a_delegate_deleted_by_a_user(how, caused):
+    world = PlacedWorld()
     if how == "ours":
         world.observe("c1", subjects.PROXY, deleted())
         world.decide(withdrawn())
     if how in {"seen", "ours"}:
-        world.see(node="n1", deleting=True)
+        world.observe_delegate(node="n1", deleting=True)
     if how == "gone":
-        world.gone(End.DELETED)
+        world.observe_gone(End.DELETED)
     world.decide(evicted())
 
-    assert bool(world.causes("evicts default/pod-u1, but no user deleted u1.1")) is not caused
+    assert (
+        bool(world.find_violations("evicts default/pod-u1, but no user deleted u1.1")) is not caused
+    )
 
 
 @pytest.mark.parametrize(
-    ("how", "words"),
+    ("how", "fragment"),
     [
         ("over", ""),
         ("commanded", ""),
@@ -127,12 +129,12 @@ def test_i7_evicted_without_a_deletion_of_the_delegate(how, caused):
         ("kept", "but it was not deleted"),
     ],
 )
-def test_i7_released(how, words):
-    world = Caused()
+def test_i7_release_requires_an_ended_delegate_or_an_operator_command(how, fragment):
+    world = PlacedWorld()
     if how not in {"kept", "dead"}:
         world.observe("c1", subjects.PROXY, deleted())
     if how in {"over", "kept"}:
-        world.gone(End.SUCCEEDED)
+        world.observe_gone(End.SUCCEEDED)
     if how in {"commanded", "dead"}:
         verb = Verb.RELEASE if how == "commanded" else Verb.REMOVE
         names = {"namespace": "default", "name": "pod-u1"} if how == "commanded" else {}
@@ -141,32 +143,32 @@ def test_i7_released(how, words):
         world.decide(ClusterRemoved(cluster="c1"))
     world.decide(released())
 
-    found = world.causes("releases default/pod-u1")
-    assert bool(found) is bool(words)
-    assert all(words in text and "I7: " in text for text in found)
+    found = world.find_violations("releases default/pod-u1")
+    assert bool(found) is bool(fragment)
+    assert all(fragment in text and "I7: " in text for text in found)
 
 
-def test_i7_a_cluster_removed_without_an_operator():
-    world = Caused()
+def test_i7_cluster_removal_without_an_operator_command_is_a_violation():
+    world = PlacedWorld()
     world.decide(ClusterRemoved(cluster="c1"))
 
-    assert world.causes("I7: cycle 3 removes c1, but no operator did")
+    assert world.find_violations("I7: cycle 3 removes c1 without an operator's command")
 
 
-def test_i7_a_cluster_lost_too_early():
-    world = Caused()
+def test_i7_marking_a_cluster_lost_before_the_timeout_is_a_violation():
+    world = PlacedWorld()
     world.tick(seconds=4, times=2)
     world.decide(ClusterLost(cluster="c1"))
 
-    assert world.causes("I7: cycle 3 reports c1 as lost after 8.0 s of silence")
+    assert world.find_violations("I7: cycle 3 reports c1 as lost only 8.0 s after its last frame")
 
 
-def test_a_cluster_lost_in_time():
-    world = Caused()
+def test_marking_a_cluster_lost_after_the_timeout_is_allowed():
+    world = PlacedWorld()
     world.tick(seconds=4, times=11)
     world.decide(ClusterLost(cluster="c1"))
 
-    assert world.causes("I7") == []
+    assert world.find_violations("I7") == []
 
 
 @pytest.mark.parametrize(
@@ -180,20 +182,20 @@ def test_a_cluster_lost_in_time():
         ("withdrawn", False),
     ],
 )
-def test_i1_tried_again_though_it_may_have_run(how, caused):
-    world = Caused()
+def test_i1_retry_requires_that_the_last_delegate_never_ran(how, caused):
+    world = PlacedWorld()
     if how == "rejected":
-        told = DelegateRejected(placement="u1.1", namespace="default", name="d", reason="r")
-        world.observe("c1", DELEGATES, told)
+        rejection = DelegateRejected(placement="u1.1", namespace="default", name="d", reason="r")
+        world.observe("c1", DELEGATES, rejection)
     if how in {"unstarted", "started"}:
-        world.see(problem="no")
+        world.observe_delegate(problem="no")
         world.decide(withdrawn(unstarted_only=True))
     if how == "started":
-        world.see(started=True)
+        world.observe_delegate(started=True)
     if how == "withdrawn":
         world.decide(withdrawn())
     if how != "rejected":
-        world.gone(End.NEVER_CREATED if how == "never" else End.UNKNOWN)
-    world.decide(again())
+        world.observe_gone(End.NEVER_CREATED if how == "never" else End.UNKNOWN)
+    world.decide(placed_again())
 
-    assert bool(world.causes("places u1.2, though u1.1 may have run")) is not caused
+    assert bool(world.find_violations("places u1.2, though u1.1 may have run")) is not caused

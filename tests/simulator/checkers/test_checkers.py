@@ -1,7 +1,4 @@
-"""A whole federation in calm weather breaks no rule, and gives every checker something to look at.
-
-Defects that are switched on in it are found: so the checkers see what they are to watch.
-"""
+"""The checkers pass a federation without faults, and detect defects that are planted in it."""
 
 import asyncio
 import logging
@@ -40,30 +37,30 @@ PLAN = Plan(
 
 
 @pytest.fixture(autouse=True)
-def _quiet():
+def _disable_logging():
     logging.disable(logging.CRITICAL)
     yield
     logging.disable(logging.NOTSET)
 
 
 @pytest.fixture
-def seen(monkeypatch):
-    """The checkers of the worlds that are made."""
-    made = []
+def created_checkers(monkeypatch):
+    """Collect the `Checkers` of every world that the test creates."""
+    created = []
 
-    class Kept(Checkers):
+    class CollectedCheckers(Checkers):
         def __init__(self, *args, **options):
             super().__init__(*args, **options)
-            made.append(self)
+            created.append(self)
 
-    monkeypatch.setattr("simulator.world.Checkers", Kept)
-    return made
+    monkeypatch.setattr("simulator.world.Checkers", CollectedCheckers)
+    return created
 
 
-def test_a_run_without_faults_violates_nothing(seen):
+def test_run_without_faults_has_no_violations(created_checkers):
     outcome = run(PLAN)
 
-    (checkers,) = seen
+    (checkers,) = created_checkers
     assert outcome.failure == ""
     assert checkers.pods == 9
     replayed = checkers.journal.replayed
@@ -75,41 +72,41 @@ def test_a_run_without_faults_violates_nothing(seen):
     assert phases.count("Succeeded") >= 4
 
 
-def test_a_live_scheduler_equals_its_replay(seen):
+def test_running_scheduler_is_compared_with_the_replay(created_checkers):
     async def main():
         world = World(PLAN)
         async with asyncio.TaskGroup() as tasks:
-            living = tasks.create_task(world.run())
+            running = tasks.create_task(world.run())
             await asyncio.sleep(12.0)
             (scheduler,) = world.schedulers.values()
             assert scheduler.state.decided.sequence > 1
-            world.checkers.folded("scheduler-1", scheduler.state)
+            world.checkers.compare_with_replay("scheduler-1", scheduler.state)
             world.checkers.check()
             scheduler.state.membership.members["c1"].cordoned = True
-            world.checkers.folded("scheduler-1", scheduler.state)
+            world.checkers.compare_with_replay("scheduler-1", scheduler.state)
             with pytest.raises(Violation) as raised:
                 world.checkers.check()
             assert raised.value.invariant == "I3"
             assert "members[c1].cordoned is False, not True" in raised.value.text
-            living.cancel()
+            running.cancel()
 
     run_virtually(main())
 
 
-def defect(monkeypatch, where, broken):
+def run_with_defect(monkeypatch, where, broken):
     monkeypatch.setattr(where, broken)
     outcome = run(PLAN)
     return outcome.invariant, outcome.failure
 
 
-def test_a_forgotten_booking_is_caught(monkeypatch):
+def test_i5_scheduler_that_forgets_reservations_is_a_violation(monkeypatch):
     broken = "mcs.decisions.capacity.scores.Scores.book"
-    invariant, text = defect(monkeypatch, broken, lambda *_: None)
+    invariant, text = run_with_defect(monkeypatch, broken, lambda *_: None)
 
     assert invariant == "I5", text
 
 
-def test_existing_messages_are_read():
+def test_messages_stored_before_the_checkers_start_are_checked():
     async def main():
         broker = MemoryBroker(VirtualClock())
         broker.store([("mcs.dec._._", b"not a frame")])

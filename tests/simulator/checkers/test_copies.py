@@ -1,4 +1,4 @@
-"""Missing, foreign and forgotten copies of Secrets are found (I2, I7)."""
+"""The checker reports missing, wrongly deleted and unused Secret copies (I2, I7)."""
 
 import pytest
 
@@ -7,14 +7,14 @@ from mcs.testing.api_server.registry import Request
 from tests.simulator.checkers.watched import AGENT, KEYS, Watched
 
 
-async def put(world, cluster, name, data, **annotations):
+async def create_secret(world, cluster, name, data, **annotations):
     metadata = {"name": name, "annotations": annotations}
     manifest = {"metadata": metadata, "data": {"a": data}}
     await world.clusters[cluster].create(SECRETS, manifest, namespace="default")
 
 
-async def start(world):
-    """A delegate of c1 in c2 that names the Secret ``copy``."""
+async def create_delegate(world):
+    """Create a delegate in c2 for a proxy in c1, which uses the Secret `copy`."""
     labels = {KEYS.proxy_uid: "u", KEYS.attempt: "1", KEYS.source: "c1"}
     container = {"name": "m", "image": "i", "envFrom": [{"secretRef": {"name": "copy"}}]}
     manifest = {"metadata": {"name": "d", "labels": labels}, "spec": {"containers": [container]}}
@@ -22,36 +22,36 @@ async def start(world):
 
 
 @pytest.mark.parametrize(("data", "wrong"), [("1", False), ("2", True), (None, True)])
-async def test_i2_a_delegate_without_its_secret(data, wrong):
+async def test_i2_delegate_requires_an_identical_copy_of_its_secret(data, wrong):
     world = Watched("c1", "c2")
-    await put(world, "c1", "original", "1")
+    await create_secret(world, "c1", "original", "1")
     if data:
-        await put(world, "c2", "copy", data, **{KEYS.copy_of: "original"})
-    await start(world)
+        await create_secret(world, "c2", "copy", data, **{KEYS.copy_of: "original"})
+    await create_delegate(world)
 
     found = [text for text in world.found() if "without Secret copy" in text]
     assert len(found) == wrong
 
 
-async def test_i7_a_secret_deleted_that_is_no_copy_or_in_use():
+async def test_i7_deleting_an_original_secret_or_a_used_copy_is_a_violation():
     world = Watched("c1", "c2")
-    await put(world, "c1", "original", "1")
-    await put(world, "c2", "own", "1")
-    await put(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
-    await start(world)
+    await create_secret(world, "c1", "original", "1")
+    await create_secret(world, "c2", "own", "1")
+    await create_secret(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
+    await create_delegate(world)
     for name in ("own", "copy"):
-        world.checkers.wrote_object(AGENT, "c2", Request("delete", SECRETS, "default", name))
+        world.checkers.on_object_write(AGENT, "c2", Request("delete", SECRETS, "default", name))
 
     own, copy = [text for text in world.found() if "deleted Secret" in text]
-    assert own.startswith("I7: ") and "no copy" in own
+    assert own.startswith("I7: ") and "not a copy" in own
     assert copy.startswith("I7: ") and "c2/default/d" in copy
 
 
-async def test_copies_without_a_delegate_are_listed():
+async def test_secret_copies_that_no_delegate_uses_are_listed():
     world = Watched("c1", "c2")
-    await put(world, "c2", "own", "1")
-    await put(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
-    assert world.checkers.copies.unused() == ["the copy c2/copy"]
+    await create_secret(world, "c2", "own", "1")
+    await create_secret(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
+    assert world.checkers.copies.list_unused() == ["the copy c2/copy"]
 
-    await start(world)
-    assert world.checkers.copies.unused() == []
+    await create_delegate(world)
+    assert world.checkers.copies.list_unused() == []

@@ -1,4 +1,4 @@
-"""Gangs that are placed in part, or in several clusters, are found."""
+"""The checker reports gangs that are placed partially or in several clusters (I5)."""
 
 import pytest
 
@@ -16,8 +16,8 @@ def member(uid, *, size=2, spread=False, **fields):
     return proxy(uid, group=Group(name="train", size=size, spread=spread), **fields)
 
 
-class Grouped(Watched):
-    """Two clusters and some members of a group."""
+class GangWorld(Watched):
+    """A log with two clusters and the given members of a gang."""
 
     def __init__(self, *members):
         super().__init__()
@@ -26,14 +26,14 @@ class Grouped(Watched):
         self.proxies("c1", *members)
 
     def place(self, **targets):
-        """Append one cycle that places these members so."""
+        """Append one cycle that places each given member in the given cluster."""
         self.decide(*[placed(uid, target) for uid, target in targets.items()])
 
     def reject(self, uid, target):
         event = DelegateRejected(placement=f"{uid}.1", namespace="default", name="d", reason="r")
         self.observe(target, DELEGATES, ResyncStarted(), event)
 
-    def groups(self):
+    def gang_violations(self):
         return [text for text in self.found() if "of group" in text]
 
 
@@ -52,8 +52,8 @@ def placed(uid, target, attempt=1):
     )
 
 
-def test_a_complete_gang_in_one_cluster_is_correct():
-    world = Grouped(member("u1"), member("u2"))
+def test_complete_gang_in_one_cluster_is_allowed():
+    world = GangWorld(member("u1"), member("u2"))
     assert len(world.cycle()) == 2
     world.proxies("c1", member("u3"))
     world.cycle()
@@ -61,89 +61,89 @@ def test_a_complete_gang_in_one_cluster_is_correct():
     assert world.found() == []
 
 
-def test_i5_a_part_of_a_gang():
-    world = Grouped(member("u1", size=3), member("u2", size=3))
+def test_i5_placing_part_of_a_gang_is_a_violation():
+    world = GangWorld(member("u1", size=3), member("u2", size=3))
     world.place(u1="c1", u2="c1")
 
-    (text,) = world.groups()
-    assert text.startswith("I5: cycle 2 places 2 of group c1/default/train: with 0 others")
+    (text,) = world.gang_violations()
+    assert text.startswith("I5: cycle 2 places 2 of group c1/default/train: only 0 other")
 
 
-def test_i5_a_gang_in_two_cycles():
-    world = Grouped(member("u1"), member("u2"))
+def test_i5_placing_a_gang_over_two_cycles_is_a_violation():
+    world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1")
     world.place(u2="c1")
 
-    assert len(world.groups()) == 1
+    assert len(world.gang_violations()) == 1
 
 
 @pytest.mark.parametrize("spread", [False, True])
-def test_i5_a_gang_in_two_clusters(spread):
-    world = Grouped(member("u1", spread=spread), member("u2", spread=spread))
+def test_i5_gang_may_span_clusters_only_if_it_is_spread(spread):
+    world = GangWorld(member("u1", spread=spread), member("u2", spread=spread))
     world.place(u1="c1", u2="c2")
 
-    found = ["it is spread over c1 and c2" in text for text in world.groups()]
+    found = ["it is spread over c1 and c2" in text for text in world.gang_violations()]
     assert found == ([] if spread else [True])
 
 
 @pytest.mark.parametrize(("target", "found"), [("c1", 0), ("c2", 1)])
-def test_i5_a_late_member_elsewhere(target, found):
-    world = Grouped(member("u1"), member("u2"))
+def test_i5_late_member_must_be_placed_in_the_cluster_of_its_gang(target, found):
+    world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     world.proxies("c1", member("u3"))
     world.place(u3=target)
 
-    assert len(world.groups()) == found
+    assert len(world.gang_violations()) == found
 
 
-def test_a_pinned_member_may_be_elsewhere():
-    world = Grouped(member("u1"), member("u2", pinned_to="c2"))
+def test_pinned_member_may_run_in_another_cluster_than_its_gang():
+    world = GangWorld(member("u1"), member("u2", pinned_to="c2"))
     world.place(u1="c1", u2="c2")
 
-    assert world.groups() == []
+    assert world.gang_violations() == []
 
 
-def test_a_rejected_member_is_tried_again_alone():
-    world = Grouped(member("u1"), member("u2"))
+def test_single_rejected_member_may_be_retried_alone():
+    world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     world.reject("u1", "c1")
     world.decide(placed("u1", "c1", attempt=2))
 
-    assert world.groups() == []
+    assert world.gang_violations() == []
 
 
-def test_i5_a_member_whose_gang_was_deleted():
-    world = Grouped(member("u1"), member("u2"), member("u3"))
+def test_i5_deleted_members_do_not_count_towards_the_gang_size():
+    world = GangWorld(member("u1"), member("u2"), member("u3"))
     world.proxies("c1", deleted("u1"), deleted("u2"))
     world.place(u3="c1")
 
-    assert len(world.groups()) == 1
+    assert len(world.gang_violations()) == 1
 
 
-def test_i5_members_that_were_rejected_together():
-    world = Grouped(member("u1"), member("u2"))
+def test_i5_retrying_one_member_of_a_fully_rejected_gang_is_a_violation():
+    world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c1", u2="c1")
     for uid in ("u1", "u2"):
         world.reject(uid, "c1")
     world.decide(placed("u1", "c1", attempt=2))
 
-    assert len(world.groups()) == 1
+    assert len(world.gang_violations()) == 1
 
 
 @pytest.mark.parametrize("found", [0, 1])
-def test_members_of_a_removed_cluster_count_when_it_returns(found):
-    world = Grouped(member("u1"), member("u2"))
+def test_members_from_a_removed_cluster_count_only_if_reported_again(found):
+    world = GangWorld(member("u1"), member("u2"))
     world.place(u1="c2", u2="c2")
     world.decide(ClusterRemoved(cluster="c1"))
     back = () if found else (member("u1", ended=True), member("u2"))
     world.join("c1", node(), id="again", proxies=(*back, member("u3")))
     world.place(u3="c2")
 
-    assert len(world.groups()) == found
+    assert len(world.gang_violations()) == found
 
 
-def test_the_largest_size_counts():
-    world = Grouped(member("u1"), member("u2", size=3))
+def test_largest_declared_gang_size_applies():
+    world = GangWorld(member("u1"), member("u2", size=3))
     world.place(u1="c1", u2="c1")
 
-    assert "with 0 others that is less than 3" in world.groups()[0]
+    assert "only 0 other members are placed, but the group size is 3" in world.gang_violations()[0]

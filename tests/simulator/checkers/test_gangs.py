@@ -1,4 +1,4 @@
-"""Reasons of waiting gangs are compared with the real pods and nodes."""
+"""The checker compares the reasons of waiting gangs with the real pods and nodes (I2)."""
 
 import pytest
 
@@ -13,7 +13,7 @@ PARTLY = "not enough room for the whole group"
 
 
 async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **fields):
-    """Clusters of one CPU each, and members of a group of two."""
+    """Create clusters with one CPU each, and the named members of a gang of size two."""
     world = Ends(*clusters)
     for cluster in clusters:
         await world.furnish(cluster=cluster)
@@ -23,25 +23,25 @@ async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **field
 
 
 async def join(world, *names, cpu="600m", where=ONE_CLUSTER, **fields):
-    notes = {KEYS.group: "g", KEYS.group_size: "2", KEYS.group_placement: where}
+    annotations = {KEYS.group: "g", KEYS.group_size: "2", KEYS.group_placement: where}
     spec = {"containers": [container(cpu)]}
-    return [await world.proxy(name, spec=spec, **notes, **fields) for name in names]
+    return [await world.proxy(name, spec=spec, **annotations, **fields) for name in names]
 
 
-async def say(world, *names, **verdicts):
-    words = "; ".join(f"{cluster}: {said}" for cluster, said in verdicts.items())
+async def show_reasons(world, *names, **reasons):
+    message = "; ".join(f"{cluster}: {reason}" for cluster, reason in reasons.items())
     for name in names:
-        await world.says(f"no cluster takes the pod: {words}", name=name)
+        await world.says(f"no cluster takes the pod: {message}", name=name)
 
 
-async def test_an_incomplete_gang_waits_for_members():
+async def test_incomplete_gang_may_report_missing_members():
     world = await group("p")
     await world.says(INCOMPLETE)
 
     assert world.ends() == []
 
 
-async def test_i2_a_complete_gang_that_waits_for_members():
+async def test_i2_complete_gang_that_reports_missing_members_is_a_violation():
     world = await group("p", "q")
     for name in ("p", "q"):
         await world.says(INCOMPLETE, name=name)
@@ -50,7 +50,7 @@ async def test_i2_a_complete_gang_that_waits_for_members():
     assert len(world.ends()) == 2
 
 
-async def test_i2_a_pod_of_no_group_that_waits_for_members():
+async def test_i2_ungrouped_pod_that_reports_missing_members_is_a_violation():
     world = await group()
     await world.proxy()
     await world.says(INCOMPLETE)
@@ -58,7 +58,7 @@ async def test_i2_a_pod_of_no_group_that_waits_for_members():
     assert "which is wrong: None" in world.ends()[0]
 
 
-async def test_a_member_that_is_being_deleted_does_not_count():
+async def test_terminating_pod_does_not_count_as_a_gang_member():
     world = await group("p", "q")
     await world.clusters["c1"].delete(PODS, "q", namespace="default", grace_s=0)
     await world.says(INCOMPLETE)
@@ -67,32 +67,32 @@ async def test_a_member_that_is_being_deleted_does_not_count():
 
 
 @pytest.mark.parametrize(("cpu", "true"), [("600m", True), ("500m", False), ("1100m", False)])
-async def test_i2_a_gang_without_room_only_for_a_part(cpu, true):
+async def test_i2_gang_may_report_a_partial_fit_only_if_some_members_fit(cpu, true):
     world = await group("p", "q", cpu=cpu)
-    await say(world, "p", "q", c1=PARTLY)
+    await show_reasons(world, "p", "q", c1=PARTLY)
 
     assert ["that is wrong" in text for text in world.ends()] == ([] if true else [True, True])
 
 
 @pytest.mark.parametrize("where", [ONE_CLUSTER, SPREAD])
-async def test_i2_a_gang_that_fits_if_it_is_spread(where):
+async def test_i2_spread_gang_that_fits_across_clusters_must_not_wait(where):
     world = await group("p", "q", where=where, clusters=("c1", "c2"))
-    await say(world, "p", "q", c1=PARTLY, c2=PARTLY)
+    await show_reasons(world, "p", "q", c1=PARTLY, c2=PARTLY)
 
     assert len(world.ends()) == (4 if where == SPREAD else 0)
 
 
-async def test_i2_a_late_member_must_join_the_others():
+async def test_i2_reason_of_a_late_member_must_name_the_cluster_of_its_gang():
     world = await group("q", cpu="500m", clusters=("c1", "c2"))
     (uid,) = await join(world, "p", cpu="500m")
-    led = {"c1": "group runs elsewhere (c2)", "c2": "not enough cpu on any one node"}
-    await say(world, "q", **led)
+    reasons = {"c1": "group runs elsewhere (c2)", "c2": "not enough cpu on any one node"}
+    await show_reasons(world, "q", **reasons)
     alone = [text for text in world.ends() if "/q " in text]
-    assert ["node n1 has room for it" in text for text in alone] == [True, True]
+    assert ["the pod fits on node n1" in text for text in alone] == [True, True]
 
-    for number, whose in enumerate((uid, "another", "one more", "a fifth", "a sixth")):
-        await world.delegate(whose, name=f"d{number}", cluster="c2")
+    for number, proxy_uid in enumerate((uid, "another", "one more", "a fifth", "a sixth")):
+        await world.delegate(proxy_uid, name=f"d{number}", cluster="c2")
     assert [text for text in world.ends() if "/q " in text] == []
-    await say(world, "q", **led | {"c1": PARTLY})
+    await show_reasons(world, "q", **reasons | {"c1": PARTLY})
     (text,) = [text for text in world.ends() if "/q " in text]
     assert "that is wrong: its group runs in c2" in text

@@ -1,4 +1,4 @@
-"""I11 in federations that grow: no machine is bought twice, and two planted defects are noticed."""
+"""Autoscaling provisions no redundant node, and the checker detects two planted defects (I11)."""
 
 import pytest
 
@@ -18,7 +18,7 @@ TAKES_NEW_NODES = Defect(
 
 
 def plan(*targets, workload):
-    """A source without room, and targets whose machines boot for twelve seconds."""
+    """Return a plan with a source-only cluster, and targets whose new nodes boot in 12 seconds."""
     growing = [ClusterPlan(name=name, nodes=(500,), machines=4, boot_s=12) for name in targets]
     return Plan(
         seed=1,
@@ -35,21 +35,21 @@ def burst(name, cluster, at_s, **fields):
     return Burst(at_s=at_s, cluster=cluster, name=name, count=1, milli=900, run_s=5, **fields)
 
 
-SOMEBODY_ELSES = plan(
+NODE_FOR_ANOTHER_POD = plan(
     "c2", workload=[burst("theirs", "c2", 5, plain=True), burst("ours", "c1", 15)]
 )
 TWO_TARGETS = plan("c2", "c3", workload=[burst("ours", "c1", 5)])
 
 
-@pytest.mark.parametrize("plan", [SOMEBODY_ELSES, TWO_TARGETS])
+@pytest.mark.parametrize("plan", [NODE_FOR_ANOTHER_POD, TWO_TARGETS])
 def test_no_machine_is_bought_twice_i11(plan):
     with silenced():
         assert run(plan).failure == ""
 
 
 @pytest.mark.parametrize(
-    ("defect", "plan"), [(TAKES_NEW_NODES, SOMEBODY_ELSES), (HAS_NO_PATIENCE, TWO_TARGETS)]
+    ("defect", "plan"), [(TAKES_NEW_NODES, NODE_FOR_ANOTHER_POD), (HAS_NO_PATIENCE, TWO_TARGETS)]
 )
-def test_a_machine_that_is_bought_twice_is_noticed(defect, plan):
+def test_redundant_scale_up_is_detected(defect, plan):
     with silenced(), defect.switched_on():
         assert run(plan).invariant == "I11"

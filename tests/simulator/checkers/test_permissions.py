@@ -1,4 +1,4 @@
-"""Forbidden subjects and leaked secrets are found (I9, I10)."""
+"""The checkers report forbidden subjects and leaked secrets (I9, I10)."""
 
 import logging
 
@@ -7,7 +7,7 @@ import pytest
 from mcs.events import subjects
 from mcs.kubernetes.kinds import EVENTS, SECRETS
 from mcs.ports import Stream
-from simulator.checkers.permissions import covers
+from simulator.checkers.permissions import includes_subject
 from tests.simulator.checkers.watched import Watched
 
 SECRET = "hunter2-hunter2"
@@ -27,8 +27,8 @@ SECRET = "hunter2-hunter2"
         ("mcs.dec.*.c1", "mcs.dec.c2.c1.x", False),
     ],
 )
-def test_patterns_that_lie_within_patterns(pattern, subject, inside):
-    assert covers(pattern, subject) is inside
+def test_wildcard_pattern_includes_only_narrower_subjects(pattern, subject, inside):
+    assert includes_subject(pattern, subject) is inside
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_patterns_that_lie_within_patterns(pattern, subject, inside):
         ("scheduler-1", "mcs.ctl.c1.c2.resync"),
     ],
 )
-def test_i9_reading_a_foreign_subject(process, subject):
+def test_i9_reading_a_forbidden_subject_is_a_violation(process, subject):
     world = Watched()
     world.checkers.read(process, subject)
 
@@ -62,14 +62,14 @@ def test_i9_reading_a_foreign_subject(process, subject):
         ("scheduler-1", "mcs.ctl.c1._scheduler.resync"),
     ],
 )
-def test_reading_allowed_subjects(process, subject):
+def test_reading_a_permitted_subject_is_allowed(process, subject):
     world = Watched()
     world.checkers.read(process, subject)
 
     assert world.found() == []
 
 
-def test_i9_a_mere_source_reads_no_decisions_for_a_target():
+def test_i9_source_only_agent_reading_target_decisions_is_a_violation():
     world = Watched()
     world.join("c1", roles=("source",))
     world.checkers.read("agent-c1-1", "mcs.dec.c1.*")
@@ -77,7 +77,7 @@ def test_i9_a_mere_source_reads_no_decisions_for_a_target():
     assert [text[:3] for text in world.found()] == ["I9:"]
 
 
-def test_i9_writing_on_a_foreign_subject():
+def test_i9_writing_to_the_subject_of_another_cluster_is_a_violation():
     world = Watched()
     world.join("c1")
     at = world.broker.streams[Stream.OBSERVATIONS].last
@@ -90,7 +90,7 @@ def test_i9_writing_on_a_foreign_subject():
     assert text.startswith("I9: ") and "agent-c2-1 wrote on mcs.obs.c1" in text
 
 
-async def test_i10_a_secret_in_the_log_in_a_record_in_an_object_in_an_error():
+async def test_i10_secret_in_a_message_log_record_object_or_error_is_a_violation():
     world = Watched("c1", secrets={SECRET: SECRETS.path()})
     cluster = world.clusters["c1"]
     await cluster.create(
@@ -99,19 +99,19 @@ async def test_i10_a_secret_in_the_log_in_a_record_in_an_object_in_an_error():
         namespace="default",
     )
     logging.getLogger("mcs.agent.x").warning("nothing to see")
-    world.checkers.said("agent-c1-1", "nothing to hear")
+    world.checkers.check_output("agent-c1-1", "nothing to hear")
     assert world.found() == []
     world.store(subjects.TICKS, b'"%s"' % SECRET.encode())
     logging.getLogger("mcs.agent.x").warning("it is %s", SECRET)
     event = {"metadata": {"name": "e"}, "message": f"it is {SECRET}"}
     await cluster.create(EVENTS, event, namespace="default")
-    world.checkers.said("agent-c1-1", f"it is {SECRET}")
+    world.checkers.check_output("agent-c1-1", f"it is {SECRET}")
     world.checkers.close()
     logging.getLogger("mcs.agent.x").warning("it is %s", SECRET)
 
     found = world.found()
     assert all(text.startswith("I10: ") for text in found)
-    places = ("on mcs.obs._clock", "mcs.agent.x", "events default/e in c1", "agent-c1-1 said")
+    places = ("on mcs.obs._clock", "mcs.agent.x", "events default/e in c1", "output of agent-c1-1")
     assert len(found) == 4
     assert all(place in text for place, text in zip(places, found, strict=True))
     assert not any(SECRET in text for text in found)

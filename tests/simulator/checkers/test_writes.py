@@ -1,4 +1,4 @@
-"""Violations by changes of pods and nodes are found."""
+"""The checker reports changes to pods and nodes that the log does not allow (I1, I2, I7)."""
 
 import msgspec
 import pytest
@@ -56,16 +56,16 @@ def evicted(uid):
     return ProxyEvicted(uid=uid, placement=f"{uid}.1", reason=Cause.DELEGATE_DELETED, **PLACE)
 
 
-class Deeds(Watched):
-    """What is decided here is not what ``schedule`` says; of that, others tell."""
+class WritesWorld(Watched):
+    """A world that ignores violations by cycles, because these tests append arbitrary decisions."""
 
-    def deeds(self):
+    def write_violations(self):
         return [text for text in self.found() if not text[4:].startswith("cycle ")]
 
 
 async def running():
-    """A proxy that was placed, and a delegate on a node."""
-    world = Deeds("c1", "c2")
+    """Create a placed proxy whose delegate is bound to a node."""
+    world = WritesWorld("c1", "c2")
     await world.furnish()
     uid = await world.proxy()
     world.decide(placed(uid))
@@ -73,15 +73,15 @@ async def running():
     return world, uid
 
 
-async def virtual(world, target="c2"):
+async def create_virtual_node(world, target="c2"):
     labels = {VIRTUAL_NODE_TAINT: PROVIDER}
     manifest = {"metadata": {"name": virtual_node(target), "labels": labels}}
     await world.clusters["c1"].create(NODES, manifest)
 
 
-async def test_a_correct_history_violates_nothing():
+async def test_normal_pod_lifecycle_has_no_violations():
     world, uid = await running()
-    await virtual(world, "c1")
+    await create_virtual_node(world, "c1")
     await world.status("d", "Running")
     await world.bind("p", "mcs-c1")
     await world.status("p", "Running")
@@ -93,12 +93,12 @@ async def test_a_correct_history_violates_nothing():
     await world.release("p")
     await world.delete("p")
 
-    assert world.deeds() == []
+    assert world.write_violations() == []
     assert all(pod.gone for pod in world.checkers.history.pods.values())
 
 
 @pytest.mark.parametrize("observed", [True, False])
-async def test_i1_a_delegate_created_twice(observed):
+async def test_i1_recreating_a_reported_delegate_is_a_violation(observed):
     world, uid = await running()
     if observed:
         world.join("c1")
@@ -108,16 +108,17 @@ async def test_i1_a_delegate_created_twice(observed):
     await world.delete("d", by="")
     await world.delegate(uid, name="d2")
 
-    found = world.deeds()
+    found = world.write_violations()
     if not observed:
-        assert found == []  # nobody could know
+        # No agent reported the first delegate, so mcs could not know that it had existed.
+        assert found == []
         return
     (text,) = found
     assert text.startswith("I1: ") and "created again" in text and f"{uid}.1" in text
 
 
 @pytest.mark.parametrize("deleting", [False, True])
-async def test_i1_two_delegates_that_could_run(deleting):
+async def test_i1_two_delegates_that_could_both_run_are_a_violation(deleting):
     world, uid = await running()
     await world.status("d", "Running")
     if deleting:
@@ -126,76 +127,76 @@ async def test_i1_two_delegates_that_could_run(deleting):
     await world.furnish(cluster="c2")
     await world.delegate(uid, attempt=2, cluster="c2", node="")
 
-    (text,) = world.deeds()
+    (text,) = world.write_violations()
     assert text.startswith("I1: ") and "could run (Running on n1)" in text
 
 
 @pytest.mark.parametrize("ended", [False, True])
-async def test_i1_a_proxy_gets_a_node_at_home(ended):
+async def test_i1_binding_a_proxy_to_a_real_node_while_its_delegate_runs_is_a_violation(ended):
     world, _ = await running()
     if ended:
         await world.status("d", "Failed")
     await world.bind("p", "n1")
 
-    found = world.deeds()
+    found = world.write_violations()
     if ended:
         assert found == []
         return
     (text,) = found
-    assert text.startswith("I1: ") and "got node n1" in text
+    assert text.startswith("I1: ") and "was bound to node n1" in text
 
 
-async def test_an_ended_delegate_does_not_count():
+async def test_new_delegate_is_allowed_after_the_first_has_failed():
     world, uid = await running()
     await world.status("d", "Failed")
     world.decide(placed(uid, 2, target="c2"))
     await world.delegate(uid, attempt=2, cluster="c2", node="")
 
-    assert world.deeds() == []
+    assert world.write_violations() == []
 
 
-async def test_i7_a_delegate_without_a_placement():
-    world = Deeds("c1")
+async def test_i7_creating_a_delegate_without_a_placement_is_a_violation():
+    world = WritesWorld("c1")
     uid = await world.proxy()
     await world.delegate(uid, node="")
 
-    (text,) = world.deeds()
+    (text,) = world.write_violations()
     assert text.startswith("I7: ") and "without a placement" in text
 
 
-async def test_i7_a_delegate_deleted_without_a_decision():
+async def test_i7_deleting_a_delegate_without_a_withdrawal_is_a_violation():
     world, uid = await running()
     world.decide(evicted(uid))
     await world.delete("d")
 
-    (text,) = world.deeds()
-    assert text.startswith("I7: ") and "no withdrawal" in text and AGENT in text
+    (text,) = world.write_violations()
+    assert text.startswith("I7: ") and "without a withdrawal" in text and AGENT in text
 
 
-async def test_deletions_by_others_are_allowed():
+async def test_user_may_delete_a_delegate():
     world, _ = await running()
     await world.delete("d", by="")
 
-    assert world.deeds() == []
+    assert world.write_violations() == []
 
 
-async def test_i7_a_delegate_that_started_withdrawn_only_if_it_had_not():
+async def test_i7_withdrawal_of_an_unstarted_delegate_does_not_cover_a_started_one():
     world, uid = await running()
     await world.status("d", "Running")
     world.decide(withdrawn(uid, unstarted_only=True))
     await world.delete("d")
 
-    (text,) = world.deeds()
-    assert text.startswith("I7: ") and "only if it had not started, and it had" in text
+    (text,) = world.write_violations()
+    assert text.startswith("I7: ") and "only applied before it started" in text
 
 
-async def test_i7_a_proxy_deleted_without_a_decision():
+async def test_i7_deleting_a_proxy_without_an_eviction_is_a_violation():
     world, uid = await running()
     world.decide(withdrawn(uid))
     await world.delete("p")
 
-    (text,) = world.deeds()
-    assert text.startswith("I7: ") and "no eviction, no release" in text
+    (text,) = world.write_violations()
+    assert text.startswith("I7: ") and "without an eviction or release" in text
 
 
 async def test_an_evicted_proxy_may_be_deleted():
@@ -203,26 +204,26 @@ async def test_an_evicted_proxy_may_be_deleted():
     world.decide(evicted(uid))
     await world.delete("p")
 
-    assert world.deeds() == []
+    assert world.write_violations() == []
 
 
-@pytest.mark.parametrize("over", [True, False])
-async def test_i7_a_finalizer_removed_before_the_delegate_ended(over):
+@pytest.mark.parametrize("ended", [True, False])
+async def test_i7_removing_the_finalizer_before_the_delegate_ends_is_a_violation(ended):
     world, uid = await running()
-    if over:
+    if ended:
         world.join("c1")
         seen = delegate(f"{uid}.1", phase=Phase.SUCCEEDED)
         world.observe("c1", DELEGATES, ResyncStarted(), seen)
     await world.release("p")
 
-    if over:
-        assert world.deeds() == []
+    if ended:
+        assert world.write_violations() == []
     else:
-        (text,) = world.deeds()
+        (text,) = world.write_violations()
         assert text.startswith("I7: ") and f"{uid}.1 may run" in text
 
 
-async def test_i7_a_foreign_pod_or_secret_deleted():
+async def test_i7_deleting_an_unrelated_pod_or_secret_is_a_violation():
     world, _ = await running()
     cluster = world.clusters["c1"]
     manifest = {"metadata": {"name": "x"}, "spec": {"containers": [{"name": "m", "image": "i"}]}}
@@ -230,69 +231,69 @@ async def test_i7_a_foreign_pod_or_secret_deleted():
     await cluster.create(SECRETS, {"metadata": {"name": "s"}}, namespace="default")
     await world.delete("x")
     await cluster.delete(SECRETS, "s", namespace="default")
-    world.checkers.wrote_object(AGENT, "c1", Request("delete", SECRETS, "default", "s"))
+    world.checkers.on_object_write(AGENT, "c1", Request("delete", SECRETS, "default", "s"))
 
-    pods, secrets = world.deeds()
-    assert pods.startswith("I7: ") and "no delegate" in pods
+    pods, secrets = world.write_violations()
+    assert pods.startswith("I7: ") and "not a delegate" in pods
     assert secrets.startswith("I7: ") and "Secret default/s" in secrets
 
 
-async def test_i7_a_virtual_node_deleted_while_its_cluster_is_a_member():
+async def test_i7_deleting_the_virtual_node_of_a_member_cluster_is_a_violation():
     world, _ = await running()
-    await virtual(world)
+    await create_virtual_node(world)
     await world.delete("mcs-c2", kind=NODES)
 
-    (text,) = world.deeds()
+    (text,) = world.write_violations()
     assert text.startswith("I7: ") and "not removed" in text
 
 
-async def test_i7_a_virtual_node_deleted_under_a_proxy():
+async def test_i7_deleting_a_virtual_node_with_a_bound_proxy_is_a_violation():
     world, _ = await running()
-    await virtual(world)
+    await create_virtual_node(world)
     world.decide(ClusterLost(cluster="c2"))
     await world.bind("p", "mcs-c2")
     world.decide(ClusterRemoved(cluster="c2"))
     await world.delete("mcs-c2", kind=NODES)
 
-    (text,) = world.deeds()
-    assert text.startswith("I7: ") and "under ['c1/default/p" in text
+    (text,) = world.write_violations()
+    assert text.startswith("I7: ") and "bound to it: ['c1/default/p" in text
 
 
-async def test_i7_a_real_node_deleted():
+async def test_i7_deleting_a_real_node_is_a_violation():
     world, _ = await running()
     await world.delete("n1", kind=NODES)
 
-    (text,) = world.deeds()
+    (text,) = world.write_violations()
     assert text.startswith("I7: ") and "not virtual" in text
 
 
-async def test_i2_a_phase_that_goes_back():
+async def test_i2_proxy_phase_that_moves_backwards_is_a_violation():
     world, _ = await running()
     for phase in "Failed", "Running":
         await world.status("d", phase)
     for phase in "Running", "Pending", "Failed", "Succeeded":
         await world.status("p", phase)
 
-    back, ended, untrue = world.deeds()
+    back, ended, untrue = world.write_violations()
     assert back.startswith("I2: ") and "from Running to Pending" in back
     assert ended.startswith("I2: ") and "from Failed to Succeeded" in ended
-    assert untrue.startswith("I2: ") and "no delegate of it did" in untrue
+    assert untrue.startswith("I2: ") and "none of its delegates succeeded" in untrue
 
 
-async def test_i2_running_before_the_delegate():
+async def test_i2_proxy_running_before_its_delegate_is_a_violation():
     world, _ = await running()
     await world.status("p", "Running")
 
-    (text,) = world.deeds()
-    assert text.startswith("I2: ") and "no delegate of it ever ran" in text
+    (text,) = world.write_violations()
+    assert text.startswith("I2: ") and "none of its delegates ever ran" in text
 
 
-async def test_i2_bound_before_the_delegate():
-    world = Deeds("c1", "c2")
+async def test_i2_binding_a_proxy_before_its_delegate_starts_is_a_violation():
+    world = WritesWorld("c1", "c2")
     uid = await world.proxy()
     world.decide(placed(uid, target="c2"))
     await world.delegate(uid, cluster="c2", node="")
     await world.bind("p", "mcs-c2")
 
-    (text,) = world.deeds()
+    (text,) = world.write_violations()
     assert text.startswith("I2: ") and "was bound to mcs-c2 before" in text

@@ -1,4 +1,4 @@
-"""Hand-made logs and clusters with their checkers."""
+"""A test fixture with a scripted event log and clusters, which the checkers observe."""
 
 import contextlib
 
@@ -18,8 +18,8 @@ KEYS = Keys()
 AGENT = "agent-c1-1"
 
 
-class Clock:
-    """Stands still, but for whoever sets ``now_ns``."""
+class ManualClock:
+    """A clock that only advances when a test sets `now_ns`."""
 
     def __init__(self):
         self.now_ns = 0
@@ -32,10 +32,10 @@ class Clock:
 
 
 class Watched(World):
-    """A log that is written to a broker, beside clusters; ``checkers`` watch both."""
+    """A log builder that writes to an in-memory broker, with clusters and checkers attached."""
 
     def __init__(self, *clusters, **options):
-        self.clock = Clock()
+        self.clock = ManualClock()
         self.broker = MemoryBroker(self.clock)
         self.clusters = {name: MemoryCluster(name, self.clock) for name in clusters}
         self.checkers = Checkers(self.broker, self.clusters, KEYS, **options)
@@ -59,17 +59,18 @@ class Watched(World):
         return sequence
 
     def decide(self, *events):
-        """Append a cycle of these decisions, whatever ``schedule`` would have said."""
+        """Append a cycle with these decisions, regardless of what the scheduler would decide."""
         self._append(events)
 
     def found(self, end=False):
-        """Everything found by now, as ``invariant: text``."""
+        """Return the violations so far as text, and also run the final checks if `end` is set."""
         found = []
         for check in (self.checkers.check, *((self.checkers.check_end,) if end else ())):
             with contextlib.suppress(AssertionError):
                 check()
             found += self.checkers.violations.found
-            if end:  # what was found before would stand before what is found then
+            # Clear the violations, or `check_end` would raise an earlier one before it runs.
+            if end:
                 self.checkers.violations.found = []
         return [str(violation) for violation in found]
 
@@ -86,6 +87,7 @@ class Watched(World):
     # -- clusters ------------------------------------------------------------------------------
 
     async def furnish(self, cpu="1", cluster="c1"):
+        """Add a node named `n1` to a cluster."""
         await add_node(
             self.clusters[cluster],
             "n1",
@@ -94,7 +96,7 @@ class Watched(World):
         )
 
     async def proxy(self, name="p", *, spec=None, cluster="c1", **annotations):
-        """A proxy as the webhook makes it; its uid."""
+        """Create a proxy as the webhook admits it, and return its UID."""
         manifest = {
             "metadata": {"name": name, "annotations": {KEYS.elect: "", **annotations}},
             "spec": spec or {"containers": [container("200m")]},
@@ -103,7 +105,7 @@ class Watched(World):
         return pod.metadata.uid
 
     async def delegate(self, uid, *, attempt=1, name="d", cluster="c1", node="n1"):
-        """A delegate as the executor makes it, bound to ``node``."""
+        """Create a delegate as the executor does, bind it to `node`, and return its placement."""
         labels = {KEYS.proxy_uid: uid, KEYS.attempt: str(attempt), KEYS.source: "c1"}
         manifest = {
             "metadata": {"name": name, "labels": labels},
@@ -121,7 +123,7 @@ class Watched(World):
         )
 
     async def status(self, name, phase=None, *, cluster="c1", **fields):
-        """Write a pod's status."""
+        """Patch the status of a pod."""
         status = {**({"phase": phase} if phase else {}), **fields}
         await self.clusters[cluster].patch(
             PODS,
@@ -133,19 +135,19 @@ class Watched(World):
         )
 
     async def release(self, name, *, cluster="c1"):
-        """Take our finalizer away."""
+        """Remove the mcs finalizer from a pod."""
         patch = {"metadata": {"finalizers": None}}
         await self.clusters[cluster].patch(PODS, name, patch, namespace="default")
 
     async def delete(self, name, *, by=AGENT, cluster="c1", kind=PODS):
-        """Delete at once, and say who did it; nobody of ours, where ``by`` is empty."""
+        """Delete an object immediately as the mcs process `by`, or as a user if `by` is empty."""
         namespace = "default" if kind is PODS else ""
         if kind is NODES:
             await self.clusters[cluster].delete(kind, name)
         else:
             await self.clusters[cluster].delete(kind, name, namespace=namespace, grace_s=0)
         if by:
-            self.checkers.wrote_object(by, cluster, Request("delete", kind, namespace, name))
+            self.checkers.on_object_write(by, cluster, Request("delete", kind, namespace, name))
 
 
 def container(cpu):

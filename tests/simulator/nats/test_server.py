@@ -1,4 +1,4 @@
-"""The NATS adapter over connections that lose, duplicate and delay messages."""
+"""The real NATS adapter works over connections that lose, duplicate and delay messages."""
 
 import asyncio
 import contextlib
@@ -20,28 +20,31 @@ RATES = st.sampled_from([0.0, 0.1, 0.4])
 SUBJECTS = st.sampled_from(["", "mcs.dec.c1.*"])
 
 
-class Delays:
-    """Loses, doubles (what comes back only: nobody sends twice) and delays; then it is healed."""
+class LossyNetwork:
+    """A network that loses, duplicates and delays messages until `faulty` is cleared.
 
-    def __init__(self, seed, *, lost, doubled, late):
+    Only messages to the client are duplicated, because a client never sends a message twice.
+    """
+
+    def __init__(self, seed, *, lost, duplicated, late):
         self.random = Random(seed)
-        self.lost, self.doubled, self.late = lost, doubled, late
-        self.bad = True
+        self.lost, self.duplicated, self.late = lost, duplicated, late
+        self.faulty = True
 
     def __call__(self, subject):
         random = self.random
-        if not self.bad:
+        if not self.faulty:
             return (0.0,)
         if random.random() < self.lost:
             return ()
         first = random.uniform(0, 2) if random.random() < self.late else 0.0
-        if subject.startswith("_INBOX") and random.random() < self.doubled:
+        if subject.startswith("_INBOX") and random.random() < self.duplicated:
             return (first, random.uniform(0, 2))
         return (first,)
 
 
-class LateAnswers:
-    """Delays answers to questions, and nothing else."""
+class DelayedResponses:
+    """A network that delays only the responses to requests."""
 
     late_s = 0.0
 
@@ -49,8 +52,8 @@ class LateAnswers:
         return (self.late_s * (subject.count(".") == 3),)
 
 
-class Bench:
-    """A server, and a connection of ours to it."""
+class ServerFixture:
+    """An in-memory NATS server with one client."""
 
     def __init__(self, **options):
         self.broker = MemoryBroker(VirtualClock())
@@ -72,52 +75,57 @@ class Bench:
             self.broker.store([(f"mcs.dec.c{number % 3}.s", b"%d" % number)])
 
 
-def narrow(patch, window):
-    """Readers hold so many messages, and ask for one at a time."""
+def limit_reader_window(patch, window):
+    """Make readers buffer at most `window` messages, and pull one message at a time."""
     patch.setattr("mcs.adapters.nats.consumer.WINDOW", window)
     patch.setattr("mcs.adapters.nats.consumer._PULL", 1)
 
 
 async def read_to(reader, last):
-    found = []
-    while not found or found[-1].sequence < last:
-        found += await reader.next(limit=3)
-    return found
+    received = []
+    while not received or received[-1].sequence < last:
+        received += await reader.next(limit=3)
+    return received
 
 
-async def read_until_lost(reader, found):
+async def read_until_lost(reader, received):
     with contextlib.suppress(LogLost):
         async with asyncio.timeout(60):
             while True:
-                found += await reader.next(limit=1)
+                received += await reader.next(limit=1)
 
 
-@given(seed=st.integers(0, 2**32), lost=RATES, doubled=RATES, late=RATES)
+@given(seed=st.integers(0, 2**32), lost=RATES, duplicated=RATES, late=RATES)
 @settings(max_examples=100)
-def test_readers_get_every_message_once_in_order_over_a_lossy_connection(seed, lost, doubled, late):
+def test_readers_get_every_message_once_in_order_over_a_lossy_connection(
+    seed, lost, duplicated, late
+):
     async def run():
-        delays, random = Delays(seed, lost=lost, doubled=doubled, late=late), Random(seed + 1)
-        bench = Bench(delays=delays)
-        log = await bench.connect()
+        delays, random = (
+            LossyNetwork(seed, lost=lost, duplicated=duplicated, late=late),
+            Random(seed + 1),
+        )
+        fixture = ServerFixture(delays=delays)
+        log = await fixture.connect()
         readers = [await log.read(DEC, subject=each) for each in ("", "mcs.dec.c1.*")]
         tasks = [asyncio.create_task(read_to(each, 100)) for each in readers]
         for _ in range(20):
-            bench.store(random.randint(1, 4))
+            fixture.store(random.randint(1, 4))
             await asyncio.sleep(random.choice((0.0, 0.01, 1.0, 5.0)))
             match random.randrange(8):
                 case 0:
-                    bench.client.cut()
+                    fixture.client.cut()
                     await asyncio.sleep(random.uniform(0, 3))
-                    bench.client.mend()
+                    fixture.client.mend()
                 case 1:
-                    bench.server.jetstream.forget_consumers()
+                    fixture.server.jetstream.forget_consumers()
                 case _:
                     pass
-        delays.bad = False
-        bench.store(100 - bench.broker.streams[DEC].last)
+        delays.faulty = False
+        fixture.store(100 - fixture.broker.streams[DEC].last)
         async with asyncio.timeout(60):
             whole, part = await asyncio.gather(*tasks)
-        stored = bench.broker.streams[DEC].messages
+        stored = fixture.broker.streams[DEC].messages
         assert whole == stored
         assert part == [each for each in stored if each.subject == "mcs.dec.c1.s"]
         await log.close()
@@ -125,30 +133,34 @@ def test_readers_get_every_message_once_in_order_over_a_lossy_connection(seed, l
     run_virtually(run())
 
 
-@given(seed=st.integers(0, 2**32), lost=RATES, doubled=RATES, late=RATES)
+@given(seed=st.integers(0, 2**32), lost=RATES, duplicated=RATES, late=RATES)
 @settings(max_examples=100)
-def test_appends_have_true_answers_over_a_lossy_connection(seed, lost, doubled, late):
+def test_append_results_match_the_stream_over_a_lossy_connection(seed, lost, duplicated, late):
     async def run():
-        delays, random = Delays(seed, lost=lost, doubled=doubled, late=late), Random(seed + 1)
-        bench = Bench(delays=delays)
-        log = await bench.connect()
-        stream, acknowledged, never = bench.broker.streams[DEC], {}, []
+        delays, random = (
+            LossyNetwork(seed, lost=lost, duplicated=duplicated, late=late),
+            Random(seed + 1),
+        )
+        fixture = ServerFixture(delays=delays)
+        log = await fixture.connect()
+        stream, acknowledged, not_stored = fixture.broker.streams[DEC], {}, []
         for number in range(20):
             texts = [b"%d-%d" % (number, part) for part in range(random.choice((1, 2, 5)))]
             expected = random.choice((None, stream.last, stream.last, stream.last - 1))
             try:
                 last = await log.append([("mcs.dec.a.b", t) for t in texts], expected_last=expected)
             except (AppendRejected, Unavailable):
-                never += texts
+                not_stored += texts
             except LogError:
-                pass  # uncertain: it may be there, now or later
+                # The outcome is unknown. The messages may be stored now, later or never.
+                pass
             else:
                 acknowledged |= {last - at: text for at, text in enumerate(reversed(texts))}
         await asyncio.sleep(10)
-        found = {each.sequence: each.data for each in stream.messages}
-        assert acknowledged.items() <= found.items()
-        assert not set(never) & set(found.values())
-        assert len(found) == len(set(found.values())), "nothing is stored twice"
+        received = {each.sequence: each.data for each in stream.messages}
+        assert acknowledged.items() <= received.items()
+        assert not set(not_stored) & set(received.values())
+        assert len(received) == len(set(received.values())), "a message was stored twice"
         await log.close()
 
     run_virtually(run())
@@ -156,16 +168,16 @@ def test_appends_have_true_answers_over_a_lossy_connection(seed, lost, doubled, 
 
 def test_a_broken_connection_loses_messages_in_transit():
     async def run():
-        bench = Bench(delays=lambda _: (1.0,))
-        log = await bench.connect()
+        fixture = ServerFixture(delays=lambda _: (1.0,))
+        log = await fixture.connect()
         appending = asyncio.create_task(log.append([("mcs.dec.a.b", b"x")]))
         await asyncio.sleep(0.5)
-        bench.client.cut()
+        fixture.client.cut()
         with pytest.raises(LogError, match="broke before the reply"):
             await appending
-        bench.client.mend()
+        fixture.client.mend()
         await asyncio.sleep(5)
-        assert bench.broker.streams[DEC].last == 0
+        assert fixture.broker.streams[DEC].last == 0
         await log.close()
 
     run_virtually(run())
@@ -173,168 +185,176 @@ def test_a_broken_connection_loses_messages_in_transit():
 
 def test_a_paused_client_receives_nothing():
     async def run():
-        until_running = asyncio.Event()
-        bench = Bench(until_running=until_running.wait)
-        log = await bench.connect()
+        wait_until_running = asyncio.Event()
+        fixture = ServerFixture(wait_until_running=wait_until_running.wait)
+        log = await fixture.connect()
         reader = await log.read(DEC)
-        bench.store(3)
+        fixture.store(3)
         assert await reader.next(timeout_s=1.0) == []
-        until_running.set()
+        wait_until_running.set()
         assert len(await read_to(reader, 3)) == 3
         await log.close()
 
     run_virtually(run())
 
 
-def test_a_consumer_that_nobody_pulls_from_is_forgotten():
+def test_inactive_consumer_is_deleted():
     async def run():
-        bench = Bench()
-        log = await bench.connect()
+        fixture = ServerFixture()
+        log = await fixture.connect()
         await log.read(DEC)
         await asyncio.sleep(30)
-        assert len(bench.server.jetstream.consumers) == 1
-        bench.client.cut()
+        assert len(fixture.server.jetstream.consumers) == 1
+        fixture.client.cut()
         await asyncio.sleep(130)
-        assert not bench.server.jetstream.consumers
+        assert not fixture.server.jetstream.consumers
         await log.close()
 
     run_virtually(run())
 
 
-def test_a_new_consumer_gives_nothing_before_the_stream_was_checked():
-    """A reader that still holds messages asks for more while it is being connected again."""
+def test_reconnected_reader_validates_the_stream_before_delivering_new_messages():
+    """A reader that still has buffered messages pulls more while it reconnects."""
 
     async def run():
-        bench = Bench(delays=lambda subject: (float("STREAM.INFO" in subject),))
-        log = await bench.connect()
+        fixture = ServerFixture(delays=lambda subject: (float("STREAM.INFO" in subject),))
+        log = await fixture.connect()
         reader = await log.read(DEC)
-        bench.store(5)
-        found = await reader.next(limit=1)
-        bench.client.cut()
+        fixture.store(5)
+        received = await reader.next(limit=1)
+        fixture.client.cut()
         await asyncio.sleep(1)
-        bench.broker.rewrite_tail(DEC, 3, [("mcs.dec.a.b", b"another")] * 5)
-        bench.server.jetstream.forget_consumers()
-        bench.client.mend()
+        fixture.broker.rewrite_tail(DEC, 3, [("mcs.dec.a.b", b"another")] * 5)
+        fixture.server.jetstream.forget_consumers()
+        fixture.client.mend()
         await asyncio.sleep(0.5)
-        await read_until_lost(reader, found)
-        assert [each.data for each in found] == [b"1", b"2", b"3", b"4", b"5"]
+        await read_until_lost(reader, received)
+        assert [each.data for each in received] == [b"1", b"2", b"3", b"4", b"5"]
         await log.close()
 
     run_virtually(run())
 
 
-def test_a_disconnected_reader_gives_nothing_after_a_possible_trim(
+def test_disconnected_reader_withholds_messages_that_may_follow_a_trim(
     monkeypatch,
 ):
-    narrow(monkeypatch, 3)
+    limit_reader_window(monkeypatch, 3)
 
     async def run():
-        answers = LateAnswers()
-        bench = Bench(delays=answers)
-        log = await bench.connect()
+        responses = DelayedResponses()
+        fixture = ServerFixture(delays=responses)
+        log = await fixture.connect()
         for number in range(1, 11):
-            bench.broker.store([("mcs.dec.c1.s", b"%d" % number)])
+            fixture.broker.store([("mcs.dec.c1.s", b"%d" % number)])
         reader = await log.read(DEC, subject="mcs.dec.c1.*")
-        found = await reader.next(limit=1)
-        answers.late_s = 0.1
+        received = await reader.next(limit=1)
+        responses.late_s = 0.1
         reading = asyncio.create_task(reader.next(limit=1))
         await asyncio.sleep(0.05)
-        bench.broker.trim(DEC, 8)  # just after the stream's beginning was told
-        found += await reading
+        # Trim right after the server has reported the first sequence of the stream.
+        fixture.broker.trim(DEC, 8)
+        received += await reading
         await asyncio.sleep(0.2)
-        bench.client.cut()
-        found += await reader.next(limit=10, timeout_s=1.0)
-        bench.client.mend()
-        await read_until_lost(reader, found)
-        assert [each.data for each in found] == [b"1", b"2", b"3", b"4"]
+        fixture.client.cut()
+        received += await reader.next(limit=10, timeout_s=1.0)
+        fixture.client.mend()
+        await read_until_lost(reader, received)
+        assert [each.data for each in received] == [b"1", b"2", b"3", b"4"]
         await log.close()
 
     run_virtually(run())
 
 
-def test_a_message_during_a_check_does_not_prove_the_ones_before(monkeypatch):
-    narrow(monkeypatch, 4)
+def test_message_arriving_during_a_gap_check_does_not_hide_a_trim(monkeypatch):
+    limit_reader_window(monkeypatch, 4)
 
     async def run():
-        answers = LateAnswers()
-        bench = Bench(delays=answers)
-        log = await bench.connect()
+        responses = DelayedResponses()
+        fixture = ServerFixture(delays=responses)
+        log = await fixture.connect()
         reader = await log.read(DEC, subject="mcs.dec.c1.*")
         for number in range(1, 8):
-            bench.broker.store([("mcs.dec.c1.s", b"%d" % number)])
+            fixture.broker.store([("mcs.dec.c1.s", b"%d" % number)])
         await asyncio.sleep(0.1)
-        answers.late_s = 0.1
+        responses.late_s = 0.1
         reading = asyncio.create_task(reader.next(limit=3))
         await asyncio.sleep(0.05)
-        bench.broker.trim(DEC, 7)  # just after the stream's beginning was told
-        found = await reading
+        # Trim right after the server has reported the first sequence of the stream.
+        fixture.broker.trim(DEC, 7)
+        received = await reading
         reading = asyncio.create_task(reader.next())
         await asyncio.sleep(0.05)
-        bench.broker.store([("mcs.dec.c1.s", b"8")])
+        fixture.broker.store([("mcs.dec.c1.s", b"8")])
         with contextlib.suppress(LogLost):
-            found += await reading
-        await read_until_lost(reader, found)
-        assert [each.data for each in found] == [b"1", b"2", b"3", b"4"]
+            received += await reading
+        await read_until_lost(reader, received)
+        assert [each.data for each in received] == [b"1", b"2", b"3", b"4"]
         await log.close()
 
     run_virtually(run())
 
 
-@given(seed=st.integers(0, 2**32), lost=RATES, doubled=RATES, late=RATES, subject=SUBJECTS)
+@given(seed=st.integers(0, 2**32), lost=RATES, duplicated=RATES, late=RATES, subject=SUBJECTS)
 @settings(max_examples=200)
-def test_a_reader_skips_nothing_whatever_is_trimmed(seed, lost, doubled, late, subject):
+def test_reader_never_skips_messages_when_the_stream_is_trimmed(
+    seed, lost, duplicated, late, subject
+):
     async def run():
-        delays, random = Delays(seed, lost=lost, doubled=doubled, late=late), Random(seed + 1)
-        bench, stored, found = Bench(delays=delays), [], []
-        log = await bench.connect()
+        delays, random = (
+            LossyNetwork(seed, lost=lost, duplicated=duplicated, late=late),
+            Random(seed + 1),
+        )
+        fixture, stored, received = ServerFixture(delays=delays), [], []
+        log = await fixture.connect()
         reader = await log.read(DEC, subject=subject)
 
         async def read():
             while True:
-                found.extend(await reader.next(limit=random.randint(1, 4)))
+                received.extend(await reader.next(limit=random.randint(1, 4)))
                 await asyncio.sleep(random.choice((0.0, 0.0, 0.5, 3.0)))
 
         reading = asyncio.create_task(read())
         for _ in range(30):
-            bench.store(random.randint(1, 6))
-            stored += bench.broker.streams[DEC].messages[len(stored) - bench.first + 1 :]
+            fixture.store(random.randint(1, 6))
+            stored += fixture.broker.streams[DEC].messages[len(stored) - fixture.first + 1 :]
             await asyncio.sleep(random.choice((0.0, 0.01, 0.3, 2.0)))
             match random.randrange(8):
                 case 0:
-                    bench.client.cut()
+                    fixture.client.cut()
                     await asyncio.sleep(random.uniform(0, 3))
-                    bench.client.mend()
+                    fixture.client.mend()
                 case 1 | 2:
-                    bench.broker.trim(DEC, random.randint(bench.first, len(stored) + 1))
+                    fixture.broker.trim(DEC, random.randint(fixture.first, len(stored) + 1))
                 case _:
                     pass
-        delays.bad = False
+        delays.faulty = False
         await asyncio.sleep(300)
         wanted = [each for each in stored if not subject or each.subject == "mcs.dec.c1.s"]
-        assert found == wanted[: len(found)]
-        assert len(found) == len(wanted) or isinstance(reading.exception(), LogLost)
+        assert received == wanted[: len(received)]
+        assert len(received) == len(wanted) or isinstance(reading.exception(), LogLost)
         reading.cancel()
         await log.close()
 
     with pytest.MonkeyPatch.context() as patch:
-        narrow(patch, 4)
+        limit_reader_window(patch, 4)
         run_virtually(run())
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.dec.c1.*"])
-def test_a_reader_leaves_a_server_that_stays_behind(monkeypatch, subject):
+def test_reader_replaces_a_consumer_that_stops_delivering(monkeypatch, subject):
     async def run():
-        bench = Bench()
-        log = await bench.connect()
+        fixture = ServerFixture()
+        log = await fixture.connect()
         reader = await log.read(DEC, subject=subject)
-        bench.store(3)
-        found = await reader.next()
-        for consumer in bench.server.jetstream.consumers.values():  # its heartbeats go on
+        fixture.store(3)
+        received = await reader.next()
+        # The consumers stop delivering messages, but they still send heartbeats.
+        for consumer in fixture.server.jetstream.consumers.values():
             monkeypatch.setattr(consumer, "stored", lambda _: None)
-        bench.store(3)
+        fixture.store(3)
         async with asyncio.timeout(60):
-            while found[-1].sequence < 4:
-                found += await reader.next()
+            while received[-1].sequence < 4:
+                received += await reader.next()
         await log.close()
 
     run_virtually(run())
