@@ -1,4 +1,4 @@
-"""The Helm chart installs what `mcs manifests` prints."""
+"""The Helm chart installs the same objects that `mcs manifests` prints."""
 
 import asyncio
 import json
@@ -21,7 +21,8 @@ from tools.packaging.chart.values import WITHOUT_VALUE, values_schema
 from tools.polling import eventually
 
 ROLES = {"source": ["--source"], "target": ["--target"], "source,target": []}
-SWITCHES = {  # the chart's value → options of `mcs manifests agent`
+# This maps chart values to the equivalent options of `mcs manifests agent`.
+SWITCHES = {
     "agent.foreignCertificate=true": ["--foreign-certificate"],
     "agent.apiServer={10.0.0.1/32,10.0.0.2/32}": [
         *("--api-server", "10.0.0.1/32", "--api-server", "10.0.0.2/32")
@@ -33,7 +34,7 @@ SWITCHES = {  # the chart's value → options of `mcs manifests agent`
 
 
 def helm(*arguments):
-    """Run helm; returns its output."""
+    """Run helm, assert that it succeeds, and return its output."""
     command = [parts.locate("helm")["helm"], *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -50,7 +51,7 @@ def printed(*arguments):
 
 
 def objects(text):
-    """Objects by kind and name, without the namespace, which Helm creates."""
+    """Parse manifests by kind, namespace and name. Skip the Namespace, which Helm creates."""
     found = {}
     for each in yaml.safe_load_all(text):
         if each["kind"] == "Namespace":
@@ -59,7 +60,8 @@ def objects(text):
             for container in each["spec"]["template"]["spec"]["containers"]:
                 container["env"] = {entry["name"]: entry for entry in container["env"]}
                 if container["env"].get("MCS_DOMAIN", {}).get("value") == DEFAULT_DOMAIN:
-                    del container["env"]["MCS_DOMAIN"]  # as without it
+                    # Setting the default value is equivalent to omitting the variable.
+                    del container["env"]["MCS_DOMAIN"]
         name = (each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"])
         assert name not in found
         found[name] = each
@@ -71,13 +73,13 @@ def environment(found, process):
     return {name: entry.get("value") for name, entry in pod["containers"][0]["env"].items()}
 
 
-def test_the_chart_is_up_to_date_else_run_make_chart():
+def test_chart_matches_the_output_of_make_chart():
     for path, text in files().items():
         assert (CHART / path).read_text() == text, path
 
 
 @pytest.mark.parametrize("command", [run.agent, run.scheduler, ui.ui])
-def test_every_option_is_a_value_or_has_a_reason(command):
+def test_every_option_is_a_chart_value_or_explicitly_excluded(command):
     schema = json.loads(values_schema())
     process = schema["properties"][command.name]["properties"]
     known = {
@@ -94,13 +96,13 @@ def test_every_option_is_a_value_or_has_a_reason(command):
 
 
 @pytest.mark.needs("helm")
-def test_helm_finds_no_mistake_in_the_chart():
+def test_chart_passes_helm_lint():
     assert "0 chart(s) failed" in helm("lint", "--strict", str(CHART), "--set", "agent.cluster=c1")
 
 
 @pytest.mark.needs("helm")
 @pytest.mark.parametrize("roles", ROLES)
-def test_an_agents_release_is_what_mcs_manifests_prints(roles):
+def test_chart_renders_the_same_agent_objects_as_mcs_manifests(roles):
     alone = [{each} for each in SWITCHES]
     for chosen in (set(), *alone, *(SWITCHES.keys() - each for each in alone), set(SWITCHES)):
         switches = [each for each in SWITCHES if each in chosen]
@@ -115,7 +117,7 @@ def test_an_agents_release_is_what_mcs_manifests_prints(roles):
 @pytest.mark.needs("helm")
 @pytest.mark.parametrize("process", ["scheduler", "ui"])
 @pytest.mark.parametrize("bare", [True, False])
-def test_a_release_of_another_process_is_what_mcs_manifests_prints(process, bare):
+def test_chart_renders_the_same_scheduler_and_ui_objects_as_mcs_manifests(process, bare):
     options = [] if bare else ["--service-monitor", "--nats-secret", ""]
     switches = () if bare else ("serviceMonitor=true", f"{process}.natsSecret=")
     only = ("agent.enabled=false", f"{process}.enabled=true")
@@ -124,7 +126,7 @@ def test_a_release_of_another_process_is_what_mcs_manifests_prints(process, bare
 
 
 @pytest.mark.needs("helm")
-def test_other_options_are_variables_of_the_process():
+def test_chart_passes_options_as_environment_variables():
     found = rendered(
         *("agent.cluster=c1", "agent.options.joinedNetwork={c2,c3}", "agent.options.heartbeat=2.5"),
         *("scheduler.enabled=true", "scheduler.options.logLimit=2000000"),
@@ -149,19 +151,19 @@ def test_other_options_are_variables_of_the_process():
         ("domain=a'b", "/domain"),
     ],
 )
-def test_a_wrong_value_is_refused_with_its_name(value, named):
+def test_invalid_chart_value_is_rejected_with_an_error_that_names_it(value, named):
     with pytest.raises(AssertionError, match=named):
         rendered("agent.cluster=c1", value)
 
 
 @pytest.mark.needs("helm")
-def test_an_agent_needs_the_name_of_its_cluster():
+def test_chart_requires_a_cluster_name_for_the_agent():
     with pytest.raises(AssertionError, match=r"set agent\.cluster to the name"):
         rendered()
 
 
 @pytest.mark.needs("helm")
-def test_the_chart_brings_the_alerts_and_the_dashboard():
+def test_chart_includes_the_alerts_and_the_dashboard():
     found = rendered("agent.cluster=c1", "alerts=true", "dashboard=true")
 
     assert found["PrometheusRule", "mcs-system", "mcs"]["spec"] == yaml.safe_load(
@@ -172,8 +174,8 @@ def test_the_chart_brings_the_alerts_and_the_dashboard():
     assert json.loads(dashboard["data"]["mcs.json"]) == json.loads(DASHBOARD.read_text())
 
 
-async def everything(plane):
-    """The names of all objects, but Events."""
+async def list_all_objects(plane):
+    """Return the names of all objects in the cluster, except for Events."""
     listed = await plane.kubectl("api-resources", "--verbs=list", "--output=name")
     kinds = ",".join(sorted(set(listed.split()) - {"events", "events.events.k8s.io"}))
     found = await plane.kubectl("get", kinds, "--all-namespaces", "--output=name")
@@ -187,10 +189,10 @@ async def webhooks(plane):
 
 @pytest.mark.needs("helm")
 @pytest.mark.kubernetes
-async def test_a_release_is_upgraded_and_leaves_nothing_behind():
+async def test_helm_upgrade_keeps_ca_bundles_and_uninstall_removes_all_objects():
     async with ControlPlane("chart") as plane:
         await plane.add_nodes(1)
-        before = await everything(plane)
+        before = await list_all_objects(plane)
 
         def release(*arguments):
             where = (f"--kubeconfig={plane.kubeconfig}", "--namespace=mcs-system")
@@ -198,7 +200,7 @@ async def test_a_release_is_upgraded_and_leaves_nothing_behind():
 
         agent = ("mcs", str(CHART), "--set=agent.cluster=c1")
         await release("install", *agent, "--create-namespace", "--set=scheduler.enabled=true")
-        await keep_certificate(plane)
+        await run_cert_controller(plane)
         await release("upgrade", *agent, "--set=agent.roles={source}", "--set=agent.replicas=1")
         deployments = await plane.api.items("/apis/apps/v1/namespaces/mcs-system/deployments")
         trusted = [each["clientConfig"].get("caBundle") for each in await webhooks(plane)]
@@ -212,14 +214,17 @@ async def test_a_release_is_upgraded_and_leaves_nothing_behind():
             "mcs-cert-controller": 1,
         }
         assert len(trusted) == 4
-        assert all(trusted), "the upgrade removed what the cert-controller had written"
-        assert await everything(plane) == before
+        assert all(trusted), "the upgrade removed the CA bundles of the webhooks"
+        assert await list_all_objects(plane) == before
 
 
-async def keep_certificate(plane):
-    """Run `mcs cert-controller` until API servers trust the webhooks: KWOK runs no containers."""
+async def run_cert_controller(plane):
+    """Run `mcs cert-controller` until every webhook has a CA bundle.
+
+    The test runs the controller itself, because KWOK nodes do not run containers.
+    """
     login = await plane.kubeconfig_for("mcs-system/mcs-cert-controller")
-    keeper = await asyncio.create_subprocess_exec(
+    controller = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "mcs", "cert-controller", f"--kubeconfig={login}")
     )
     try:
@@ -228,5 +233,5 @@ async def keep_certificate(plane):
             accept=lambda found: all("caBundle" in each["clientConfig"] for each in found),
         )
     finally:
-        keeper.terminate()
-        await keeper.wait()
+        controller.terminate()
+        await controller.wait()

@@ -1,4 +1,4 @@
-"""The image contains locked dependencies only."""
+"""The container image contains only locked dependencies."""
 
 import re
 import tomllib
@@ -25,7 +25,7 @@ def applies(requirement, platform):
 
 
 def locked(name):
-    """Requirements of a lock with the number of their hashes."""
+    """Return the requirements in a lock file, each with its number of hashes."""
     text = (LOCKS / name).read_text().replace("\\\n", "")
     return {
         Requirement(line.partition(" --hash")[0]): len(re.findall(r"--hash=sha256:\w{64}", line))
@@ -34,7 +34,7 @@ def locked(name):
 
 
 @pytest.mark.parametrize(
-    ("lock", "asked"),
+    ("lock", "declared"),
     [
         ("requirements.txt", PROJECT["project"]["dependencies"]),
         ("requirements.txt", PROJECT["project"]["optional-dependencies"]["otel"]),
@@ -43,9 +43,9 @@ def locked(name):
         ("build-requirements.txt", PROJECT["build-system"]["requires"]),
     ],
 )
-def test_the_locks_fit_pyproject_else_run_make_lock(lock, asked):
+def test_lock_files_satisfy_the_requirements_in_pyproject(lock, declared):
     found = locked(lock)
-    for requirement in map(Requirement, asked):
+    for requirement in map(Requirement, declared):
         name = requirement.name.replace("_", "-")
         for platform in (each for each in PLATFORMS if applies(requirement, each)):
             pins = [pin for pin in found if pin.name == name and applies(pin, platform)]
@@ -73,11 +73,11 @@ def test_the_build_installs_nothing_that_is_not_locked():
     assert "PIP_ONLY_BINARY=:all:" in DOCKERFILE
 
 
-def test_the_images_tag_in_the_comment_is_this_version():
+def test_image_tag_in_the_dockerfile_comment_matches_the_version():
     assert set(re.findall(r"mcs:([\w.]+)", DOCKERFILE)) == {__version__}
 
 
-def test_the_build_gets_exactly_the_files_that_it_copies():
+def test_dockerignore_allows_exactly_the_files_that_the_dockerfile_copies():
     lines = re.findall(r"^COPY (?!--from)(.*)$", DOCKERFILE, re.MULTILINE)
     kept = re.findall(r"^!(.*)$", (ROOT / ".dockerignore").read_text(), re.MULTILINE)
 

@@ -12,7 +12,7 @@ import yaml
 ROOT = Path(__file__).parents[2]
 JOBS = yaml.safe_load((ROOT / ".github/workflows/release.yaml").read_text())["jobs"]
 
-# The platforms are named as uv names them. The number is the version of glibc.
+# The values are uv's platform names, in which the number is the glibc version.
 RUNNER_PLATFORMS = {
     "ubuntu-24.04": "x86_64-manylinux_2_39",
     "ubuntu-24.04-arm": "aarch64-manylinux_2_39",
@@ -27,7 +27,7 @@ PLATFORMS = RUNNER_PLATFORMS | IMAGE_PLATFORMS
 
 
 def list_builds():
-    """Return the runners of the workflow and the platforms of the image, with their Python."""
+    """Return each release runner and image platform, paired with its Python version."""
     builds = []
     for job in JOBS.values():
         options = [step.get("with", {}) for step in job["steps"]]

@@ -1,4 +1,4 @@
-"""The alerts and the dashboard name what exists: metrics, labels, runbooks, Grafana's fields."""
+"""The alerts and the dashboard use only existing metrics, labels, runbooks and Grafana fields."""
 
 import json
 import re
@@ -7,28 +7,28 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from tests.deploy.monitoring import DASHBOARD, labels_of, metrics_of, panels, queries, rules
+from tests.deploy.monitoring import DASHBOARD, find_label_names, metrics_of, panels, queries, rules
 from tests.test_docs import DOCS, HEADING, code, sections, slug, table
 
-ADDED = {"instance", "le"}
-"""Labels that Prometheus adds."""
+PROMETHEUS_LABELS = {"instance", "le"}
+"""The labels that Prometheus adds to metrics."""
 
 
-def documented():
-    """The labels of each metric in docs/monitoring.md."""
+def read_documented_metrics():
+    """Return the labels of each metric that docs/monitoring.md documents."""
     rows = table(sections("monitoring.md", level=2)["Metrics"])
     return {code(name): set(re.findall(r"`(\w+)`", labels)) for name, labels, *_ in rows}
 
 
 def test_every_query_uses_metrics_and_labels_that_are_documented():
-    metrics = documented()
+    metrics = read_documented_metrics()
 
     for title, query in queries():
         known = set().union(*(metrics[name] for name in metrics_of(query)))
-        assert labels_of(query) <= known | ADDED, title
+        assert find_label_names(query) <= known | PROMETHEUS_LABELS, title
 
 
-def test_every_alert_has_a_section_that_says_what_to_do():
+def test_every_alert_links_to_an_existing_runbook_section():
     text = (DOCS / "monitoring.md").read_text()
     anchors = {slug(heading) for _, heading in HEADING.findall(text)}
     runbooks = {rule["alert"]: rule["annotations"]["runbook"] for rule in rules()}
@@ -43,8 +43,8 @@ def test_every_alert_has_a_severity_a_summary_and_a_description():
         assert set(rule["annotations"]) == {"summary", "description", "runbook"}
 
 
-def lost(before, after, path=""):
-    """The paths at which ``after`` lacks or changes something of ``before``."""
+def find_changed_paths(before, after, path=""):
+    """Return the JSON paths whose value in `before` is missing or different in `after`."""
     match before, after:
         case dict(), dict():
             pairs = [(f"{path}.{key}", each, after.get(key)) for key, each in before.items()]
@@ -54,20 +54,20 @@ def lost(before, after, path=""):
             ]
         case _:
             return [] if before == after else [path]
-    return [found for where, old, new in pairs for found in lost(old, new, where)]
+    return [found for where, old, new in pairs for found in find_changed_paths(old, new, where)]
 
 
-def test_grafana_knows_every_field_of_the_dashboard():
-    """Grafana's own types drop what they do not know."""
+def test_every_dashboard_field_exists_in_the_grafana_schema():
+    """Grafana's types drop unknown fields, so a round trip through them must lose nothing."""
     register_default_plugins()
     written = json.loads(DASHBOARD.read_text())
 
     read = json.loads(json.dumps(Dashboard.from_json(written), cls=JSONEncoder))
 
-    assert lost(written, read) == []
+    assert find_changed_paths(written, read) == []
 
 
-def test_panels_do_not_overlap():
+def test_dashboard_panels_do_not_overlap():
     cells = [
         (x, y)
         for place in (panel["gridPos"] for panel in panels())

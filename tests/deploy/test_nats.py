@@ -1,4 +1,4 @@
-"""The NATS set-ups in deploy/nats run, and keep the streams as mcs needs them."""
+"""The NATS configurations in deploy/nats start, and store the streams as mcs requires."""
 
 import asyncio
 import datetime as dt
@@ -24,20 +24,22 @@ from mcs.testing.nats_server import NatsServer, embedded_server
 from tools.polling import eventually, retry
 from tools.process.free_ports import reserve_port
 
-# Python 3.11 forgets a connection that is made while nats-py is told to stop connecting.
-FORGOTTEN = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-pytestmark = [pytest.mark.live, FORGOTTEN]
+# Python 3.11 leaks a connection that is established while nats-py's connect is being cancelled.
+IGNORE_LEAKED_CONNECTION = pytest.mark.filterwarnings(
+    "ignore::pytest.PytestUnraisableExceptionWarning"
+)
+pytestmark = [pytest.mark.live, IGNORE_LEAKED_CONNECTION]
 
 FOLDER = Path(__file__).parents[2] / "deploy" / "nats"
 DEC = Stream.DECISIONS
-SOON_S = 60.0
+TIMEOUT_S = 60.0
 ADMIN, SCHEDULER = Member(Role.ADMIN, DEFAULT), Member(Role.SCHEDULER, DEFAULT)
 C1 = Member(Role.CLUSTER, "c1")
 
 
 @pytest.fixture
 def nats(tmp_path):
-    """What `mcs nats init` writes."""
+    """Create the credentials folder that `mcs nats init` writes."""
     folder = CredentialsFolder(tmp_path / "nats")
     folder.update(dt.datetime.now(dt.UTC), add=[ADMIN, SCHEDULER, C1])
     return folder
@@ -48,12 +50,12 @@ def log_in(folder, member, url):
 
 
 def jetstream_config(monitor_port):
-    """What the server itself says."""
+    """Fetch the effective JetStream configuration from the server's monitoring port."""
     with urlopen(f"http://127.0.0.1:{monitor_port}/jsz?config=1") as answer:
         return json.load(answer)["config"]
 
 
-async def test_the_generated_configuration_keeps_the_log_as_mcs_needs_it(nats):
+async def test_generated_config_supports_the_streams_and_syncs_every_write(nats):
     port = reserve_port().port
     conf = nats.server / "nats.conf"
     async with embedded_server(nats.server, config=conf, extra=["-m", str(port)]) as server:
@@ -64,7 +66,7 @@ async def test_the_generated_configuration_keeps_the_log_as_mcs_needs_it(nats):
     assert (nats.path / "data" / "jetstream").is_dir()
 
 
-def test_the_server_in_kubernetes_has_the_same_files_and_places(nats):
+def test_nats_statefulset_mounts_the_generated_secret_and_the_data_volume(nats):
     documents = nats_objects()
     [pod] = [d["spec"]["template"]["spec"] for d in documents if d["kind"] == "StatefulSet"]
     secret = json.loads((nats.server / "secret.json").read_text())
@@ -83,7 +85,7 @@ def test_the_server_in_kubernetes_has_the_same_files_and_places(nats):
 
 
 def values(folder):
-    """The values of both files, as Helm merges them."""
+    """Merge the production values with the generated values, as Helm does."""
     production = yaml.safe_load((FOLDER / "production-values.yaml").read_text())
     return merged(production, json.loads((folder.server / "values.json").read_text()))
 
@@ -97,7 +99,7 @@ def is_map(value):
     return isinstance(value, dict)
 
 
-def test_others_reach_only_the_port_for_clients(nats):
+def test_network_policy_exposes_only_the_client_port(nats):
     documents = nats_objects()
     for found in (documents, values(nats)["extraResources"]):
         (policy,) = [each["spec"] for each in found if each["kind"] == "NetworkPolicy"]
@@ -108,7 +110,7 @@ def test_others_reach_only_the_port_for_clients(nats):
         assert all(peers == [{"podSelector": policy["podSelector"]}] for peers in others)
 
 
-def test_production_is_three_servers_apart_that_sync_always(nats):
+def test_production_values_run_three_always_syncing_servers_on_separate_nodes(nats):
     config, pods = values(nats)["config"], values(nats)["podTemplate"]
     assert config["cluster"]["replicas"] == 3
     assert config["jetstream"]["merge"]["sync_interval"] == "always"
@@ -118,7 +120,7 @@ def test_production_is_three_servers_apart_that_sync_always(nats):
 
 
 def cluster_of_three(folder, nats):
-    """Three servers on loopback with the configuration that the chart makes of the values."""
+    """Return three loopback servers with the configuration that the Helm chart would render."""
     config = values(nats)["config"]
     routes = [reserve_port() for _ in range(3)]
     servers = []
@@ -149,7 +151,7 @@ def cluster_of_three(folder, nats):
 
 
 def tls(values, folder):
-    """The chart's `files/config/tls.yaml`, with files of `folder`."""
+    """Render the chart's `files/config/tls.yaml` with the certificates in `folder`."""
     assert values["enabled"]
     files = {"ca_file": "ca.crt", "cert_file": "tls.crt", "key_file": "tls.key"}
     return {key: str(folder / name) for key, name in files.items()} | values["merge"]
@@ -164,7 +166,7 @@ async def retry_during_election(call):
     return await retry(call, ignoring=is_temporary)
 
 
-async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, nats):
+async def test_log_and_conditional_appends_survive_the_loss_of_one_of_three_servers(tmp_path, nats):
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)
         for server in servers:
@@ -184,11 +186,11 @@ async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, 
         for round in range(30):
             if round == 15:
                 await servers[0].kill()
-            last = await fenced(log, last, round)
-        found = await everything(reader, last)
+            last = await append_once(log, last, round)
+        found = await read_until(reader, last)
         assert [m.sequence for m in found] == list(range(1, last + 1))
         of_part = [m for m in found if m.subject == "mcs.dec.c1.s"]
-        assert await everything(part, of_part[-1].sequence) == of_part
+        assert await read_until(part, of_part[-1].sequence) == of_part
         await servers[0].start()
         with pytest.raises(AppendRejected):
             await retry_during_election(
@@ -196,30 +198,31 @@ async def test_three_servers_keep_the_fence_and_the_log_when_one_dies(tmp_path, 
             )
 
 
-async def fenced(log, last, round):
-    """One decision or a batch of two, settled: stored once, whatever the answer was."""
+async def append_once(log, last, round):
+    """Append one or two decisions exactly once, retrying until the outcome is known."""
     messages = [("mcs.dec.a.s", b"%d" % round), ("mcs.dec.c1.s", b"%d" % round)][: 1 + round % 2]
 
     async def append():
         try:
             return await log.append(messages, expected_last=last)
-        except AppendRejected:  # by our own append, whose answer was lost
+        except AppendRejected:
+            # An earlier attempt may have been stored although its acknowledgement was lost.
             stored = (await retry_during_election(lambda: log.info(DEC))).last
             return stored if stored == last + len(messages) else None
 
     return await eventually(append, ignoring=(LogError,))
 
 
-async def everything(reader, last):
+async def read_until(reader, last):
     found = []
     while not found or found[-1].sequence < last:
-        some = await reader.next(timeout_s=SOON_S)
+        some = await reader.next(timeout_s=TIMEOUT_S)
         assert some
         found += some
     return found
 
 
-async def test_a_new_member_is_known_when_each_of_three_servers_knows_it(tmp_path, nats):
+async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(tmp_path, nats):
     nats.update(dt.datetime.now(dt.UTC), add=[Member(Role.OPERATOR, "zoe")])
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)
@@ -244,8 +247,8 @@ async def test_a_new_member_is_known_when_each_of_three_servers_knows_it(tmp_pat
         await reload_nats(nats)
 
 
-async def test_a_member_cannot_join_the_servers(tmp_path, nats):
-    """A server with a member's certificate gets no route: it could write as any member."""
+async def test_member_certificate_cannot_join_the_nats_cluster_as_a_server(tmp_path, nats):
+    """A server that joined with a member's certificate could write as any member."""
     place = nats.place(C1)
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)

@@ -1,4 +1,4 @@
-"""The alerts in Prometheus' own unit tests: each fires on the broken state, and only there."""
+"""Each alert fires for a broken system and not for a healthy one, as checked by promtool."""
 
 import pytest
 import yaml
@@ -14,13 +14,16 @@ ACTIVE = {
 }
 WAITING = {"mcs_pods_waiting": "4x180"}
 PLACED = 'mcs_events_appended_total{stream="DECISIONS",event="pod.placed"}'
-NOW_S = 90 * 60  # when the alerts are looked at; a value stands for half a minute
+# The alerts are evaluated at this time. Each sample in a series covers 30 seconds.
+NOW_S = 90 * 60
 DAY_S = 86_400
 BUCKET = 'mcs_append_seconds_bucket{{stream="DECISIONS",le="{}"}}'
 
-CASES = {  # alert: (broken, healthy)
+# Each alert has two sets of input series: one of a broken system, and one of a healthy system.
+CASES = {
     "McsSchedulerInactive": (
-        {"mcs_pods_waiting": "0x20 _x160"},  # all schedulers are gone
+        # All schedulers have stopped.
+        {"mcs_pods_waiting": "0x20 _x160"},
         ACTIVE,
     ),
     "McsSchedulerBehind": ({"mcs_fold_lag_seconds": "0+10x180"}, {"mcs_fold_lag_seconds": "1x180"}),
@@ -29,7 +32,8 @@ CASES = {  # alert: (broken, healthy)
             'mcs_cluster_observation_age_seconds{cluster="c1",instance="a"}': "0+30x180",
             'mcs_cluster_observation_age_seconds{cluster="c1",instance="b"}': "0+31x180",
         },
-        {  # one scheduler is behind
+        # Only one of the schedulers lags behind.
+        {
             'mcs_cluster_observation_age_seconds{cluster="c1",instance="a"}': "4x180",
             'mcs_cluster_observation_age_seconds{cluster="c1",instance="b"}': "0+31x180",
         },
@@ -41,7 +45,8 @@ CASES = {  # alert: (broken, healthy)
             'mcs_log_bytes{stream="OBSERVATIONS"}': "45x180",
             "mcs_log_limit_bytes": "100x180",
         },
-        {  # 0: no limit
+        # A limit of 0 means that the log is unlimited.
+        {
             'mcs_log_bytes{stream="DECISIONS"}': "95x180",
             "mcs_log_limit_bytes": "0x180",
         },
@@ -56,12 +61,14 @@ CASES = {  # alert: (broken, healthy)
         {BUCKET.format("0.5"): "0+10x180", BUCKET.format("+Inf"): "0+10x180"},
     ),
     "McsEventsMissing": (
-        {'mcs_frames_missing_total{stream="DECISIONS"}': "_x170 1x10"},  # appears with the first
+        # The counter does not exist until the first frame is missing.
+        {'mcs_frames_missing_total{stream="DECISIONS"}': "_x170 1x10"},
         {'mcs_frames_missing_total{stream="DECISIONS"}': "1x180"},
     ),
     "McsEventsSkipped": (
         {'mcs_frames_skipped_total{reason="r",writer="c1",instance="a"}': "1x170 2x10"},
-        {  # a scheduler restarts, and counts the same
+        # A scheduler restarts, and reports the same total again.
+        {
             'mcs_frames_skipped_total{reason="r",writer="c1",instance="a"}': "2x170 _x10",
             'mcs_frames_skipped_total{reason="r",writer="c1",instance="b"}': "_x170 2x10",
         },
@@ -92,7 +99,7 @@ def unit_test(alert, series, *, fires):
     }
 
 
-def test_every_alert_fires_on_the_broken_state_only(tmp_path):
+def test_every_alert_fires_only_for_its_failure(tmp_path):
     assert sorted(CASES) == sorted(rule["alert"] for rule in rules())
     tests = [
         unit_test(alert, series, fires=fires)
