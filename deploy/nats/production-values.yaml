@@ -1,5 +1,5 @@
-# Values for the official Helm chart (https://nats-io.github.io/k8s/helm/charts/, chart 2.14 or
-# later): three servers on three nodes. README.md explains each choice.
+# These values for the official NATS Helm chart (https://nats-io.github.io/k8s/helm/charts/, version
+# 2.14 or later) run three servers on three nodes. README.md explains each setting. To install:
 #   kubectl create namespace mcs-nats
 #   kubectl apply --server-side -f ~/.config/mcs/nats/server/secret.json
 #   helm upgrade --install nats nats/nats --namespace mcs-nats \
@@ -16,7 +16,7 @@ config:
     fileStore:
       pvc:
         size: 50Gi
-        # storageClassName: a class of disks that keep what they confirmed
+        # Set storageClassName to a class whose disks keep synced writes after a power loss.
     merge:
       sync_interval: always
 

@@ -1,11 +1,12 @@
-# Alerts on the metrics of `mcs scheduler` and `mcs agent`, for Prometheus' rule_files, or as the spec
-# of a PrometheusRule. They work in clusters with and without schedulers.
-# `runbook` names the section of the documentation that says what to do.
+# Alerting rules for the metrics of `mcs scheduler` and `mcs agent`. List this file in Prometheus'
+# rule_files, or use it as the spec of a PrometheusRule. The rules also work in a cluster that runs
+# no scheduler. Each `runbook` annotation names the documentation section that explains what to do.
 groups:
   - name: mcs-scheduler
     rules:
       - alert: McsSchedulerInactive
-        # An active scheduler appends at least every 5 seconds. Clusters without one for a day are left out.
+        # An active scheduler appends a decision at least every 5 seconds. The alert does not fire
+        # in a cluster that has not run any scheduler for a day.
         expr: |
           count(last_over_time(mcs_pods_waiting[1d]))
           unless on () sum(rate(mcs_events_appended_total{stream="DECISIONS"}[2m])) > 0
@@ -13,7 +14,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No mcs scheduler is active
-          description: New pods run in their own cluster only, or wait. Running pods are not affected.
+          description: New pods either run in their source cluster or stay Pending. Running pods are not affected.
           runbook: docs/monitoring.md#mcsschedulerinactive
       - alert: McsSchedulerBehind
         expr: mcs_fold_lag_seconds > 30
@@ -21,18 +22,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An mcs scheduler is {{ $value | humanizeDuration }} behind the log
-          description: "{{ $labels.instance }} places pods late, by an old state of the clusters."
+          description: "{{ $labels.instance }} places pods late, based on an outdated view of the clusters."
           runbook: docs/monitoring.md#mcsschedulerbehind
       - alert: McsClusterSilent
-        # Agents report every 5 seconds; after 40 the cluster is lost, unless --lost-after says otherwise.
+        # Agents report every 5 seconds. A cluster is marked as lost after 40 seconds without a
+        # report, or after the time set by --lost-after.
         expr: min by (cluster) (mcs_cluster_observation_age_seconds) > 30
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Cluster {{ $labels.cluster }} does not report to mcs
+          summary: Cluster {{ $labels.cluster }} has stopped reporting to mcs
           description: >-
-            Nothing arrived for {{ $value | humanizeDuration }}. After 5 minutes, other clusters evict
-            their pods that run there.
+            The last report arrived {{ $value | humanizeDuration }} ago. After 5 minutes, the other
+            clusters evict their pods that run in this cluster.
           runbook: docs/monitoring.md#mcsclustersilent
       - alert: McsPodsWaiting
         expr: |
@@ -41,16 +43,16 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "{{ $value }} pods wait, and none was placed for half an hour"
-          description: The clusters are full, or cannot run these pods.
+          summary: "{{ $value }} pods are waiting, and no pod has been placed for 30 minutes"
+          description: The clusters are full, or no cluster meets the requirements of these pods.
           runbook: docs/monitoring.md#mcspodswaiting
       - alert: McsLogFull
         expr: sum without (stream) (mcs_log_bytes) > 0.9 * (mcs_log_limit_bytes > 0)
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The log of mcs takes {{ $value | humanize1024 }}B, over 90 % of its limit
-          description: The scheduler cannot trim it. When NATS is full, no new pod is placed.
+          summary: The mcs event log uses {{ $value | humanize1024 }}B, over 90 % of its limit
+          description: The scheduler cannot trim the log. When NATS runs out of storage, no new pod is placed.
           runbook: docs/monitoring.md#mcslogfull
 
   - name: mcs-log
@@ -61,7 +63,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: An mcs agent cannot append to the log
-          description: "{{ $labels.instance }} does not reach NATS, or NATS has no room."
+          description: "{{ $labels.instance }} cannot reach NATS, or NATS is out of storage."
           runbook: docs/monitoring.md#mcsappendfailing
       - alert: McsAppendSlow
         expr: histogram_quantile(0.99, sum by (stream, le) (rate(mcs_append_seconds_bucket[5m]))) > 0.5
@@ -69,10 +71,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Appends to {{ $labels.stream }} take {{ $value | humanizeDuration }}
-          description: One in a hundred takes longer. Pods are placed late.
+          description: This is the 99th percentile of the append latency. Slow appends delay the placement of pods.
           runbook: docs/monitoring.md#mcsappendslow
       - alert: McsEventsMissing
-        # The second part: a counter appears with its first count, which is no increase.
+        # The counter does not exist until it is first incremented, and increase() misses that
+        # first step. The second line covers this case.
         expr: |
           increase(mcs_frames_missing_total[15m]) > 0
           or (mcs_frames_missing_total unless mcs_frames_missing_total offset 15m)
@@ -82,7 +85,8 @@ groups:
           description: "{{ $labels.instance }} found a gap in the log."
           runbook: docs/monitoring.md#mcseventsmissing
       - alert: McsEventsSkipped
-        # All schedulers show the same total of the whole log, also after a restart.
+        # Every scheduler reports the total for the whole log, even after a restart. So the rule
+        # compares the maximum over all schedulers instead of using increase().
         expr: |
           max by (reason, writer) (mcs_frames_skipped_total)
           > (max by (reason, writer) (mcs_frames_skipped_total offset 15m)
@@ -90,19 +94,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Events are skipped: {{ $labels.reason }}"
-          description: "{{ with $labels.writer }}Cluster {{ . }} wrote them.{{ else }}An agent read them.{{ end }}"
+          description: "{{ with $labels.writer }}The skipped events were written by cluster {{ . }}.{{ else }}An agent skipped events while reading the log.{{ end }}"
           runbook: docs/monitoring.md#mcseventsskipped
 
   - name: mcs-agent
     rules:
       - alert: McsReconcileFailing
-        # One object that always fails is retried every 10 seconds.
+        # An object that keeps failing is retried every 10 seconds, which exceeds this threshold.
         expr: sum by (instance, queue) (rate(mcs_workqueue_retries_total[10m])) > 0.05
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The controller {{ $labels.queue }} of an mcs agent fails
-          description: "{{ $labels.instance }} retries the same objects. Its log names them."
+          summary: The {{ $labels.queue }} controller of an mcs agent keeps failing
+          description: "{{ $labels.instance }} keeps retrying the same objects. See its log for their names."
           runbook: docs/monitoring.md#mcsreconcilefailing
       - alert: McsObjectsSkipped
         expr: |
@@ -111,7 +115,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An mcs agent cannot handle some {{ $labels.resource }}
-          description: This is a bug in mcs. The log of {{ $labels.instance }} names them.
+          description: This is a bug in mcs. See the log of {{ $labels.instance }} for the affected objects.
           runbook: docs/monitoring.md#mcsobjectsskipped
       - alert: McsCertificateExpires
         expr: mcs_nats_certificate_expiration_timestamp_seconds - time() < 30 * 86400
@@ -119,5 +123,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate for NATS expires in {{ $value | humanizeDuration }}
-          description: "{{ $labels.instance }} cannot connect to NATS afterwards."
+          description: "{{ $labels.instance }} cannot connect to NATS after the certificate expires."
           runbook: docs/monitoring.md#mcscertificateexpires

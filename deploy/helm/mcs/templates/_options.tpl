@@ -1,4 +1,4 @@
-{{- /* A command's options as environment variables: lostAfter: 60 is MCS_LOST_AFTER=60. */}}
+{{- /* Renders a command's options as environment variables. For example, `lostAfter: 60` becomes MCS_LOST_AFTER=60. */}}
 {{- define "mcs.options" }}
 {{- range $name, $value := . }}
 - name: MCS_{{ snakecase $name | upper }}
@@ -7,7 +7,7 @@
   {{- else if kindIs "string" $value }}
   value: {{ quote $value }}
   {{- else }}
-  {{- /* quote alone writes a million as 1e+06. */}}
+  {{- /* Without toJson, quote would render a million as 1e+06. */}}
   value: {{ toJson $value | quote }}
   {{- end }}
 {{- end }}
