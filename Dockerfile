@@ -1,15 +1,19 @@
-# The image of `mcs agent` and `mcs scheduler`; `mcs manifests` prints the YAML that runs it.
+# This image runs `mcs agent` and `mcs scheduler`. `mcs manifests` prints the YAML that deploys it.
+# To build it for this machine, run:
 #     docker build --tag mcs:0.1.0 .
-# `make image` builds it for amd64 and arm64, twice the same. For a newer base, look up its digest:
+# `make image` builds it reproducibly for amd64 and arm64.
+# To update the base image, look up its current digest:
 #     docker buildx imagetools inspect python:3.11-slim
 ARG PYTHON=python:3.11-slim@sha256:a630a63cdb314e2d138a2fca3e375e319e8568346ffafac5b980f888630ac4f1
 
 FROM ${PYTHON} AS build
 WORKDIR /src
-# `make lock` writes both files. Wheels only: what an sdist builds with is not locked.
+# `make lock` generates both requirements files. Only wheels are installed, because the build
+# dependencies of a source distribution are not locked.
 COPY deploy/image deploy/image
 ENV PIP_NO_CACHE_DIR=1 PIP_ONLY_BINARY=:all: PATH=/opt/build/bin:$PATH
-# Without them, compiled Python files differ between builds: by times, and by the order of sets.
+# Without these two variables, compiled Python files would differ between builds in their
+# timestamps and in the order of set elements.
 ARG SOURCE_DATE_EPOCH=0
 ENV SOURCE_DATE_EPOCH=$SOURCE_DATE_EPOCH PYTHONHASHSEED=0
 RUN python -m venv /opt/build \

@@ -1,4 +1,4 @@
-# Every target sets up what it needs; a fresh machine needs Python 3.11 or later and make.
+# Each target installs its own dependencies. A new machine only needs make and Python 3.11 or later.
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
@@ -7,7 +7,7 @@ SEEDS ?= 1000
 # Real components mostly wait, so there is one more test process than there are cores. With more
 # processes, the federations starve each other and the run takes longer.
 WORKERS = $(shell $(PYTHON) -c 'import os; print(os.cpu_count() + 1)')
-# The versions of Kubernetes that the soak tests add to the one in tools/go/kubernetes.
+# The soak tests run on these Kubernetes versions in addition to the one in tools/go/kubernetes.
 VERSIONS ?= 1.32 1.37
 
 PYTEST := $(BIN)/python -m pytest
@@ -21,23 +21,23 @@ SLOW = $(PYTEST) -n $(WORKERS) --dist loadfile --no-loadscope-reorder \
 .PHONY: help demo demo-kubernetes lint lock check test test-e2e test-soak test-all test-kubernetes sim chaos parts chart image wheel plugin release bench bench-full clean
 
 help:
-	@echo "make demo             the main job on embedded parts, live in this terminal"
-	@echo "make demo-kubernetes  the same between two real control planes, with Argo"
-	@echo "make check            lint, types, and the fast tests that need no nats-server"
-	@echo "make test             the fast tests, which need only Python packages"
-	@echo "make test-e2e         end-to-end tests on real control planes and kubelets; needs root"
-	@echo "make test-soak        chaos, simulator, third-party controllers, other Kubernetes versions"
+	@echo "make demo             show mcs with two simulated clusters in this terminal"
+	@echo "make demo-kubernetes  run the demo with Argo on two real control planes"
+	@echo "make check            run the linter, mypy, and the fast tests that need no nats-server"
+	@echo "make test             run the fast tests, which need only Python packages"
+	@echo "make test-e2e         run the end-to-end tests on real control planes (needs root)"
+	@echo "make test-soak        run the long tests: chaos, simulator, integrations, other Kubernetes versions"
 	@echo "                      TESTS=tests/chaos limits any test target to some files or folders"
-	@echo "make test-kubernetes VERSION=1.33   the tests of clusters on one other Kubernetes version"
-	@echo "make sim SEEDS=1000   the simulator on many seeds; FROM=… for others; goes on where it was"
-	@echo "make chaos SEED=7     real parts killed and paused at random; SECONDS=… for longer"
-	@echo "make chart            write the Helm chart, after changes of manifests or options"
-	@echo "make image            the image for amd64 and arm64, reproducible; IMAGE=… to push it"
-	@echo "make plugin URL=…     kubectl mcs for Krew, for this platform: archive and manifest in dist/"
-	@echo "make release URL=…    all files of a version in dist/, with checksums, SBOM and notes"
-	@echo "make lock             pin the image's dependencies, with hashes; ARGS=--upgrade for newer ones"
-	@echo "make bench            measured figures, each beside its floor: a short form, 15 minutes"
-	@echo "make bench-full       the whole, kept in docs/performance; needs the machine for itself"
+	@echo "make test-kubernetes VERSION=1.33   run the cluster tests on another Kubernetes version"
+	@echo "make sim SEEDS=1000   run or resume the simulator on many seeds (FROM=… sets the first seed)"
+	@echo "make chaos SEED=7     kill and pause real processes at random (SECONDS=… sets the duration)"
+	@echo "make chart            regenerate the Helm chart after changing manifests or options"
+	@echo "make image            build a reproducible image for amd64 and arm64 (IMAGE=… pushes it)"
+	@echo "make plugin URL=…     build the Krew archive and manifest for this platform in dist/"
+	@echo "make release URL=…    build all release files in dist/, with checksums, SBOM and notes"
+	@echo "make lock             pin the image's dependencies with hashes (ARGS=--upgrade updates them)"
+	@echo "make bench            run the short benchmarks and compare them with baselines (15 minutes)"
+	@echo "make bench-full       run all benchmarks and update docs/performance (needs an idle machine)"
 
 $(VENV)/ready: pyproject.toml
 	$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "mcs needs Python 3.11 or later")'
@@ -66,14 +66,14 @@ test: $(VENV)/ready
 test-e2e: $(VENV)/ready
 	$(SLOW) -m e2e $(TESTS)
 
-# With TESTS=…, the other versions of Kubernetes are left out, because each takes long to compile.
+# With TESTS=…, the other Kubernetes versions are skipped, because each takes long to compile.
 test-soak: $(VENV)/ready
 	$(SLOW) -m soak $(TESTS)
 	$(if $(TESTS),,for version in $(VERSIONS); do $(MAKE) test-kubernetes VERSION=$$version || exit; done)
 
 test-all: test-e2e test-soak
 
-# Kubernetes is compiled unless KUBEBUILDER_ASSETS names a folder with the programs of that version.
+# Kubernetes is compiled unless KUBEBUILDER_ASSETS names a folder with the binaries of that version.
 test-kubernetes: export MCS_KUBERNETES = $(VERSION)
 test-kubernetes: $(VENV)/ready
 	$(SLOW) -m kubernetes $(or $(TESTS),tests/control_planes tests/containers)
@@ -90,8 +90,9 @@ parts: $(VENV)/ready
 chart: $(VENV)/ready
 	$(BIN)/python -m tools.packaging.chart
 
-# Needs a builder for both platforms: docker buildx create --use
-# Times are those of the commit. An attestation of provenance would have the time of the build.
+# This target needs a multi-platform builder, which `docker buildx create --use` creates.
+# To make the image reproducible, all timestamps are set to the time of the commit. Provenance
+# attestations are turned off because they contain the time of the build.
 image: OUTPUT = $(if $(IMAGE),type=registry,type=oci$(comma)dest=dist/image.tar)
 image: comma := ,
 image:
@@ -100,7 +101,8 @@ image:
 		--build-arg SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(if $(IMAGE),--tag $(IMAGE)) \
 		--output $(OUTPUT),rewrite-timestamp=true .
 
-# Only what is locked, as in the image: later builds of one commit have the same versions.
+# Releases are built in an environment that contains only locked packages, as the image is, so that
+# rebuilding a commit later uses the same versions.
 LOCKED := build/locked
 $(LOCKED)/ready: $(wildcard deploy/image/*requirements.txt)
 	$(PYTHON) -m venv --clear $(LOCKED)
@@ -110,7 +112,9 @@ $(LOCKED)/ready: $(wildcard deploy/image/*requirements.txt)
 
 wheel plugin release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
 
-# For any platform without C, and for Linux. Of a copy, since each library has the same name.
+# Build a pure Python wheel, and Linux wheels with the C kernel for x86_64 and aarch64. The build
+# runs in a copy of the source, because the library has the same file name on every platform and
+# would overwrite the one in the working tree.
 BUILD := $(CURDIR)/$(LOCKED)/bin/python -m hatchling build --target wheel --directory $(CURDIR)/dist
 wheel: $(LOCKED)/ready
 	rm -rf build/source dist/mcs-*
@@ -119,13 +123,13 @@ wheel: $(LOCKED)/ready
 	cd build/source && _PYTHON_HOST_PLATFORM=manylinux_2_17_x86_64 $(BUILD)
 	cd build/source && _PYTHON_HOST_PLATFORM=manylinux_2_17_aarch64 $(BUILD)
 
-# Users download the archives below URL.
+# URL is the base address from which users will download the archives.
 plugin: wheel
 	$(LOCKED)/bin/pip install --quiet --force-reinstall --no-deps --no-index --find-links dist mcs
 	$(LOCKED)/bin/python -m tools.packaging.krew_plugin $(URL)
 
 release: plugin image
-	test -z "$$(git status --porcelain)" # commit first: a release is that of a commit
+	test -z "$$(git status --porcelain)" # a release requires a clean working tree
 	$(LOCKED)/bin/cyclonedx-py requirements --pyproject pyproject.toml --output-reproducible \
 		--output-file dist/mcs.cdx.json deploy/image/requirements.txt
 	$(LOCKED)/bin/python -m tools.packaging.release
@@ -141,7 +145,7 @@ bench-full: $(VENV)/bench
 	$(BIN)/python -m bench --keep $(ARGS)
 	$(BIN)/python -m bench.performance_page
 
-# Versions change only where pyproject.toml asks for it; ARGS=--upgrade takes the newest.
+# A locked version changes only if pyproject.toml requires it. ARGS=--upgrade updates all versions.
 LOCK := uv pip compile --quiet --universal --generate-hashes --no-header --no-annotate pyproject.toml
 lock: $(VENV)/ready
 	$(BIN)/$(LOCK) --extra otel $(ARGS) --output-file deploy/image/requirements.txt

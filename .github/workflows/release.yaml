@@ -1,5 +1,6 @@
-# Publishes a version when its tag is pushed: `make release` in a release of this repository, the
-# image in the registry that mcs/__init__.py names. CONTRIBUTING.md has the steps before.
+# Publishes a version when its tag is pushed. The files from `make release` are attached to a GitHub
+# release, and the image is pushed to the registry that mcs/__init__.py names. CONTRIBUTING.md
+# describes how to prepare a release.
 name: release
 on:
   push:
@@ -55,7 +56,7 @@ jobs:
         with:
           path: dist
           merge-multiple: true
-      - name: Have a builder for both platforms
+      - name: Set up a multi-platform image builder
         run: |
           sudo apt-get update && sudo apt-get install --yes qemu-user-static
           docker buildx create --use

@@ -1,4 +1,4 @@
-# Runs the soak tests every night. The jobs together do what `make test-soak` does.
+# Runs the soak tests every night. Together, the jobs are equivalent to `make test-soak`.
 name: soak
 on:
   schedule:

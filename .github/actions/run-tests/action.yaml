@@ -1,5 +1,5 @@
 name: Run tests
-description: Installs Python and micromamba, then runs a command as root, as real kubelets require.
+description: Installs Python and micromamba, and runs a command as root, which real kubelets require.
 inputs:
   command:
     description: The command that runs the tests.
