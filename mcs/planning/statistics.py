@@ -75,7 +75,9 @@ def integrate_in_slices(
 
     The function has the value `levels[i]` from `times[i]` until `times[i + 1]`.
     """
-    cumulative = np.concatenate(([0.0], np.cumsum(np.diff(times) * levels[:-1])))
+    # Bytes times milliseconds can exceed the range of 64-bit integers, so multiply as floats.
+    areas = np.diff(times) * np.array(levels[:-1], dtype=float)
+    cumulative = np.concatenate(([0.0], np.cumsum(areas)))
     integrals: list[float] = np.diff(np.interp(boundaries, times, cumulative)).tolist()
     return integrals
 
