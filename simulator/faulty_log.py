@@ -175,7 +175,10 @@ class FaultySnapshots:
         connection: BreakableConnection,
         bucket: dict[str, bytes],
         faults: ActiveFaults,
+        *,
+        on_save: Callable[[bytes], None] = lambda _: None,
     ) -> None:
+        self._on_save = on_save
         self._instance, self._connection, self._faults = instance, connection, faults
         self._snapshots = MemorySnapshots(bucket)
 
@@ -191,6 +194,7 @@ class FaultySnapshots:
 
     async def save(self, name: str, data: bytes) -> None:
         """Save a snapshot, and flip one of its bits in one case out of 20."""
+        self._on_save(data)
         random = self._instance.random
         if random.randrange(20) == 0:
             self._faults.counts["snapshot damaged"] += 1

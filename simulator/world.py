@@ -125,7 +125,8 @@ class World:
         return Random(f"{self.plan.seed}/{purpose}")  # noqa: S311 (repeatable, not secret)
 
     def note(self, process: str, text: str) -> None:
-        """Add an entry to the trace."""
+        """Add an entry to the trace, and check that it contains no secret."""
+        self.checkers.check_output(process, text)
         self.notes.append(TraceNote(self.clock.monotonic(), process, text))
 
     def append_command(self, verb: Verb, cluster: str, name: str = "") -> None:
@@ -317,7 +318,13 @@ class World:
             keep_s=10.0,
             trim_every_s=2.0,
         )
-        snapshots = FaultySnapshots(instance, log.connection, self.snapshots, self.faults)
+        snapshots = FaultySnapshots(
+            instance,
+            log.connection,
+            self.snapshots,
+            self.faults,
+            on_save=partial(self.checkers.record_snapshot, name),
+        )
         scheduler = Scheduler(
             log,
             log,

@@ -6,8 +6,13 @@ import sys
 
 import pytest
 
+from mcs.errors import Unavailable
+from mcs.log import snapshot_format
+from mcs.projections import serialization
+from mcs.scheduler.scheduler import Scheduler
 from simulator import recovery
 from simulator.checkers import Checkers, Violation
+from simulator.clusters import SECRET
 from simulator.plan import Burst, ClusterPlan, Kill, LoseTail, Plan
 from simulator.plan_generator import generate_plan
 from simulator.runner import run
@@ -105,3 +110,26 @@ def test_i2_pod_that_never_finishes_is_a_violation():
     result = run(endless)
     assert result.invariant == "I2"
     assert "c1/b-0" in result.failure
+
+
+def test_a_scheduler_that_saves_wrong_snapshots_violates_an_invariant(monkeypatch):
+    def dump_with_extra_command(state):
+        copy = serialization.restore(serialization.dump(state))
+        copy.commands["never sent"] = None
+        return serialization.dump(copy)
+
+    monkeypatch.setattr(snapshot_format, "dump", dump_with_extra_command)
+
+    failure = run(FAULT_FREE_PLAN).failure
+
+    assert "I3" in failure
+    assert "snapshot" in failure
+
+
+def test_a_secret_in_the_exit_error_of_a_process_violates_an_invariant(monkeypatch):
+    async def exit_with_secret(_scheduler):
+        raise Unavailable(f"cannot read {SECRET}")
+
+    monkeypatch.setattr(Scheduler, "run", exit_with_secret)
+
+    assert "I10" in run(FAULT_FREE_PLAN).failure
