@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
+from mcs.projections.added_fields import always_hashed
 
+
+@always_hashed("since_ns started cursor completed demanded_by erased")
 class Compaction(msgspec.Struct):
     """``since_ns``: when the last compaction began, or the log. ``started``: the sequence at which
     the open one began, 0 if none is open. ``cursor``: the last placement that it restated.

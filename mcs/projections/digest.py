@@ -13,6 +13,8 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
+from mcs.projections.added_fields import has_added_fields, omit_added_defaults
+
 K = TypeVar("K")
 _MODULUS: Final = 1 << 128
 _encoder = msgspec.json.Encoder(order="sorted")
@@ -46,11 +48,20 @@ class Digest(Generic[K]):
     def settle(self, read: Callable[[K], object | None]) -> str:
         """The digest now. ``read`` returns the entry of a key, None if it was removed."""
         total, hashes, encoded = self._total, self._hashes, bytearray()
+        # The entries of a table have one type. As long as it has no added fields, they are
+        # encoded as they are.
+        plain_type: type | None = None
         for key in self._marked:
             if key in hashes:
                 total -= hashes.pop(key)
             entry = read(key)
             if entry is not None:
+                if type(entry) is not plain_type:
+                    entry_type: type = type(entry)
+                    if has_added_fields(entry_type):
+                        entry = omit_added_defaults(entry)
+                    else:
+                        plain_type = entry_type
                 _encoder.encode_into((key, entry), encoded)
                 hashed = _fresh.copy()  # faster than a new one
                 hashed.update(encoded)

@@ -198,10 +198,14 @@ class Inventory:
             self.pods.rows.setdefault(cluster, {})
             for resync, event in pods_observed(pods):
                 self.pods.observe_many(self._of(cluster), event, resync)
+        # Adding an entry rebuilds the indexes, but only from the fields that they need. The dumped
+        # entry then replaces the rebuilt one, so that every other field is restored too.
         for key, charge in dump.placed.items():
             self.charge(key, charge.cluster, charge.node, charge.requests, booking=charge.booking)
+            self.placed[key] = charge
         for pool in dump.pools:
             self.prospects.observe(pool.cluster, pool.seen, pool.resync)
+            self.prospects.pools[pool.cluster, pool.seen.name] = pool
 
     def digest(self) -> tuple[str, ...]:
         """Digests of nodes, of placements, of other pods, and of pools that can grow."""

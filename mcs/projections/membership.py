@@ -22,6 +22,7 @@ from mcs.events.observations import (
     ResyncStarted,
     Verb,
 )
+from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 
 
@@ -35,6 +36,7 @@ class Admission(StrEnum):
     FOREIGN = "foreign"  # its epoch has no join
 
 
+@always_hashed("number digest resync completed broken before_gap after_gap")
 class Channel(msgspec.Struct):
     """The last frame accepted on one channel of an epoch, and the sequences of its resyncs. The
     last gap lies between the numbers ``before_gap`` and ``after_gap``.
@@ -49,6 +51,10 @@ class Channel(msgspec.Struct):
     after_gap: int = -1
 
 
+@always_hashed(
+    "epoch join key roles version channels last_seen_ms left lost removed removing cordoned",
+    "cordons conflicting_uid heartbeat",
+)
 class Member(msgspec.Struct):
     """One cluster. ``epoch`` is 0 after its removal, until it joins again."""
 

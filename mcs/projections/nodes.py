@@ -8,11 +8,13 @@ from typing import Protocol
 import msgspec
 
 from mcs.events.constraints import Taint
+from mcs.projections.added_fields import always_hashed
 from mcs.projections.node_usage import NodeUsage
 from mcs.projections.pods import UnmanagedPods
 from mcs.quantities import Resources
 
 
+@always_hashed("resync")
 class NodeState(msgspec.Struct, gc=False):
     """A node as last observed; ``resync`` is the last one that listed it."""
 
@@ -48,6 +50,7 @@ class NodeTable(Protocol):
         ...
 
 
+@always_hashed("resync booking")
 class Charge(msgspec.Struct, gc=False):
     """What one pod, delegate or booking uses of a node."""
 

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 
 NAMESPACE: Final = "Namespace"
@@ -20,6 +21,7 @@ class ObjectState(msgspec.Struct, gc=False):
     resync: int
 
 
+@always_hashed("objects changed")
 class NamespaceObjects(msgspec.Struct, gc=False):
     """The objects in one namespace of a cluster, by ``<kind>/<name>``. ``changed`` is the sequence
     of the last observation that added or changed one.

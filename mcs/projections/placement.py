@@ -11,6 +11,7 @@ from enum import IntEnum
 import msgspec
 
 from mcs.events.observations import DelegateObserved, End, Phase
+from mcs.projections.added_fields import always_hashed
 
 
 class Stage(IntEnum):
@@ -45,6 +46,10 @@ class Intent(IntEnum):
 WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = Intent
 
 
+@always_hashed(
+    "source target namespace name delegate digest node requests decided since_ms stage intent",
+    "reason message grace_s seen started deleting end evicted orphaned",
+)
 class Placement(msgspec.Struct, kw_only=True, gc=False):
     """What was decided and observed of one placement.
 

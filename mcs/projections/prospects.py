@@ -14,6 +14,7 @@ import msgspec
 
 from mcs.events.observations import NodePoolObserved
 from mcs.names import prospective_node
+from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 from mcs.projections.node_usage import NodeUsage
 from mcs.projections.nodes import NodeState
@@ -27,6 +28,7 @@ _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
 """What a pool has that does not say so: its operator need not know what pods ask for."""
 
 
+@always_hashed("resync")
 class PoolState(msgspec.Struct, gc=False):
     """A pool that can grow, as last observed; ``resync`` is the last one that listed it."""
 

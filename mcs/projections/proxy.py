@@ -16,6 +16,7 @@ import msgspec
 from mcs.events.constraints import Constraints, Dependency, Group
 from mcs.events.decisions import GroupVerdict
 from mcs.names import GATE
+from mcs.projections.added_fields import always_hashed
 from mcs.projections.equivalence import Order, Reasons, WaitingReasons
 from mcs.projections.groups import Gang
 from mcs.quantities import Resources
@@ -56,6 +57,7 @@ _OPEN: Final = ((), (GATE,))
 """The gates of a pod that can be placed: at most that of mcs."""
 
 
+@always_hashed("known_objects")
 class Backoff(msgspec.Struct, gc=False):
     """A cluster that failed this proxy is not tried again before ``until_ms`` of log time, unless
     an object that the pod may refer to comes or changes there. ``known_objects``: the sequence of
@@ -82,6 +84,10 @@ class Backoff(msgspec.Struct, gc=False):
         return cls(now_ms + wait_ms, wait_ms, reason, known_objects)
 
 
+@always_hashed(
+    "needs missing group problem resync phase presence release deleting grace_s attempts",
+    "backoff deferred deferred_group",
+)
 class Proxy(msgspec.Struct, gc=False):
     """A proxy as last observed, and what was decided about it."""
 

@@ -1,0 +1,116 @@
+"""A field with a default can be added to any hashed struct without invalidating stored logs."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import get_args
+
+import msgspec
+import pytest
+
+from mcs.events import Decision, Observation
+from mcs.projections.added_fields import always_hashed, omit_added_defaults
+from tests.projections.added_fields import EXPORTS
+
+HASHED_PROJECTIONS = {
+    "mcs.projections.compaction": 1,
+    "mcs.projections.membership": 2,
+    "mcs.projections.nodes": 2,
+    "mcs.projections.objects": 2,
+    "mcs.projections.placement": 1,
+    "mcs.projections.prospects": 1,
+    "mcs.projections.proxy": 2,
+    "mcs.projections.state": 1,
+}
+"""The least number of hashed structs that the stored histories must exercise in each module."""
+
+
+@pytest.fixture(scope="module")
+def findings():
+    output = subprocess.check_output(
+        [sys.executable, "-m", "tests.projections.added_fields"], cwd=Path(__file__).parents[2]
+    )
+    return json.loads(output)
+
+
+def test_stored_logs_pass_verification_after_a_field_is_added_to_every_struct(findings):
+    assert findings["verdicts"] == dict.fromkeys(EXPORTS, "clean")
+
+
+def test_an_added_field_at_its_default_changes_no_recorded_digest(findings):
+    assert set(findings["same_digests"].values()) == {True}
+
+
+def test_an_added_field_with_another_value_changes_the_digest(findings):
+    assert [name for name, is_hashed in findings["is_hashed"].items() if not is_hashed] == []
+
+
+def test_an_added_field_survives_a_snapshot(findings):
+    assert [name for name, is_restored in findings["is_restored"].items() if not is_restored] == []
+
+
+def test_the_stored_histories_contain_every_hashed_struct_of_the_projections(findings):
+    modules = [name.rpartition(".")[0] for name in findings["is_hashed"]]
+
+    assert all(modules.count(name) >= count for name, count in HASHED_PROJECTIONS.items()), modules
+
+
+def find_struct_types(annotation):
+    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
+        yield annotation
+        children = [field.type for field in msgspec.structs.fields(annotation)]
+    else:
+        children = get_args(annotation)
+    for child in children:
+        yield from find_struct_types(child)
+
+
+def test_every_struct_in_an_event_omits_all_of_its_defaults():
+    """msgspec writes a default from a custom factory, and any default of an array-like struct."""
+    for cls in set(find_struct_types(Observation | Decision)):
+        required = {field.name: "" for field in msgspec.structs.fields(cls) if field.required}
+
+        encoded = msgspec.to_builtins(cls(**required))
+
+        assert isinstance(encoded, dict), cls
+        assert encoded.keys() - {cls.__struct_config__.tag_field} == required.keys(), cls
+
+
+class Inner(msgspec.Struct, frozen=True):
+    limit: int = 3600
+
+
+@always_hashed("count")
+class Outer(msgspec.Struct):
+    name: str
+    count: int = 0
+    labels: dict[str, str] = {}
+    inner: Inner = Inner()
+    by_name: dict[str, list[Inner]] = {}
+
+
+@pytest.mark.parametrize(
+    ("fields", "hashed"),
+    [
+        ({}, {}),
+        ({"labels": {}, "inner": Inner(int("3600"))}, {}),
+        ({"labels": {"count": "0"}}, {"labels": {"count": "0"}}),
+        ({"inner": Inner(1)}, {"inner": {"limit": 1}}),
+        ({"by_name": {"a": [Inner(), Inner(1)]}}, {"by_name": {"a": [{}, {"limit": 1}]}}),
+    ],
+)
+def test_only_added_fields_that_equal_their_default_are_omitted(fields, hashed):
+    outer = Outer("a", **fields)
+    before = msgspec.json.encode(outer)
+
+    assert msgspec.to_builtins(omit_added_defaults(outer)) == {"name": "a", "count": 0, **hashed}
+    assert msgspec.json.encode(outer) == before
+
+
+def test_an_array_like_struct_cannot_be_hashed():
+    class Row(msgspec.Struct, array_like=True):
+        count: int = 0
+
+    with pytest.raises(TypeError, match="Row is array-like"):
+        omit_added_defaults(Row())
