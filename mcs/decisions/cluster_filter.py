@@ -7,8 +7,8 @@ import numpy as np
 from mcs.decisions.capacity.shapes import Passing
 from mcs.decisions.reference_filter import check_default_class, is_bound_to_home, unmet_reference
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
-from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
-from mcs.kubernetes.objects.priority_classes import find_default_class
+from mcs.events.object_values import ReportedPriorityClass, find_default_class_name
+from mcs.projections.backoff import TargetKey
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.membership import Member
 from mcs.projections.state import State
@@ -30,7 +30,7 @@ class ClusterFilter:
         self.clusters = tuple(member.name for member in self.members)
         self._members = members
         self._objects = state.objects
-        self._default_classes: dict[str, tuple[str, str] | None] = {}  # a cache, by target
+        self._default_classes: dict[str, tuple[str, ReportedPriorityClass] | None] = {}
         self._exclusions = [_exclusion(member) for member in self.members]
         self._rests = state.rests.current(state.elapsed_ms)
         self.key = (
@@ -82,15 +82,18 @@ class ClusterFilter:
         for cluster, why, known_objects in kind.blocked:
             if cluster == name and self._objects.changed(name, kind.namespace) <= known_objects:
                 return Excluded(reason=Exclusion.BACKOFF, detail=why)
-        rest = self._rests.get((name, kind.source, kind.namespace))
+        rest = (
+            self._rests.get(TargetKey(name, kind.source, kind.namespace)) if self._rests else None
+        )
         if rest is not None and not kind.pin:  # a pinned pod shows at once when it is over
             return Excluded(reason=Exclusion.BACKOFF, detail=rest.reason)
         return None
 
     def _check_default_class(self, kind: EquivalenceKey, target: str) -> Excluded | None:
         if target not in self._default_classes:
-            classes = self._objects.list_classes(target, PRIORITY_CLASS)
-            self._default_classes[target] = find_default_class(classes.items())
+            classes = self._objects.list_priority_classes(target)
+            name = find_default_class_name(classes)
+            self._default_classes[target] = None if name is None else (name, classes[name])
         default = self._default_classes[target]
         return check_default_class(kind, *default) if default and target != kind.source else None
 

@@ -20,8 +20,8 @@ from typing import Final, NamedTuple
 from mcs.decisions.capacity.selection import Choice, Selection
 from mcs.decisions.node_fit import DEFAULT_PODS, filter_reason
 from mcs.events.constraints import Dependency
+from mcs.events.object_values import ReportedPriorityClass
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
-from mcs.kubernetes.objects.priority_classes import REPORTED_VALUE
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.state import State
 from mcs.quantities import PODS, Resources
@@ -31,6 +31,8 @@ MAX_PODS: Final = 20_000
 MAX_NODES: Final = 10_000
 """Nodes after which it looks at no further classes of pods."""
 
+_NO_CLASS: Final = ReportedPriorityClass(priority=0)
+"""The class of a pod that names none, in a cluster without a default class."""
 _NOBODY: Final = -(1 << 40)
 _HIGHEST: Final = 1 << 40
 _GOLDEN: Final = 0x9E3779B1  # multiples of it are spread evenly over 32 bits
@@ -70,7 +72,7 @@ class Preemption:
     def __init__(self, state: State, selection: Selection) -> None:
         self._state = state
         self._selection = selection
-        self._values: dict[str, dict[str, str]] = {}  # of PriorityClasses, by cluster
+        self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
         self._worths: dict[tuple[str, str], Worth | None] = {}
         self._ranks: dict[tuple[str, str], dict[str, int]] = {}
         self._tenants: dict[str, dict[str, list[Tenant]]] = {}
@@ -243,17 +245,23 @@ class Preemption:
     def _worth(self, cluster: str, named: str) -> Worth | None:
         """What a class is worth in a cluster; None: not known, as its agent is older."""
         if (cluster, named) not in self._worths:
-            values = self._classes(cluster)
-            default = next((value for value in values.values() if ";default" in value), "0")
-            found = REPORTED_VALUE.match(values.get(named, "") if named else default)
-            self._worths[cluster, named] = found and Worth(int(found[1]), not found[2])
+            classes = self._classes(cluster)
+            # Of several default classes, this takes the one that was reported first. Kubernetes
+            # takes the lowest, but recorded decisions depend on this order.
+            default = next((each for each in classes.values() if each.is_default), _NO_CLASS)
+            reported = classes.get(named) if named else default
+            self._worths[cluster, named] = (
+                None
+                if reported is None or reported.priority is None
+                else Worth(reported.priority, reported.preempts)
+            )
         return self._worths[cluster, named]
 
-    def _classes(self, cluster: str) -> dict[str, str]:
-        """The values of a cluster's PriorityClasses, by name."""
-        if cluster not in self._values:
-            self._values[cluster] = self._state.objects.list_classes(cluster, PRIORITY_CLASS)
-        return self._values[cluster]
+    def _classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
+        """Return the PriorityClasses of a cluster by name."""
+        if cluster not in self._priority_classes:
+            self._priority_classes[cluster] = self._state.objects.list_priority_classes(cluster)
+        return self._priority_classes[cluster]
 
     @cached_property
     def _later(self) -> Collection[EquivalenceClass]:
@@ -280,12 +288,10 @@ class Preemption:
     def _least(self) -> dict[str, int]:
         """By cluster, a priority that none of its pods is below."""
         lowest = self._state.inventory.pods.least
-        values = {
-            name: map(REPORTED_VALUE.match, self._classes(name).values()) for name in self._turn
-        }
+        # `lowest` is at most 0, so a class without a priority can count as 0.
         return {
-            name: min([lowest, *(int(value[1]) for value in found if value)])
-            for name, found in values.items()
+            name: min([lowest, *(each.priority or 0 for each in self._classes(name).values())])
+            for name in self._turn
         }
 
     @cached_property

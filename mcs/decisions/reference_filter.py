@@ -13,21 +13,21 @@ from typing import Final
 
 from mcs.events.constraints import Dependency
 from mcs.events.decisions import Excluded, Exclusion
+from mcs.events.object_values import AllowedSources, ReportedPriorityClass
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.dependencies import CLAIM, CLASSES, PRIORITY_CLASS, SERVICE_ACCOUNT
-from mcs.kubernetes.objects.priority_classes import is_class_open_to
-from mcs.kubernetes.objects.referenced_objects import is_open_to, opening
+from mcs.kubernetes.objects.referenced_objects import opening
 from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, Objects
 
 
 def unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excluded | None:
     """Why a target cannot give pods of a class what they refer to; None: it can."""
-    namespace = objects.get(target, NAMESPACE, pods.namespace, pods.namespace)
+    namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
         return Excluded(reason=Exclusion.NAMESPACE_NOT_ENABLED, detail=pods.namespace)
     at_home = target == pods.source
-    if not at_home and not is_open_to(pods.source, namespace):
+    if not at_home and not namespace.is_open_to(pods.source):
         return _closed(NAMESPACE, pods.namespace, pods)
     for lacked in pods.missing:
         if at_home or lacked.kind != CLAIM:  # another cluster may share its claim
@@ -40,17 +40,19 @@ def unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excl
     return None
 
 
-def check_default_class(pods: EquivalenceKey, name: str, value: str) -> Excluded | None:
+def check_default_class(
+    pods: EquivalenceKey, name: str, default: ReportedPriorityClass
+) -> Excluded | None:
     """Exclude a remote target whose default PriorityClass the pods would get but may not use.
 
     Args:
         pods: The pods to place.
         name: The name of the default class in the target.
-        value: The value that the target reported for that class.
+        default: That class, as the target reported it.
     """
     if any(needed.kind == PRIORITY_CLASS for needed in pods.needs):
         return None
-    return None if is_class_open_to(pods.source, value) else _closed(PRIORITY_CLASS, name, pods)
+    return None if default.is_open_to(pods.source) else _closed(PRIORITY_CLASS, name, pods)
 
 
 def is_bound_to_home(pods: EquivalenceKey) -> bool:
@@ -65,23 +67,34 @@ def _unmet(
         role = objects.get(target, needed.kind, needed.name, pods.namespace)
         return Exclusion.NO_RESULTS if role is None and not at_home else None
     if _means_the_same(needed):
-        place = "" if needed.kind in CLASSES else pods.namespace
-        found = objects.get(target, needed.kind, needed.name, place)
-        if found is None:
-            return Exclusion.MISSING_OBJECT
-        if needed.kind == PRIORITY_CLASS:
-            closed = not is_class_open_to(pods.source, found)
-        else:
-            closed = needed.kind == SERVICE_ACCOUNT and not is_open_to(pods.source, found)
-        return Exclusion.SOURCE_NOT_ACCEPTED if closed and not at_home else None
+        return _check_portable_object(objects, needed, pods, target)
     if at_home:
         return None
     if needed.kind != CLAIM:
         return Exclusion.OBJECT_ELSEWHERE
-    shared = objects.get(target, CLAIM, needed.name, pods.namespace)
-    if shared is not None and is_open_to(pods.source, shared):
+    shared = objects.get_allowed_sources(target, CLAIM, needed.name, pods.namespace)
+    if shared is not None and shared.is_open_to(pods.source):
         return None
     return Exclusion.CLAIM_ELSEWHERE
+
+
+def _check_portable_object(
+    objects: Objects, needed: Dependency, pods: EquivalenceKey, target: str
+) -> Exclusion | None:
+    """Return why the pods cannot use a ServiceAccount or a class in the target, or None."""
+    if needed.kind == PRIORITY_CLASS:
+        access: ReportedPriorityClass | AllowedSources | None
+        access = objects.get_priority_class(target, needed.name)
+    elif needed.kind == SERVICE_ACCOUNT:
+        access = objects.get_allowed_sources(target, needed.kind, needed.name, pods.namespace)
+    else:
+        # Every other class is open to all sources.
+        exists = objects.get(target, needed.kind, needed.name) is not None
+        return None if exists else Exclusion.MISSING_OBJECT
+    if access is None:
+        return Exclusion.MISSING_OBJECT
+    is_open = target == pods.source or access.is_open_to(pods.source)
+    return None if is_open else Exclusion.SOURCE_NOT_ACCEPTED
 
 
 def _means_the_same(needed: Dependency) -> bool:

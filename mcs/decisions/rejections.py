@@ -10,9 +10,10 @@ from typing import Final
 
 from mcs.decisions.user_messages import MAX_MESSAGE
 from mcs.errors import BadManifest, ClusterError, Forbidden, Invalid, NotFound, Unreachable
+from mcs.events.object_values import AllowedSources
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import NAMESPACES, Namespace, Object
-from mcs.kubernetes.objects.referenced_objects import is_open_to, opening, sources
+from mcs.kubernetes.objects.referenced_objects import opening, sources
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.placement import Placement
 
@@ -57,9 +58,8 @@ def of_closed(
     None if its pods may use it.
     """
     labels = item.metadata.labels or {} if item is not None else {}
-    if placement.source == placement.target or is_open_to(
-        placement.source, ",".join(sources(labels))
-    ):
+    allowed = AllowedSources(frozenset(sources(labels)))
+    if placement.source == placement.target or allowed.is_open_to(placement.source):
         return None
     return reject_source(placement, kind, name)
 

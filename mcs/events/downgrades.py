@@ -13,6 +13,7 @@ import msgspec
 
 from mcs.events.constraints import Constraints
 from mcs.events.frames import SCHEMA
+from mcs.events.object_values import strip_class_sources
 from mcs.events.observations import (
     ClusterHeartbeat,
     DelegateDelayed,
@@ -78,8 +79,7 @@ def _without_class_consent(event: Observation) -> tuple[Observation, ...]:
     Such a scheduler may place a pod with a closed class. The executor then rejects the pod.
     """
     if isinstance(event, ObjectObserved) and event.kind == "PriorityClass":
-        value = event.value.partition(";only=")[0].partition(";except=")[0]
-        return (msgspec.structs.replace(event, value=value),)
+        return (msgspec.structs.replace(event, value=strip_class_sources(event.value)),)
     return (event,)
 
 

@@ -7,7 +7,6 @@ import msgspec
 from mcs.events.decisions import GroupVerdict
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.dependencies import needs
-from mcs.names import GATE
 from mcs.projections.digest import Digest
 from mcs.projections.equivalence import Reasons
 from mcs.projections.ledger import Ledger
@@ -23,6 +22,7 @@ from mcs.projections.proxy import (
     WAITING,
     Backoff,
     Proxy,
+    encode_gates,
 )
 from mcs.projections.scheduling_queue import SchedulingQueue
 
@@ -70,7 +70,7 @@ class Backlog:
             requests=event.requests,
             constraints=event.constraints,
             priority=event.priority,
-            gates=(*event.gates, GATE) if event.may_stay else event.gates,
+            gates=encode_gates(event.gates, may_stay=event.may_stay),
             pinned_to=event.pinned_to,
             needs=needs(event.dependencies) if event.dependencies else (),
             missing=event.missing,

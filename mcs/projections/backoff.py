@@ -1,14 +1,17 @@
-"""Places that rest, since they did not take a pod: the next ones go elsewhere.
+"""Back-off for targets and node pools that failed to start a pod.
 
-A target rests for a source and namespace whose pod it did not create, a node pool if its cluster
-added no node for a pod. The rest ends with the first delegate that is created there, or bound to a
-new node, or after a time that doubles with each failure. Of the rejection of a single pod, that pod
-has a ``Backoff`` of its own.
+A target backs off for one source and namespace after it failed to create a delegate for them. A
+node pool backs off after its cluster added no node for a pod. In the meantime, new pods go to other
+clusters.
+
+The back-off ends when a delegate is created in that target or bound to a new node of that pool.
+Otherwise it expires after a time that doubles with each failure. The rejection of a single pod is
+recorded separately, in `Proxy.backoff`.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -16,51 +19,90 @@ from mcs.names import PROSPECTIVE
 from mcs.projections.proxy import Backoff
 
 DELAYS: Final = 2
-"""The schema that added ``delegate.delayed``. Schedulers of an older one decide without it, so it
-has no effect while they are active: their cycles can be derived again.
+"""The schema version that added the event `delegate.delayed`.
+
+An older scheduler decides without that event. The event therefore has no effect while such a
+scheduler is active, so that its cycles can be recomputed.
 """
 _MAX_REASON: Final = 200
-"""It is in the decision about each pod that waits meanwhile."""
+"""The length limit of a reason, which is repeated in the decision about every waiting pod."""
 
 
-def pool_place(cluster: str, pool: str) -> tuple[str, str, str]:
-    """The place of a node pool."""
-    return cluster, PROSPECTIVE + pool, ""
+class TargetKey(NamedTuple):
+    """A target cluster, as it is backed off for the pods of one source and namespace."""
+
+    target: str
+    source: str
+    namespace: str
+
+
+class PoolKey(NamedTuple):
+    """A node pool of a cluster."""
+
+    cluster: str
+    pool: str
 
 
 class Rests(msgspec.Struct):
-    """The last rest of each place: ``target/source/namespace``, or that of a node pool."""
+    """The latest back-off of each target and node pool.
+
+    Attributes:
+        known: The back-offs, including expired ones. The keys are stored in snapshots and hashed,
+            as `<target>/<source>/<namespace>` or `<cluster>/+<pool>/`.
+    """
 
     known: dict[str, Backoff] = {}
 
     def begin(
-        self, place: tuple[str, str, str], reason: str, now_ms: int, waits_ms: tuple[int, int]
+        self, key: TargetKey | PoolKey, reason: str, now_ms: int, waits_ms: tuple[int, int]
     ) -> None:
-        """Let a place (target, source, namespace) rest, unless it does. ``waits_ms``: the first
-        time, and the longest.
-        """
-        before = self.known.get("/".join(place))
-        if before is None or before.until_ms <= now_ms:
-            rest = Backoff.after(before, now_ms, reason[:_MAX_REASON], waits_ms)
-            self.known["/".join(place)] = rest
+        """Start a back-off, unless one is in effect already.
 
-    def end(self, place: tuple[str, str, str]) -> None:
-        """A delegate was created there."""
-        self.known.pop("/".join(place), None)
+        Args:
+            key: The target or node pool that failed.
+            reason: The failure, as shown to the owners of waiting pods.
+            now_ms: The current log time.
+            waits_ms: The first and the longest duration of a back-off.
+        """
+        stored_key = _encode_key(key)
+        previous = self.known.get(stored_key)
+        if previous is None or previous.until_ms <= now_ms:
+            self.known[stored_key] = Backoff.after(previous, now_ms, reason[:_MAX_REASON], waits_ms)
+
+    def end(self, key: TargetKey | PoolKey) -> None:
+        """End the back-off of a target or node pool, and reset its duration."""
+        self.known.pop(_encode_key(key), None)
 
     def forget(self, cluster: str) -> None:
-        """Drop a removed cluster's."""
-        for key in [key for key in self.known if cluster in key.split("/")[:2]]:
-            del self.known[key]
+        """Drop all back-offs that name a removed cluster as their target or source."""
+        for stored_key in list(self.known):
+            key = _decode_key(stored_key)
+            names = (key.cluster,) if isinstance(key, PoolKey) else (key.target, key.source)
+            if cluster in names:
+                del self.known[stored_key]
 
     def pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
-        """The node pools (cluster, name) that rest now."""
-        places = self.current(now_ms).items() if self.known else ()
-        return {
-            (place[0], place[1][1:]): rest for place, rest in places if place[1][:1] == PROSPECTIVE
-        }
+        """Return the back-offs of node pools that are in effect, by `PoolKey`."""
+        active = self.current(now_ms).items() if self.known else ()
+        return {key: backoff for key, backoff in active if isinstance(key, PoolKey)}
 
     def current(self, now_ms: int) -> dict[tuple[str, ...], Backoff]:
-        """The places that rest now."""
-        found = self.known.items()
-        return {tuple(key.split("/")): rest for key, rest in found if rest.until_ms > now_ms}
+        """Return all back-offs that are in effect, by `TargetKey` or `PoolKey`."""
+        return {
+            _decode_key(stored_key): backoff
+            for stored_key, backoff in self.known.items()
+            if backoff.until_ms > now_ms
+        }
+
+
+def _encode_key(key: TargetKey | PoolKey) -> str:
+    if isinstance(key, PoolKey):
+        return f"{key.cluster}/{PROSPECTIVE}{key.pool}/"
+    return "/".join(key)
+
+
+def _decode_key(stored_key: str) -> TargetKey | PoolKey:
+    cluster, source_or_pool, namespace = stored_key.split("/", 2)
+    if source_or_pool.startswith(PROSPECTIVE):
+        return PoolKey(cluster, source_or_pool.removeprefix(PROSPECTIVE))
+    return TargetKey(cluster, source_or_pool, namespace)

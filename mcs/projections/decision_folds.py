@@ -25,7 +25,7 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.projections.backoff import DELAYS, pool_place
+from mcs.projections.backoff import DELAYS, PoolKey
 from mcs.projections.tables import GROWTH, Tables
 
 
@@ -104,7 +104,7 @@ def _withdraw(state: Tables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
     pool = state.inventory.pool_for(event.placement)
     if pool and placement is not None and event.reason is Cause.CANNOT_START:
-        state.rest(pool_place(event.target, pool), placement.problem)
+        state.rest(PoolKey(event.target, pool), placement.problem)
     if event.node:
         state.backlog.pin(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh(event.uid, changed=False)

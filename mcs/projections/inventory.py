@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from mcs.events.observations import NodeObserved, PodsObserved
-from mcs.names import PROSPECTIVE, pool_to_grow
+from mcs.names import pool_to_grow
 from mcs.projections.bookings import Bookings
 from mcs.projections.digest import Digest
 from mcs.projections.inventory_dump import InventoryDump, dump_pods, pods_observed
 from mcs.projections.node_usage import NodeRegistry, NodeUsage
 from mcs.projections.nodes import Charge, Charges, NodeState
 from mcs.projections.pods import UnmanagedPods
-from mcs.projections.prospects import Prospects
+from mcs.projections.prospects import Prospects, is_prospective
 from mcs.quantities import Resources
 
 
@@ -116,7 +116,7 @@ class Inventory:
         self.placed[key] = charge
         usage = self._of(cluster)
         usage.add(usage.row(node), requests)
-        if booking and node[:1] != PROSPECTIVE:
+        if booking and not is_prospective(node):
             self._bookings.add(cluster, node, requests)
         self._bookings.update(cluster, node)
 
@@ -128,7 +128,7 @@ class Inventory:
         self._placed_digest.touch(key)
         usage = self._of(charge.cluster)
         usage.take(usage.row(charge.node), charge.requests)
-        if charge.booking and charge.node[:1] != PROSPECTIVE:
+        if charge.booking and not is_prospective(charge.node):
             self._bookings.remove(charge.cluster, charge.node, charge.requests)
         elif charge.booking and not usage.of(charge.node):  # the last one on its way to that node
             self.prospects.settle(charge.cluster, pool_to_grow(charge.node))

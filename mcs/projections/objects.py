@@ -6,7 +6,14 @@ from typing import Final
 
 import msgspec
 
+from mcs.events.object_values import (
+    AllowedSources,
+    ReportedPriorityClass,
+    parse_allowed_sources,
+    parse_priority_class,
+)
 from mcs.events.observations import ObjectGone, ObjectObserved
+from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 
@@ -49,15 +56,29 @@ class Objects:
     def get(self, cluster: str, kind: str, name: str, namespace: str = _NOWHERE) -> str | None:
         """The value of an object; None: the cluster has none of that name."""
         place = self.clusters.get(cluster, {}).get(namespace)
-        found = place.objects.get(f"{kind}/{name}") if place is not None else None
+        found = place.objects.get(_format_key(kind, name)) if place is not None else None
         return found.value if found is not None else None
 
-    def list_classes(self, cluster: str, kind: str) -> dict[str, str]:
-        """Return the values of the cluster-scoped objects of one kind, by name."""
-        place, prefix = self.clusters.get(cluster, {}).get(_NOWHERE), f"{kind}/"
-        known = place.objects.items() if place is not None else ()
+    def get_allowed_sources(
+        self, cluster: str, kind: str, name: str, namespace: str
+    ) -> AllowedSources | None:
+        """Return the sources that may use a Namespace, ServiceAccount or claim, if it exists."""
+        value = self.get(cluster, kind, name, namespace)
+        return None if value is None else parse_allowed_sources(value)
+
+    def get_priority_class(self, cluster: str, name: str) -> ReportedPriorityClass | None:
+        """Return a PriorityClass of a cluster, or None if it does not exist."""
+        value = self.get(cluster, PRIORITY_CLASS, name)
+        return None if value is None else parse_priority_class(value)
+
+    def list_priority_classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
+        """Return the PriorityClasses of a cluster by name, in the order of their first report."""
+        place = self.clusters.get(cluster, {}).get(_NOWHERE)
+        prefix = _format_key(PRIORITY_CLASS, "")
         return {
-            key.removeprefix(prefix): each.value for key, each in known if key.startswith(prefix)
+            key.removeprefix(prefix): parse_priority_class(item.value)
+            for key, item in (place.objects.items() if place is not None else ())
+            if key.startswith(prefix)
         }
 
     def changed(self, cluster: str, namespace: str) -> int:
@@ -70,7 +91,7 @@ class Objects:
         """Add or update an object, observed at ``sequence``."""
         places = self.clusters.setdefault(cluster, {})
         place = places.setdefault(event.namespace, NamespaceObjects())
-        key = f"{event.kind}/{event.name}"
+        key = _format_key(event.kind, event.name)
         known = place.objects.get(key)
         if known is None or known.value != event.value:
             place.changed = sequence
@@ -85,7 +106,7 @@ class Objects:
             return
         if event.kind == NAMESPACE:
             place.objects.clear()
-        place.objects.pop(f"{event.kind}/{event.name}", None)
+        place.objects.pop(_format_key(event.kind, event.name), None)
         self._settle(cluster, event.namespace)
 
     def sweep(self, cluster: str, resync: int) -> None:
@@ -124,3 +145,8 @@ class Objects:
             del self.clusters[cluster][namespace]
         self._digest.touch((cluster, namespace))
         self.version += 1
+
+
+def _format_key(kind: str, name: str) -> str:
+    """Return the key of an object in `NamespaceObjects`, which is stored and hashed."""
+    return f"{kind}/{name}"

@@ -39,7 +39,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.names import split_placement
-from mcs.projections.backoff import DELAYS, pool_place
+from mcs.projections.backoff import DELAYS, PoolKey, TargetKey
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
 from mcs.projections.tables import GROWTH, HOMES, Tables
@@ -156,14 +156,13 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
         return "delegate of another cluster, or on another channel"
     if state.schema < DELAYS and isinstance(event, DelegateDelayed):
         return None
-    place = (target, known.source, known.namespace)
     if state.rests.known and known.seen is None and isinstance(event, DelegateObserved):
-        state.rests.end(place)
+        state.rests.end(TargetKey(target, known.source, known.namespace))
     placement = state.ledger.apply(event, elapsed_ms=state.elapsed_ms)
     assert placement is not None
     match event:
         case DelegateDelayed():
-            state.rest(place, event.message)
+            state.rest(TargetKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
                 if placement.id in state.inventory.placed:  # else it has ended before
@@ -175,7 +174,7 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
                 state.inventory.discharge(placement.id)
             elif event.node:
                 if state.rests.known and (pool := state.inventory.pool_for(placement.id)):
-                    state.rests.end(pool_place(target, pool))
+                    state.rests.end(PoolKey(target, pool))
                 state.inventory.charge(placement.id, target, event.node, event.requests)
             state.backlog.refresh(placement.uid, changed=False)
         case DelegateRejected() | DelegateGone():

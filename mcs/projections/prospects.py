@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from mcs.events.observations import NodePoolObserved
-from mcs.names import prospective_node
+from mcs.names import PROSPECTIVE, prospective_node
 from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 from mcs.projections.node_usage import NodeUsage
@@ -35,6 +35,11 @@ class PoolState(msgspec.Struct, gc=False):
     cluster: str
     seen: NodePoolObserved
     resync: int = 0
+
+
+def is_prospective(node: str) -> bool:
+    """Return whether a node name belongs to a prospective node instead of a real one."""
+    return node[:1] == PROSPECTIVE
 
 
 def new_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:

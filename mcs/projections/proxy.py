@@ -57,6 +57,15 @@ _OPEN: Final = ((), (GATE,))
 """The gates of a pod that can be placed: at most that of mcs."""
 
 
+def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
+    """Return the stored form of `Proxy.gates`.
+
+    Recorded digests and snapshots represent `may_stay` as the gate of mcs, so it cannot become a
+    field of its own. Read it through the properties of `Proxy`.
+    """
+    return (*closed_gates, GATE) if may_stay else closed_gates
+
+
 @always_hashed("known_objects")
 class Backoff(msgspec.Struct, gc=False):
     """A cluster that failed this proxy is not tried again before ``until_ms`` of log time, unless

@@ -7,7 +7,7 @@ from typing import Final
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import Backlog
-from mcs.projections.backoff import Rests
+from mcs.projections.backoff import PoolKey, Rests, TargetKey
 from mcs.projections.compaction import Compaction
 from mcs.projections.history import History
 from mcs.projections.inventory import Inventory
@@ -48,11 +48,11 @@ class Tables:
         self.observed = LogPosition()  # sequence, and running digest, of OBSERVATIONS
         self.decided = LogPosition()  # the last message of DECISIONS
 
-    def rest(self, place: tuple[str, str, str], reason: str) -> None:
+    def rest(self, key: TargetKey | PoolKey, reason: str) -> None:
         """Let a place rest that did not take a pod, by which time that one has left itself."""
         first_ms = (self.policy.stuck_after_s + self.policy.backoff_s) * 1000
         longest_ms = max(first_ms, self.policy.backoff_max_s * 1000)
-        self.rests.begin(place, reason, self.elapsed_ms, (first_ms, longest_ms))
+        self.rests.begin(key, reason, self.elapsed_ms, (first_ms, longest_ms))
 
     def outdates(self, schema: int) -> bool:
         """Whether a scheduler of this schema does not know all events so far."""

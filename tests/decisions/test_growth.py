@@ -13,6 +13,7 @@ from mcs.events.decisions import (
     PolicyActivated,
 )
 from mcs.events.observations import DelegateGone, End, NodePoolGone, NodePoolObserved, Phase
+from mcs.projections.backoff import PoolKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import RULES
@@ -209,7 +210,7 @@ def test_a_pool_that_refused_rests_and_longer_each_time():
 
     world.tick(50)
     assert places(world.cycle()) == {"u2": ("c2", "+a100/1")}
-    world.state.rest(("c2", "+a100", ""), "again")
+    world.state.rest(PoolKey("c2", "a100"), "again")
     assert world.state.rests.known["c2/+a100/"].wait_ms == 80_000
 
 

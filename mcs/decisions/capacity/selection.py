@@ -30,10 +30,9 @@ from mcs.decisions.policies.preferring import POINTS, Preferring
 from mcs.decisions.policies.registry import recorded
 from mcs.decisions.policies.sums import Sum, as_sum
 from mcs.events.decisions import Excluded, Exclusion, Fits
-from mcs.names import PROSPECTIVE
 from mcs.projections.equivalence import EquivalenceClass, Reasons
 from mcs.projections.nodes import NodeTable
-from mcs.projections.prospects import new_node
+from mcs.projections.prospects import is_prospective, new_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
@@ -174,7 +173,7 @@ class Selection:
 
     def _having(self, choice: Choice) -> Selection:
         """The selection among nodes that include this one."""
-        if choice.node[:1] == PROSPECTIVE and self.growth is not None:
+        if is_prospective(choice.node) and self.growth is not None:
             return self.growth
         return self
 

@@ -1,0 +1,107 @@
+"""Decodes the `value` of an `ObjectObserved` event into typed fields.
+
+The value is text in the log, in snapshots and in the state digest, so its format cannot change.
+It depends on the kind of the object:
+
+    Namespace                               c1,c3;restricted
+    ServiceAccount, PersistentVolumeClaim   c1,c3
+    PriorityClass                           100;Never;default;only=c1,c3
+
+Agents write these values in `mcs.kubernetes.objects`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+
+from mcs.names import ALL_SOURCES
+
+_PRIORITY_CLASS: Final = re.compile(
+    r"(?P<priority>-?\d{1,10})(?P<never>;Never)?(?:;default)?"
+    r"(?:;(?P<rule>only|except)=(?P<sources>[^;]*))?\Z"
+)
+
+
+class AllowedSources(msgspec.Struct, frozen=True):
+    """The source clusters whose pods may use a Namespace, ServiceAccount or claim of a target.
+
+    Attributes:
+        names: The cluster names. `ALL` stands for every cluster.
+    """
+
+    names: frozenset[str]
+
+    def is_open_to(self, source: str) -> bool:
+        """Return whether pods of the source cluster may use the object."""
+        return source in self.names or ALL_SOURCES in self.names
+
+
+class ReportedPriorityClass(msgspec.Struct, frozen=True, kw_only=True):
+    """A PriorityClass as the agent of its cluster reported it.
+
+    Attributes:
+        priority: The priority value. It is None if the reported text has none, as in the events
+            for a scheduler before schema 5.
+        preempts: Whether pods of the class may preempt other pods.
+        is_default: Whether pods without a class get this class.
+        only: The only source clusters that may use the class, or None if there is no such list.
+        refused: The source clusters that may not use the class.
+    """
+
+    priority: int | None = None
+    preempts: bool = True
+    is_default: bool = False
+    only: frozenset[str] | None = None
+    refused: frozenset[str] = frozenset()
+
+    def is_open_to(self, source: str) -> bool:
+        """Return whether pods of the source cluster may use the class."""
+        return source not in self.refused and (self.only is None or source in self.only)
+
+
+@lru_cache(maxsize=1024)
+def parse_allowed_sources(value: str) -> AllowedSources:
+    """Decode the value of a Namespace, a ServiceAccount or a PersistentVolumeClaim."""
+    # The Pod Security level follows the semicolon. It is reported only so that a change of the
+    # level counts as a change of the Namespace.
+    return AllowedSources(frozenset(value.partition(";")[0].split(",")))
+
+
+@lru_cache(maxsize=1024)
+def parse_priority_class(value: str) -> ReportedPriorityClass:
+    """Decode the value of a PriorityClass. Malformed text gives a class without a priority."""
+    is_default = ";default" in value
+    match = _PRIORITY_CLASS.match(value)
+    if match is None:
+        return ReportedPriorityClass(is_default=is_default)
+    sources = frozenset((match["sources"] or "").split(","))
+    return ReportedPriorityClass(
+        priority=int(match["priority"]),
+        preempts=not match["never"],
+        is_default=is_default,
+        only=sources if match["rule"] == "only" else None,
+        refused=sources if match["rule"] == "except" else frozenset(),
+    )
+
+
+def strip_class_sources(value: str) -> str:
+    """Return the value of a PriorityClass without its list of sources, which schema 6 added."""
+    return value.partition(";only=")[0].partition(";except=")[0]
+
+
+def find_default_class_name(classes: Mapping[str, ReportedPriorityClass]) -> str | None:
+    """Return the name of the class that pods without a class get, or None if there is none.
+
+    If several classes are the default, Kubernetes uses the one with the lowest priority.
+    """
+    defaults = [
+        (reported.priority, name)
+        for name, reported in classes.items()
+        if reported.is_default and reported.priority is not None
+    ]
+    return min(defaults)[1] if defaults else None
