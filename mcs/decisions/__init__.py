@@ -1,6 +1,6 @@
-"""Decisions: what the scheduler and the agents do next, given projections and a policy. PURE.
+"""The logic that decides what the scheduler and the agents do next.
 
-Results are events and steps as values; scores are integers, ties go to the first name. A decision
-depends on its input alone: the same state gives the same events, and the state after them gives
-none.
+Every function here works on projections and a policy, does no I/O, and returns events or steps as
+values. Scores are integers, and ties go to the first name in alphabetical order. The same state
+always gives the same events, and the state after those events gives no further ones.
 """

@@ -1,11 +1,15 @@
-"""Cluster filters: which clusters a pod may go to, apart from their free capacity."""
+"""The filters that determine in which clusters a pod may run, regardless of free capacity."""
 
 from __future__ import annotations
 
 import numpy as np
 
-from mcs.decisions.capacity.shapes import Passing
-from mcs.decisions.reference_filter import check_default_class, is_bound_to_home, unmet_reference
+from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.reference_filter import (
+    check_default_class,
+    find_unmet_reference,
+    requires_source_cluster,
+)
 from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.events.object_values import ReportedPriorityClass, find_default_class_name
 from mcs.projections.backoff import TargetKey
@@ -15,9 +19,13 @@ from mcs.projections.state import State
 
 
 class ClusterFilter:
-    """The filters for all targets, in the order of their names, during one cycle.
+    """The cluster filters for one cycle.
 
-    ``key`` is equal as long as all answers are; ``passing`` has those of ``passes`` so far.
+    Attributes:
+        members: The target clusters, sorted by name.
+        clusters: Their names.
+        key: A value that stays equal between cycles as long as all filter results do.
+        passing: The cached flags of the clusters that pass, for each distinct filter input.
     """
 
     def __init__(self, state: State) -> None:
@@ -31,91 +39,99 @@ class ClusterFilter:
         self._members = members
         self._objects = state.objects
         self._default_classes: dict[str, tuple[str, ReportedPriorityClass] | None] = {}
-        self._exclusions = [_exclusion(member) for member in self.members]
-        self._rests = state.rests.current(state.elapsed_ms)
+        self._exclusions = [_find_exclusion(member) for member in self.members]
+        self._backoffs = state.rests.current(state.elapsed_ms)
         self.key = (
             self.clusters,
             self._exclusions,
             [member.removing for member in self.members],
-            {place: rest.reason for place, rest in self._rests.items()},
+            {place: backoff.reason for place, backoff in self._backoffs.items()},
             state.objects.version,
             [name for name in members if self.is_reachable(name)],
             [(name, dict(each.cordons)) for name, each in sorted(members.items()) if each.cordons],
         )
-        self.passing: dict[object, Passing] = {}
+        self.passing: dict[object, PassFlags] = {}
 
     def is_reachable(self, source: str) -> bool:
-        """Whether a source cluster's agent is alive. If not, its pods are not placed."""
+        """Return whether a source's agent is alive, which is required to place its pods."""
         member = self._members.get(source)
         return member is not None and not (member.lost or member.removed or member.removing)
 
-    def passes(self, kind: EquivalenceKey) -> Passing:
-        """The targets that pass the filters for pods of a class."""
+    def passes(self, pods: EquivalenceKey) -> PassFlags:
+        """Return one flag per target that says whether a class of pods may run there."""
+        # This cache key must contain every field of the class key that can exclude a cluster.
         key = (
-            *(kind.source, kind.pin, kind.namespace, kind.blocked),
-            *(kind.needs, kind.missing, kind.problem),
+            *(pods.source, pods.pin, pods.namespace, pods.blocked),
+            *(pods.needs, pods.missing, pods.problem),
         )
         passing = self.passing.get(key)
         if passing is None:
             flags = [
-                not self.filter_reason(kind, number) and not member.removing
+                not self.filter_reason(pods, number) and not member.removing
                 for number, member in enumerate(self.members)
             ]
             passing = self.passing[key] = np.array(flags, np.bool_)
         return passing
 
-    def filter_reason(self, kind: EquivalenceKey, number: int) -> Excluded | None:
-        """Why the filters exclude a cluster for pods of a class; None: it passes."""
+    def filter_reason(self, pods: EquivalenceKey, number: int) -> Excluded | None:
+        """Return the reason why the target at an index is excluded for a class of pods, or None."""
         name = self.clusters[number]
-        if kind.problem:
-            return Excluded(reason=Exclusion.INVALID_POD, detail=kind.problem)
-        if kind.pin and kind.pin != name:
-            reason = Exclusion.GROUP_ELSEWHERE if kind.led else Exclusion.PINNED_ELSEWHERE
-            return Excluded(reason=reason, detail=kind.pin)
+        if pods.problem:
+            return Excluded(reason=Exclusion.INVALID_POD, detail=pods.problem)
+        if pods.pin and pods.pin != name:
+            reason = Exclusion.GROUP_ELSEWHERE if pods.led else Exclusion.PINNED_ELSEWHERE
+            return Excluded(reason=reason, detail=pods.pin)
         if excluded := self._exclusions[number]:
             return excluded
-        if self._members[kind.source].cordons.get(name):
+        if self._members[pods.source].cordons.get(name):
             return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
-        unmet = unmet_reference(self._objects, kind, name) or self._check_default_class(kind, name)
+        unmet = find_unmet_reference(self._objects, pods, name) or self._check_default_class(
+            pods, name
+        )
         if unmet:
             return unmet
-        for cluster, why, known_objects in kind.blocked:
-            if cluster == name and self._objects.changed(name, kind.namespace) <= known_objects:
-                return Excluded(reason=Exclusion.BACKOFF, detail=why)
-        rest = (
-            self._rests.get(TargetKey(name, kind.source, kind.namespace)) if self._rests else None
+        for cluster, backoff_reason, known_objects in pods.blocked:
+            if cluster == name and self._objects.changed(name, pods.namespace) <= known_objects:
+                return Excluded(reason=Exclusion.BACKOFF, detail=backoff_reason)
+        backoff = (
+            self._backoffs.get(TargetKey(name, pods.source, pods.namespace))
+            if self._backoffs
+            else None
         )
-        if rest is not None and not kind.pin:  # a pinned pod shows at once when it is over
-            return Excluded(reason=Exclusion.BACKOFF, detail=rest.reason)
+        # A pinned pod has no alternative, so it is tried anyway and reveals at once when the target
+        # has recovered.
+        if backoff is not None and not pods.pin:
+            return Excluded(reason=Exclusion.BACKOFF, detail=backoff.reason)
         return None
 
-    def _check_default_class(self, kind: EquivalenceKey, target: str) -> Excluded | None:
+    def _check_default_class(self, pods: EquivalenceKey, target: str) -> Excluded | None:
         if target not in self._default_classes:
             classes = self._objects.list_priority_classes(target)
             name = find_default_class_name(classes)
             self._default_classes[target] = None if name is None else (name, classes[name])
         default = self._default_classes[target]
-        return check_default_class(kind, *default) if default and target != kind.source else None
+        return check_default_class(pods, *default) if default and target != pods.source else None
 
-    def beyond(self, kind: EquivalenceKey) -> dict[str, Excluded]:
-        """Verdicts on clusters that are no targets, but the only ones for pods of a class."""
-        found = {}
-        if is_bound_to_home(kind) and kind.source not in self.clusters:
-            found[kind.source] = Excluded(reason=Exclusion.NOT_A_TARGET)
-        if kind.pin and kind.pin not in self.clusters:
-            found[kind.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
-        return found
+    def beyond(self, pods: EquivalenceKey) -> dict[str, Excluded]:
+        """Return verdicts for clusters that a class of pods requires, but that are not targets."""
+        verdicts = {}
+        if requires_source_cluster(pods) and pods.source not in self.clusters:
+            verdicts[pods.source] = Excluded(reason=Exclusion.NOT_A_TARGET)
+        if pods.pin and pods.pin not in self.clusters:
+            verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
+        return verdicts
 
-    def verdict(self, number: int, found: Verdict) -> Verdict:
-        """The verdict on a cluster that passes; ``found``: the verdict on its capacity."""
-        removing = self.members[number].removing  # decided in this cycle
-        if removing and found == Fits():
+    def verdict(self, number: int, capacity_verdict: Verdict) -> Verdict:
+        """Return the final verdict for a target that passes, given the verdict on its capacity."""
+        # The removal of this cluster is decided in the same cycle.
+        removing = self.members[number].removing
+        if removing and capacity_verdict == Fits():
             return Excluded(reason=Exclusion.CLUSTER_REMOVED)
-        return found
+        return capacity_verdict
 
 
-def _exclusion(member: Member) -> Excluded | None:
-    """Why the filters exclude a cluster for every pod; None: they do not."""
+def _find_exclusion(member: Member) -> Excluded | None:
+    """Return the reason why a cluster is excluded for every pod, or None."""
     for excluded, reason in (
         (member.lost, Exclusion.CLUSTER_LOST),
         (member.left, Exclusion.AGENT_STOPPED),

@@ -1,12 +1,14 @@
-"""Log compaction: restates what is still needed of old events, so that the log can begin later.
+"""Log compaction, which restates what is still needed of old events so that they can be trimmed.
 
-    compaction.started      the clusters
-    proxy.released          again, of proxies without a placement: their agent may not have read it
-    placement.restated      each placement that was decided before
+A compaction writes these events:
+
+    compaction.started      with all known clusters
+    proxy.released          again for proxies without a placement, in case an agent missed it
+    placement.restated      for each placement that was decided before the start
     compaction.completed
 
-It takes as many cycles as it needs. What happens meanwhile is in the log after its start, so who
-reads from there misses nothing, as with a fuzzy checkpoint of a database.
+It can take many cycles. Changes in the meantime are logged after its start, so a reader that begins
+there misses nothing. This is the same idea as a fuzzy checkpoint in a database.
 """
 
 from __future__ import annotations
@@ -30,24 +32,26 @@ from mcs.projections.placement import Placement
 from mcs.projections.state import State
 
 MAX_PLACEMENTS: Final = 500
-"""Placements that one cycle restates: some 10 ms."""
+"""The most placements that one cycle restates, which takes about 10 ms."""
 MAX_RELEASES: Final = 1000
-"""Releases that are repeated: agents carry them out at once, so there are only a few."""
+"""The most releases that are repeated. Agents apply releases at once, so few are pending."""
 _NS_PER_S: Final = 1_000_000_000
 
 
 def compact(state: State, budget: Budget) -> bool:
-    """Begin or continue a compaction if one is due; False if there is more to restate."""
+    """Start or continue a compaction if one is due, and return False if work remains."""
     compaction = state.compaction
     if not compaction.started:
         if _is_due(state):
-            budget.take_all((_started(state), *islice(_releases(state), MAX_RELEASES)))
+            budget.take_all(
+                (_build_start_event(state), *islice(_list_pending_releases(state), MAX_RELEASES))
+            )
             return False
         return True
     ids = state.ledger.decided_before(
         compaction.started, after=compaction.cursor, limit=MAX_PLACEMENTS
     )
-    events = (_restated(state.ledger.placements[id]) for id in ids)
+    events = (_restate(state.ledger.placements[id]) for id in ids)
     if not all(budget.take(event) for event in events) or len(ids) == MAX_PLACEMENTS:
         return False
     return budget.take(CompactionCompleted(started=compaction.started))
@@ -60,15 +64,15 @@ def _is_due(state: State) -> bool:
     return every_ns > 0 and state.now_ns - state.compaction.since_ns >= every_ns
 
 
-def _started(state: State) -> CompactionStarted:
+def _build_start_event(state: State) -> CompactionStarted:
     members = state.membership.members
-    clusters = tuple(_known(members[name]) for name in sorted(members))
+    clusters = tuple(_describe_cluster(members[name]) for name in sorted(members))
     return CompactionStarted(
         clusters=clusters, schema=state.schema, erased_by=state.compaction.demanded_by
     )
 
 
-def _known(member: Member) -> KnownCluster:
+def _describe_cluster(member: Member) -> KnownCluster:
     return KnownCluster(
         name=member.name,
         uid=member.uid,
@@ -81,7 +85,7 @@ def _known(member: Member) -> KnownCluster:
     )
 
 
-def _releases(state: State) -> list[ProxyReleased]:
+def _list_pending_releases(state: State) -> list[ProxyReleased]:
     proxies = state.backlog.proxies
     uids = sorted(uid for uid, proxy in proxies.items() if proxy.released)
     return [
@@ -91,7 +95,7 @@ def _releases(state: State) -> list[ProxyReleased]:
     ]
 
 
-def _restated(placement: Placement) -> PlacementRestated:
+def _restate(placement: Placement) -> PlacementRestated:
     return PlacementRestated(
         placement=placement.id,
         uid=placement.uid,
@@ -101,7 +105,8 @@ def _restated(placement: Placement) -> PlacementRestated:
         name=placement.name,
         delegate=placement.delegate,
         decided=placement.decided,
-        stage=int(placement.stage),  # as it is read again
+        # Plain integers make the event equal to the one that is decoded from the log.
+        stage=int(placement.stage),
         intent=int(placement.intent),
         digest=placement.digest,
         reason=placement.reason,

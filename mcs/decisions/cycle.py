@@ -1,14 +1,16 @@
-"""One scheduling cycle: a state in, decisions out.
+"""One scheduling cycle, which computes decisions from a state.
 
-    1. clusters     lost, recovered, removed
-    2. placements   withdrawn; proxies evicted and released (``withdrawals``)
-    3. delegates    updated, as their proxies were changed (``delegate_updates``)
-    4. pods         placed or deferred, in order (``placement``)
-    5. pods         moved that cannot start where they are (``relocation``)
-    6. log          what is still needed of old events, restated (``compaction``)
+The steps are:
 
-The result depends on the state alone: the same state gives the same decisions, and the state after
-them gives none. Decisions beyond the cycle's budget are left to the next cycle.
+1. Mark clusters as lost, recovered or removed.
+2. Withdraw placements, and evict or release proxies (`withdrawals`).
+3. Update the delegates whose proxies changed (`delegate_updates`).
+4. Place or defer waiting pods, in queue order (`placement`).
+5. Move pods that cannot start in their target (`relocation`).
+6. Compact the log (`compaction`).
+
+The same state always gives the same decisions, and the state after them gives no further ones.
+Decisions that exceed the cycle's budget are left to the next cycle.
 """
 
 from __future__ import annotations
@@ -18,40 +20,49 @@ from typing import NamedTuple
 from mcs.decisions.capacity.selection import Selection
 from mcs.decisions.compaction import compact
 from mcs.decisions.cycle_budget import Budget
-from mcs.decisions.delegate_updates import update
+from mcs.decisions.delegate_updates import update_delegates
 from mcs.decisions.placement import place
-from mcs.decisions.withdrawals import reclaim
+from mcs.decisions.withdrawals import decide_withdrawals
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved, Decision
 from mcs.projections.membership import Member
 from mcs.projections.state import State
 
 
 class Decided(NamedTuple):
-    """What a cycle decided; not ``whole``: the budget ended first."""
+    """The result of a cycle.
+
+    Attributes:
+        events: The decisions, in order.
+        is_complete: Whether all due decisions fit into the cycle's budget.
+    """
 
     events: tuple[Decision, ...]
     whole: bool
 
 
 def decide(state: State) -> Decided:
-    """All decisions that are due, within the policy's budget."""
+    """Return all decisions that are due, up to the budget that the policy sets."""
     budget = Budget(state.policy)
     for name in sorted(state.membership.members):
         event = _cluster(state, state.membership.members[name])
         if event is not None and not budget.take(event):
             return Decided(budget.taken, whole=False)
-    whole = reclaim(state, budget) and update(state, budget) and place(state, budget)
-    whole = whole and compact(state, budget)
-    return Decided(budget.taken, whole)
+    finished = (
+        decide_withdrawals(state, budget)
+        and update_delegates(state, budget)
+        and place(state, budget)
+    )
+    finished = finished and compact(state, budget)
+    return Decided(budget.taken, finished)
 
 
 def schedule(state: State) -> tuple[Decision, ...]:
-    """The events of ``decide``."""
+    """Run one cycle and return only its events."""
     return decide(state).events
 
 
 def prepare(state: State) -> None:
-    """Build the caches that the first cycle would otherwise build; it decides nothing."""
+    """Build the caches that the first cycle needs, without deciding anything."""
     Selection(state)
 
 
@@ -62,9 +73,9 @@ def _cluster(
         return None
     if member.removing:
         return ClusterRemoved(cluster=member.name)
-    silent = state.elapsed_ms - member.last_seen_ms > state.policy.lost_after_s * 1000
-    if silent and not member.lost:
+    is_unresponsive = state.elapsed_ms - member.last_seen_ms > state.policy.lost_after_s * 1000
+    if is_unresponsive and not member.lost:
         return ClusterLost(cluster=member.name)
-    if member.lost and not silent:
+    if member.lost and not is_unresponsive:
         return ClusterRecovered(cluster=member.name)
     return None

@@ -1,6 +1,4 @@
-"""The budget of a cycle, in bytes and frames: what it decides must fit into one append to
-the log.
-"""
+"""The size limits of a cycle, whose decisions must fit into one append to the log."""
 
 from __future__ import annotations
 
@@ -22,7 +20,7 @@ _encoder = msgspec.json.Encoder()
 
 
 def subject_of(event: Decision) -> str:
-    """The subject on which a decision is stored."""
+    """Return the subject on which a decision is stored."""
     match event:
         case PlacementDecision() | ProxyReleased():
             return subjects.decision(event.target, event.source)
@@ -33,8 +31,10 @@ def subject_of(event: Decision) -> str:
 
 
 class Budget:
-    """Collects decisions until the cycle is full. The first one always fits. ``bytes``: their size
-    so far.
+    """A collector that accepts decisions until a cycle's limit of bytes or frames is reached.
+
+    Attributes:
+        bytes: The encoded size of the accepted decisions.
     """
 
     def __init__(self, policy: Policy) -> None:
@@ -45,15 +45,18 @@ class Budget:
 
     @property
     def taken(self) -> tuple[Decision, ...]:
-        """The decisions so far, in order."""
+        """The accepted decisions, in order."""
         return tuple(self._events)
 
     def take(self, event: Decision) -> bool:
-        """Add a decision; False, and nothing added, if the cycle is full."""
+        """Add a decision if it fits, and return whether it was added.
+
+        The first decision always fits, so that every cycle makes progress.
+        """
         return self._add(event, first=not self._events)
 
     def take_all(self, events: Sequence[Decision]) -> bool:
-        """Add all of these decisions or none; False if they do not fit."""
+        """Add all of the decisions or none of them, and return whether they were added."""
         before = len(self._events), self.bytes, self._frames, dict(self._by_subject)
         if all(self._add(event) for event in events):
             return True
@@ -62,24 +65,25 @@ class Budget:
         return False
 
     def holds(self, events: Sequence[Decision]) -> bool:
-        """Whether an empty cycle could hold these decisions."""
+        """Return whether the decisions would fit into an empty cycle."""
         return Budget(self._policy).take_all(events)
 
     def _add(self, event: Decision, *, first: bool = False) -> bool:
-        """Add a decision if it fits, or is the ``first`` one."""
+        """Add a decision if it fits or `first` is true, and return whether it was added."""
         subject, size = subject_of(event), len(_encoder.encode(event)) + 1
         before = self._by_subject.get(subject, 0)
-        frames = self._frames + _frames(before + size) - _frames(before)
-        whole = self.bytes + size
-        if not first and (whole > self._policy.cycle_bytes or frames > self._policy.cycle_frames):
+        frames = self._frames + _estimate_frames(before + size) - _estimate_frames(before)
+        total = self.bytes + size
+        if not first and (total > self._policy.cycle_bytes or frames > self._policy.cycle_frames):
             return False
         self._events.append(event)
-        self._by_subject[subject], self.bytes, self._frames = before + size, whole, frames
+        self._by_subject[subject], self.bytes, self._frames = before + size, total, frames
         return True
 
 
-def _frames(size: int) -> int:
-    """An upper bound of the frames for so many bytes on one subject. A frame ends between events,
-    so it is at least half full.
+def _estimate_frames(size: int) -> int:
+    """Return an upper bound on the number of frames for this many bytes on one subject.
+
+    Frames are split only between events, so the bound assumes that each frame is just half full.
     """
     return 1 + size // (FRAME_BYTES // 2) if size else 0

@@ -1,8 +1,8 @@
-"""Packs a cycle's decisions into frames, chained by digest to all earlier ones.
+"""Packs the decisions of a cycle into frames that are chained to earlier frames by digests.
 
-Frames are ordered by target, source and index; events keep their order within a subject. One digest
-chains the whole stream, another one each subject. So a reader of the whole log and a reader of one
-subject both notice a frame that was removed, changed, moved or forged.
+Frames are ordered by target, source and index, and events keep their order within a subject. One
+chain of digests covers the whole stream, and another covers each subject. A reader of either can
+therefore detect a frame that was removed, changed, moved or forged.
 """
 
 from __future__ import annotations
@@ -20,8 +20,12 @@ _encoder = msgspec.json.Encoder()
 
 
 class Cycle(msgspec.Struct, frozen=True):
-    """One append: its frames, and the subject and bytes of each. It must follow sequence
-    ``after``.
+    """The frames of one cycle, which are appended to the log together.
+
+    Attributes:
+        after: The sequence that the append must directly follow.
+        frames: The frames, in order.
+        messages: The subject and encoded bytes of each frame.
     """
 
     after: int
@@ -32,7 +36,7 @@ class Cycle(msgspec.Struct, frozen=True):
 def frame_cycle(
     state: State, term: int, events: tuple[Decision, ...], *, schema: int = SCHEMA
 ) -> Cycle:
-    """The append that records ``events``, decided in ``state`` (between two cycles)."""
+    """Return the frames that record the events of a cycle, given the state before that cycle."""
     by_subject: dict[str, list[Decision]] = {}
     for event in events:
         by_subject.setdefault(subject_of(event), []).append(event)
@@ -68,16 +72,16 @@ def frame_cycle(
 
 
 def _split(events: list[Decision]) -> list[list[Decision]]:
-    """Events in runs of at most FRAME_BYTES; a single event may exceed it."""
+    """Split events into lists of at most `FRAME_BYTES`, which only a single event may exceed."""
     if len(_encoder.encode(events)) <= FRAME_BYTES:
-        return [events]  # nearly always
-    runs: list[list[Decision]] = [[]]
-    room = FRAME_BYTES
+        return [events]
+    chunks: list[list[Decision]] = [[]]
+    bytes_left = FRAME_BYTES
     for event in events:
         size = len(_encoder.encode(event)) + 1
-        if runs[-1] and size > room:
-            runs.append([])
-            room = FRAME_BYTES
-        runs[-1].append(event)
-        room -= size
-    return runs
+        if chunks[-1] and size > bytes_left:
+            chunks.append([])
+            bytes_left = FRAME_BYTES
+        chunks[-1].append(event)
+        bytes_left -= size
+    return chunks

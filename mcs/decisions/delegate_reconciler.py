@@ -1,27 +1,30 @@
-"""Reconciles one placement: compares the ledger with the target cluster and returns the executor's
-next step.
+"""Computes the executor's next step for a placement, from the ledger and the target cluster.
 
-Two rules make executors safe. A delegate is deleted only if a decision names its placement. And it
-is created at most once: never if it was seen before, or if its end or rejection is in the log. So a
-restart, an outage or a truncated log neither deletes a delegate nor starts one twice; at worst
-a placement waits, and the executor logs the reason.
+Two rules make executors safe:
+
+1. A delegate is deleted only if a decision names its placement.
+2. A delegate is created at most once. It is never created if it was seen before, or if its end or
+   rejection is in the log.
+
+A restart, an outage or a truncated log therefore neither deletes a delegate nor starts one twice.
+At worst a placement waits, and the executor logs the reason.
 
     delegate      placement               step
-    ------------  ----------------------  -------------------------------------------------
-    is the pod    withdrawn if unstarted  bind it to another cluster's node, if it has none
-    is the pod    any other               nothing: it runs in its own cluster
+    ------------  ----------------------  ----------------------------------------------------
+    local pod     withdrawn if unstarted  bind it to a virtual node, if it has no node yet
+    local pod     any other               nothing, because it runs in its source cluster
     exists        unknown                 wait: the observer reports it, the executor keeps it
     exists        wanted                  nothing
-    exists        withdrawn, released     delete
-    exists        withdrawn if unstarted  delete this version of it, if it has not started
-                                          (or if the log has its end: in any case)
-    absent        over                    nothing
-    absent        seen before             wait: the observer reports how it ended
-    absent        wanted, never seen      create
+    exists        withdrawn, released     delete it
+    exists        withdrawn if unstarted  delete this resource version if it has not started,
+                                          or unconditionally if its end is in the log
+    absent        rejected or gone        nothing
+    absent        seen before             wait until the observer reports how it ended
+    absent        wanted, never seen      create it
     absent        unwanted, never seen    report that it was never created
 
-After a create request without a definite answer, and until its own report is in the log, the
-executor waits.
+The executor also waits after a create request with an unknown outcome, and until its own report is
+in the log.
 """
 
 from __future__ import annotations
@@ -39,19 +42,29 @@ from mcs.projections.placement import Intent, Placement, Stage
 
 
 class Creation(Enum):
-    """What this process knows about its own create request for a placement."""
+    """The state of this process's create request for a delegate.
 
-    NONE = "none"  # no request sent
-    OPEN = "open"  # no definite answer yet: it may still succeed
-    MADE = "made"  # succeeded: the delegate exists, or did
-    LOST = "lost"  # succeeded, but the pod was gone before the watch showed it
+    Attributes:
+        NONE: No request was sent.
+        OPEN: The outcome is unknown, and the request may still succeed.
+        MADE: The request succeeded, so the delegate exists or has existed.
+        LOST: The request succeeded, but the pod was gone before the watch showed it.
+    """
+
+    NONE = "none"
+    OPEN = "open"
+    MADE = "made"
+    LOST = "lost"
 
 
 class DelegateView(msgspec.Struct, frozen=True, kw_only=True):
-    """What this process knows about a delegate beyond its ledger.
+    """The facts about a delegate that this process has in addition to the ledger.
 
-    ``left``: the watch saw it go, so the observer reports its end. ``reported``: the executor's own
-    report is on its way to the log.
+    Attributes:
+        pod: The delegate as last read from the cluster, or None if it is absent.
+        creation: The state of this process's create request.
+        left: Whether the watch showed the deletion, in which case the observer reports the end.
+        reported: Whether the executor has sent a report that is not in the log yet.
     """
 
     pod: Pod | None = None
@@ -61,12 +74,15 @@ class DelegateView(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Create(msgspec.Struct, frozen=True, kw_only=True):
-    """Create the delegate."""
+    """The step that creates the delegate."""
 
 
 class Delete(msgspec.Struct, frozen=True, kw_only=True):
-    """Delete the delegate. With ``resource_version``, only if it did not change since. ``grace_s``
-    None: the pod's own grace period.
+    """The step that deletes the delegate.
+
+    Attributes:
+        resource_version: If set, the pod is deleted only if it still has this version.
+        grace_s: The grace period, or None for the pod's own.
     """
 
     placement: str
@@ -78,49 +94,52 @@ class Delete(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Leave(msgspec.Struct, frozen=True):
-    """Bind the pod, which was to run here itself, to this virtual node."""
+    """The step that binds a local pod to a virtual node, so that it can run in another cluster."""
 
     node: str
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """Publish the delegate's end."""
+    """The step that reports the end of the delegate to the log."""
 
     event: DelegateGone
 
 
 class Wait(msgspec.Struct, frozen=True):
-    """Something else must happen first, and will trigger this placement again."""
+    """The step that waits for another change, which will trigger a new reconciliation."""
 
     reason: str
 
 
 class Nothing(msgspec.Struct, frozen=True):
-    """The cluster is as decided."""
+    """The result when the cluster already matches the decisions."""
 
 
-Step = Create | Delete | Leave | Report | Wait | Nothing
+DelegateStep = Create | Delete | Leave | Report | Wait | Nothing
 
 
-def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> Step:
-    """The next step for a placement.
+def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> DelegateStep:
+    """Return the executor's next step for a placement.
 
-    ``removed``: sequence of the newest decision that removed this cluster. It voids earlier
-    placements; their release follows.
+    Args:
+        placement: The placement, as folded from the log.
+        view: The facts about its delegate that are not in the log.
+        removed: The sequence of the newest decision that removed this cluster. Earlier placements
+            are void, and will be released.
     """
     if view.pod is None:
         return _absent(placement, view, removed)
-    return _present(placement, view.pod)
+    return _reconcile_present(placement, view.pod)
 
 
-def _present(placement: Placement, pod: Pod) -> Step:
+def _reconcile_present(placement: Placement, pod: Pod) -> DelegateStep:
     if pod.metadata.uid == placement.uid:
-        return _at_home(placement, pod)
+        return _reconcile_local_pod(placement, pod)
     match placement.intent:
         case Intent.WANTED if not placement.decided:
-            return Wait("its placement is not in the log, so it is not deleted")
+            return Wait("the delegate is kept, although its placement is not in the log")
         case Intent.WANTED if placement.stage.over:
-            return Wait("it exists although the log has its end: its release deletes it")
+            return Wait("the delegate exists after its logged end, and will be deleted on release")
         case Intent.WANTED:
             return Nothing()
         case Intent.WITHDRAWN_IF_UNSTARTED if placement.wanted or not placement.stage.over:
@@ -129,9 +148,10 @@ def _present(placement: Placement, pod: Pod) -> Step:
             return _delete(placement, pod)
 
 
-def _at_home(placement: Placement, pod: Pod) -> Step:
-    """The step for the user's own pod, which runs in its cluster: nothing else ends it. It leaves
-    if another cluster takes it before it has a node here.
+def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
+    """Return the step for a local pod, which is the user's own pod and is never deleted.
+
+    The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
     leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_name(placement.node)
     if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
@@ -139,13 +159,14 @@ def _at_home(placement: Placement, pod: Pod) -> Step:
     return Nothing()
 
 
-def _delete_unstarted(placement: Placement, pod: Pod) -> Step:
+def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
     if placement.wanted:
-        return Nothing()  # it has started, so it stays: the placement remains live
+        # The delegate has started, so the withdrawal has no effect and the placement stays live.
+        return Nothing()
     if pod.metadata.deletion_timestamp:
-        return Wait("it is being deleted")
+        return Wait("the delegate is being deleted")
     if has_started(delegate_status.shown(pod), deleting=False):
-        return Wait("it has started, so it stays, once the log has that")
+        return Wait("the delegate has started and is kept, but its start is not in the log yet")
     meta = pod.metadata
     return Delete(
         placement=placement.id,
@@ -157,13 +178,13 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> Step:
     )
 
 
-def _delete(placement: Placement, pod: Pod) -> Step:
+def _delete(placement: Placement, pod: Pod) -> DelegateStep:
     meta = pod.metadata
     if meta.deletion_timestamp:
         # A second deletion may only shorten the grace period, as in Kubernetes.
         given = meta.deletion_grace_period_seconds
         if placement.grace_s is None or given is None or placement.grace_s >= given:
-            return Wait("it is being deleted")
+            return Wait("the delegate is being deleted")
     return Delete(
         placement=placement.id,
         namespace=meta.namespace,
@@ -173,34 +194,36 @@ def _delete(placement: Placement, pod: Pod) -> Step:
     )
 
 
-def _absent(placement: Placement, view: DelegateView, removed: int) -> Step:
+def _absent(placement: Placement, view: DelegateView, removed: int) -> DelegateStep:
     if placement.stage.over:
         return Nothing()
     if view.creation is Creation.OPEN:
-        return Wait("the create request has no definite answer yet")
+        return Wait("the outcome of the create request is not known yet")
     if placement.stage is not Stage.DECIDED or view.left or view.reported:
+        # The executor uses the same text after it has sent its own report.
         return Wait("its end is not in the log yet")
     if view.creation is Creation.LOST:
-        return _gone(placement, End.UNKNOWN)
+        return _report_gone(placement, End.UNKNOWN)
     if view.creation is Creation.MADE:
-        return Wait("it was created, and the watch has not shown it yet")
-    return _unseen(placement, removed)
+        return Wait("the delegate was created, but the watch has not shown it yet")
+    return _reconcile_unseen(placement, removed)
 
 
-def _unseen(placement: Placement, removed: int) -> Step:
+def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
     if not placement.wanted:
         # If the log begins after the decision, the delegate may have existed.
-        return _gone(placement, End.NEVER_CREATED if placement.decided else End.UNKNOWN)
+        return _report_gone(placement, End.NEVER_CREATED if placement.decided else End.UNKNOWN)
     if not placement.decided:
-        return Nothing()  # no decision in the log wants it
+        # Only a decision in the log can justify creating a delegate.
+        return Nothing()
     if placement.decided < removed:
-        return Wait("this cluster was removed since: the release follows")
+        return Wait("this cluster was removed after the placement, which will be released")
     return Create()
 
 
-def _gone(placement: Placement, end: End) -> Step:
+def _report_gone(placement: Placement, end: End) -> DelegateStep:
     if not placement.source:
-        return Wait("the log does not have its source cluster")
+        return Wait("the source cluster of the placement is not in the log")
     return Report(
         event=DelegateGone(
             placement=placement.id,

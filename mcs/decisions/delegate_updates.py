@@ -1,4 +1,4 @@
-"""Decides which delegates are changed, as their proxies were."""
+"""Decides which delegates must be updated because their proxies changed."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 
-def update(state: State, budget: Budget) -> bool:
-    """Decide every update that is due; False if the budget ended first."""
-    found = (_due(state, state.backlog.proxies[uid]) for uid in sorted(state.backlog.changed))
-    return all(budget.take(event) for event in found if event is not None)
+def update_delegates(state: State, budget: Budget) -> bool:
+    """Add all due delegate updates to the budget, and return False if the budget runs out."""
+    updates = (
+        _build_update(state, state.backlog.proxies[uid]) for uid in sorted(state.backlog.changed)
+    )
+    return all(budget.take(event) for event in updates if event is not None)
 
 
-def _due(state: State, proxy: Proxy) -> DelegateUpdated | None:
-    """The update of a proxy's delegate, unless that is about to end."""
+def _build_update(state: State, proxy: Proxy) -> DelegateUpdated | None:
+    """Return the update for a proxy's delegate, or None if that delegate is about to end."""
     live = state.ledger.live(proxy.uid)
     if live is None or not live.wanted or proxy.leaving:
         return None

@@ -1,10 +1,13 @@
-"""Derives a recorded cycle again: what the scheduler must have appended in the same state.
+"""Recomputes a recorded cycle from the state in which the scheduler decided it.
 
-``schedule`` is deterministic, so ``mcs verify`` can compare every cycle with the log byte for byte
-(invariant I4). Two kinds of cycles are exceptions: a claim, which contains a random id and the
-scheduler's settings (``claim_problem`` checks it, and its frame is derived around it), and cycles
-by rules or policies that this version does not have. So are those of a scheduler that replaced a
-newer one, since it did not know all events before it.
+Scheduling is deterministic, so `mcs verify` can compare every cycle with the log byte for byte
+(invariant I4). There are three exceptions:
+
+- A claim contains a random id and the scheduler's settings. It is only checked for plausibility,
+  and the rest of its frame is recomputed.
+- A cycle cannot be recomputed if this version lacks its rules or its policy.
+- Neither can the cycles of a scheduler that replaced a newer one, because it did not understand
+  all earlier events.
 """
 
 from __future__ import annotations
@@ -26,19 +29,26 @@ from mcs.projections.state import RULES, State
 
 
 class Derivation(StrEnum):
-    """How much of a cycle can be derived."""
+    """The extent to which a recorded cycle can be recomputed.
 
-    DECIDED = "decided"  # all of it
-    CLAIMED = "claimed"  # its frame, but not the random claim in it
-    FOREIGN_RULES = "foreign rules"  # nothing: this version lacks its rules or policy
+    Attributes:
+        DECIDED: The whole cycle can be recomputed.
+        CLAIMED: The frame can be recomputed, but not the random claim in it.
+        FOREIGN_RULES: Nothing can be recomputed, because this version lacks the rules or the
+            policy.
+    """
+
+    DECIDED = "decided"
+    CLAIMED = "claimed"
+    FOREIGN_RULES = "foreign rules"
 
 
 def derivation(state: State, first: DecisionFrame) -> Derivation:
-    """How much of the cycle that begins with ``first`` can be derived; ``state``: before it."""
+    """Return how much of a cycle can be recomputed, given its first frame and the prior state."""
     rules, schema = rules_of(state, first)
     if state.outdates(schema):
         return Derivation.FOREIGN_RULES
-    if rules != RULES or schema > SCHEMA or not known(_policy(state, first).score):
+    if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first).score):
         return Derivation.FOREIGN_RULES
     if any(isinstance(event, SchedulerClaimed) for event in first.events):
         return Derivation.CLAIMED
@@ -46,14 +56,14 @@ def derivation(state: State, first: DecisionFrame) -> Derivation:
 
 
 def rules_of(state: State, first: DecisionFrame) -> tuple[int, int]:
-    """The rules and the schema of a cycle; those of a claim are the ones that it activates."""
+    """Return the rules and schema versions of a cycle, which a claim may itself activate."""
     for event in first.events:
         if isinstance(event, PolicyActivated):
             return event.rules, event.schema
     return state.rules, state.schema
 
 
-def _policy(state: State, first: DecisionFrame) -> Policy:
+def _get_policy(state: State, first: DecisionFrame) -> Policy:
     for event in first.events:
         if isinstance(event, PolicyActivated):
             return event.policy
@@ -61,7 +71,7 @@ def _policy(state: State, first: DecisionFrame) -> Policy:
 
 
 def derive(state: State, first: DecisionFrame) -> Cycle:
-    """The append that a scheduler with these rules and this policy makes in ``state``."""
+    """Return the frames that the scheduler must have appended for a cycle in this state."""
     events: tuple[Decision, ...] = first.events
     claimed = derivation(state, first) is Derivation.CLAIMED
     if not claimed:
@@ -71,14 +81,14 @@ def derive(state: State, first: DecisionFrame) -> Cycle:
 
 
 def claim_problem(state: State, first: DecisionFrame) -> str:
-    """Why no scheduler could have made this claim; empty: it is valid."""
+    """Return the reason why a scheduler's claim is invalid, or an empty string if it is valid."""
     claim, *rest = first.events
     if not isinstance(claim, SchedulerClaimed):
         return "a claim follows another decision in its cycle"
     if claim.term != state.term + 1:
         return f"a claim of term {claim.term} follows term {state.term}"
     if len(rest) > 1 or not all(isinstance(event, PolicyActivated) for event in rest):
-        return "a claim's cycle has other decisions than one that activates a policy"
+        return "the cycle of a claim has decisions other than a single policy activation"
     for event in rest:
         if isinstance(event, PolicyActivated) and (
             (event.rules, event.schema, event.policy) == (state.rules, state.schema, state.policy)

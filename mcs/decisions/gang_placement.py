@@ -1,10 +1,11 @@
-"""Places a group of pods: all or none.
+"""Finds nodes for all members of a pod group, or for none of them.
 
-The members are booked one after another. If one finds no room, all bookings are undone. They go to
-one cluster, or each where the policy sends it (spread).
+Capacity is reserved for one member after another. If a member does not fit, all reservations are
+undone. The members go to a single cluster, unless the group may spread. In that case the policy
+chooses a cluster for each member.
 
-Members with the fewest possible places go first. For pods of one shape this finds a placement
-whenever one exists. For mixed shapes it is a heuristic, since bin packing is NP-hard.
+Members with the fewest options go first. For identical pods, this finds a placement whenever one
+exists. For mixed pods it is a heuristic, because bin packing is NP-hard.
 """
 
 from __future__ import annotations
@@ -20,127 +21,145 @@ S_contra = TypeVar("S_contra", bound=Hashable, contravariant=True)
 
 
 class Room(Protocol[S_contra]):
-    """The capacity of clusters. ``shape`` is all of a pod that decides where it fits. Bookings
-    count at once.
+    """The interface through which a pod group queries and reserves the capacity of clusters.
+
+    A `shape` holds the properties of a pod that determine where it fits. A reservation takes effect
+    immediately.
     """
 
     def replicas(self, shape: S_contra, cluster: str) -> int:
-        """How many more such pods fit in the cluster; 0 or less: none. Each that is booked there
-        makes it one less.
+        """Return the number of additional pods of this shape that fit in a cluster.
+
+        A result of 0 or less means that none fits. Each reservation there lowers the result by one.
         """
         ...
 
     def best(self, shape: S_contra, clusters: Sequence[str]) -> str:
-        """The cluster that the policy chooses among these for one such pod; empty: it fits
-        in none.
-        """
+        """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
         ...
 
     def book(self, shape: S_contra, cluster: str) -> str:
-        """Book such a pod on a node of the cluster, which must have room; returns the
-        node's name.
-        """
+        """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
         ...
 
     def unbook(self, shape: S_contra, cluster: str, node: str) -> None:
-        """Undo ``book``."""
+        """Cancel the reservation for one pod on a node."""
         ...
 
 
-class Member(msgspec.Struct, Generic[S], frozen=True):
-    """A waiting pod. ``clusters``: those that pass the filters, in the order of names."""
+class GangMember(msgspec.Struct, Generic[S], frozen=True):
+    """A waiting member of a pod group, with the sorted `clusters` that pass the filters for it."""
 
     shape: S
     clusters: tuple[str, ...]
 
 
-class Place(msgspec.Struct, frozen=True):
-    """Where a member goes."""
+class MemberPlacement(msgspec.Struct, frozen=True):
+    """The cluster and node that were chosen for a group member."""
 
     cluster: str
     node: str
 
 
 def needed(size: int, *, placed: int, waiting: int) -> int | None:
-    """How many waiting members must be placed together. 0: each goes alone, since ``size`` members
-    were placed already. None: too few members exist.
+    """Return the number of waiting members that must be placed together.
+
+    The result is 0 if `size` members are already placed, so that further members are placed one by
+    one.
+    It is None if the group does not have enough members yet.
     """
     short = max(size - placed, 0)
     return short if short <= waiting else None
 
 
 def anchor(placed: Mapping[str, int]) -> str:
-    """The cluster where most members run, which later ones follow; empty: none runs."""
+    """Return the cluster that runs the most members, which later members follow, or "" if none."""
     return min(placed, key=lambda name: (-placed[name], name), default="")
 
 
 def place_gang(
-    members: Sequence[Member[S]], room: Room[S], *, spread: bool
-) -> tuple[Place, ...] | None:
-    """A place for each member, in their order, and booked; None: they do not all fit, and nothing
-    is booked.
+    members: Sequence[GangMember[S]], capacity: Room[S], *, spread: bool
+) -> tuple[MemberPlacement, ...] | None:
+    """Reserve a node for each member, and return the nodes in the order of the members.
+
+    If the members do not all fit, nothing is reserved and the result is None.
     """
     if not members:
         return ()
-    return _spread(members, room) if spread else _in_one(members, room)
+    return (
+        _place_across_clusters(members, capacity)
+        if spread
+        else _place_in_one_cluster(members, capacity)
+    )
 
 
-def _in_one(members: Sequence[Member[S]], room: Room[S]) -> tuple[Place, ...] | None:
-    """Try the clusters in the order in which the policy prefers them for the first member."""
+def _place_in_one_cluster(
+    members: Sequence[GangMember[S]], capacity: Room[S]
+) -> tuple[MemberPlacement, ...] | None:
+    """Place all members in one cluster, trying clusters in the policy's order for the first one."""
     shapes = Counter(member.shape for member in members)
-    clusters = _common(members)
-    while cluster := room.best(members[0].shape, clusters):
+    clusters = _list_common_clusters(members)
+    while cluster := capacity.best(members[0].shape, clusters):
         clusters.remove(cluster)
-        places = {shape: room.replicas(shape, cluster) for shape in shapes}
-        if any(places[shape] < count for shape, count in shapes.items()):
+        replicas = {shape: capacity.replicas(shape, cluster) for shape in shapes}
+        if any(replicas[shape] < count for shape, count in shapes.items()):
             continue
-        order = sorted(range(len(members)), key=lambda index: places[members[index].shape])
-        left: dict[S, int] = {}  # room for the shape that is being booked
+        order = sorted(range(len(members)), key=lambda index: replicas[members[index].shape])
+        # The number of pods of the current shape that still fit. Counting is expensive, so it is
+        # done only when the shape changes.
+        left: dict[S, int] = {}
 
-        def there(member: Member[S], cluster: str = cluster, left: dict[S, int] = left) -> str:
+        def choose(member: GangMember[S], cluster: str = cluster, left: dict[S, int] = left) -> str:
             if member.shape not in left:
                 left.clear()
-                left[member.shape] = room.replicas(member.shape, cluster)
+                left[member.shape] = capacity.replicas(member.shape, cluster)
             left[member.shape] -= 1
             return cluster if left[member.shape] >= 0 else ""
 
-        if found := _book(members, order, room, there):
-            return found
+        if reserved := _reserve_all(members, order, capacity, choose):
+            return reserved
     return None
 
 
-def _spread(members: Sequence[Member[S]], room: Room[S]) -> tuple[Place, ...] | None:
-    kinds = dict.fromkeys(members)
-    places = {
-        kind: sum(max(room.replicas(kind.shape, name), 0) for name in kind.clusters)
-        for kind in kinds
+def _place_across_clusters(
+    members: Sequence[GangMember[S]], capacity: Room[S]
+) -> tuple[MemberPlacement, ...] | None:
+    distinct = dict.fromkeys(members)
+    replicas = {
+        candidate: sum(
+            max(capacity.replicas(candidate.shape, name), 0) for name in candidate.clusters
+        )
+        for candidate in distinct
     }
-    order = sorted(range(len(members)), key=lambda index: places[members[index]])
-    return _book(members, order, room, lambda member: room.best(member.shape, member.clusters))
+    order = sorted(range(len(members)), key=lambda index: replicas[members[index]])
+    return _reserve_all(
+        members, order, capacity, lambda member: capacity.best(member.shape, member.clusters)
+    )
 
 
-def _common(members: Sequence[Member[S]]) -> list[str]:
-    """The clusters that pass the filters for all members."""
+def _list_common_clusters(members: Sequence[GangMember[S]]) -> list[str]:
+    """Return the clusters that pass the filters for all members."""
     others = [set(clusters) for clusters in {member.clusters for member in members}]
     return [name for name in members[0].clusters if all(name in each for each in others)]
 
 
-def _book(
-    members: Sequence[Member[S]],
+def _reserve_all(
+    members: Sequence[GangMember[S]],
     order: Sequence[int],
-    room: Room[S],
-    choose: Callable[[Member[S]], str],
-) -> tuple[Place, ...] | None:
-    """Book the members in ``order``, each in the cluster that ``choose`` returns; undo all if there
-    is none for one of them.
+    capacity: Room[S],
+    choose: Callable[[GangMember[S]], str],
+) -> tuple[MemberPlacement, ...] | None:
+    """Reserve a node for each member in `order`, in the cluster that `choose` returns.
+
+    If `choose` finds no cluster for a member, all reservations are undone and the result is None.
     """
-    booked: dict[int, Place] = {}
+    reserved: dict[int, MemberPlacement] = {}
     for index in order:
         member = members[index]
         cluster = choose(member)
         if not cluster:
-            for earlier, place in reversed(booked.items()):
-                room.unbook(members[earlier].shape, place.cluster, place.node)
+            for earlier, place in reversed(reserved.items()):
+                capacity.unbook(members[earlier].shape, place.cluster, place.node)
             return None
-        booked[index] = Place(cluster, room.book(member.shape, cluster))
-    return tuple(booked[index] for index in range(len(members)))
+        reserved[index] = MemberPlacement(cluster, capacity.book(member.shape, cluster))
+    return tuple(reserved[index] for index in range(len(members)))

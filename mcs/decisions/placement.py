@@ -1,16 +1,17 @@
-"""Places waiting pods: filter, score, book.
+"""Places waiting pods by filtering and scoring clusters, and reserving a node.
 
-Each pod goes, in order, to the cluster with the highest score, and is booked on a node there, so
-the next pod sees what is left. If none has room, it goes where less important pods make room for it
-(``preemption``), or else to one that can add a node for it. Pods are grouped into equivalence
-classes. When the first pod of a class finds no place, the cycle is done with the class, since
-capacity only shrinks within a cycle. At the end, the pods left over are deferred, with the reasons
-that are true then; a reason is recorded again only if it changed.
+Pods are handled in queue order. Each pod goes to the cluster with the highest score and reserves
+capacity on a node there, so the next pod sees only the remainder. If the pod fits nowhere, it goes
+to a cluster where it can preempt lower-priority pods, or else to one that can scale up.
 
-Each namespace has its share of a cycle's budget, and what it needs beyond that comes after the
-shares of the others. So a hundred thousand pods in one namespace do not delay the first ones of
-another. In the same way a cycle looks at a limited number of equivalence classes, a share of them
-for each namespace, and the next cycle continues behind them.
+Free capacity only shrinks within a cycle. Once a pod fits nowhere, the cycle therefore skips the
+rest of its equivalence class. At the end, the remaining pods are deferred with the reasons that
+apply at that point. A pod's reasons are recorded again only if they changed.
+
+Each namespace first gets an equal share of the cycle's budget, and can use more only after the
+others. A hundred thousand pods in one namespace thus do not delay the first pods of another. The
+number of equivalence classes per cycle is shared in the same way, and the next cycle continues with
+the classes that were left out.
 """
 
 from __future__ import annotations
@@ -22,45 +23,58 @@ from typing import Final, NamedTuple
 from mcs.decisions.active_queue import ActiveQueue
 from mcs.decisions.capacity.selection import Choice, Selection
 from mcs.decisions.cycle_budget import Budget
-from mcs.decisions.gang_scheduling import Outcome, following_class, place_group, without_group_room
-from mcs.decisions.growth import may_grow
-from mcs.decisions.pod_decisions import pod_deferred, pod_placed
+from mcs.decisions.gang_scheduling import (
+    Outcome,
+    mark_group_too_large,
+    pin_to_group_cluster,
+    place_group,
+)
+from mcs.decisions.growth import may_scale_up
+from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import Preemption
 from mcs.decisions.relocation import relocate
 from mcs.events.decisions import BeyondBudget, PodPlaced
 from mcs.names import PodKey, delegate_name
-from mcs.projections.equivalence import EquivalenceClass, Order, WaitingReasons
-from mcs.projections.groups import Gang
+from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
+from mcs.projections.groups import GroupKey
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 MAX_CLASSES: Final = 512
-"""Equivalence classes per cycle. One that is new costs up to a millisecond."""
+"""The most equivalence classes that a cycle evaluates. A new class costs up to a millisecond."""
 
 PLACING_BYTES: Final = 256 * 1024
-"""What a cycle places one by one, which bounds its time; a group may fill the whole cycle.
+"""The bytes of single-pod placements per cycle, which bounds the duration of a cycle.
 
-Half of it would make a pod a quarter more expensive with many pairs of clusters, as each pair of a
-cycle has its own frame.
+A pod group may use the whole budget instead. Each pair of source and target needs its own frame in
+a cycle, so with many pairs, halving this value would raise the cost per pod by a quarter.
 """
 
 
 def place(state: State, budget: Budget) -> bool:
-    """Place or defer every waiting pod, then move those that cannot start where they are; False if
-    the budget ended first.
+    """Place or defer every waiting pod, and then move the pods that cannot start.
 
-    Without waiting pods it still reads what changed, so that the next pod need not wait for that.
+    Even without waiting pods, this updates the capacity caches, so that the next pod is placed
+    quickly.
+
+    Returns:
+        False if the budget ran out first.
     """
     cycle = PlacementCycle(state, budget)
     if not cycle.run():
         return False
-    # ``run`` ends at once if nothing changed: what it looked at must not limit what is moved.
+    # Relocation gets its own preemption search. `run` returns early if nothing changed, so sharing
+    # its search limits would make the result depend on cached state.
     return relocate(state, cycle.selection, Preemption(state, cycle.selection), budget)
 
 
 class Unplaced(NamedTuple):
-    """A class whose next pod found no place. ``judged_as``: the class whose verdicts apply, if the
-    pods follow their group. ``reasons``: set if the whole group waits.
+    """An equivalence class whose next pod could not be placed.
+
+    Attributes:
+        pods: The class.
+        judged_as: The class whose verdicts apply. It differs if the pods must follow their group.
+        reasons: The reason why the whole group waits, if that is the cause.
     """
 
     pods: EquivalenceClass
@@ -78,43 +92,50 @@ class PlacementCycle:
         self.selection = Selection(state)
         self.preemption = Preemption(state, self.selection)
         self._names: set[tuple[str, str, str]] = set()
-        self._done: set[str] = set()  # placed
+        self._placed_uids: set[str] = set()
         self._unplaced: list[Unplaced] = []
-        self._groups: dict[Gang, Outcome] = {}
+        self._groups: dict[GroupKey, Outcome] = {}
 
     def run(self) -> bool:
-        """Place, then defer; False if the budget ended first."""
+        """Place the pods that fit and defer the others. Return False if the budget runs out."""
         scores = self.selection.scores
-        if scores.settled in self._versions():
-            return True  # nothing changed since one without decisions
-        classes, whole = self._classes()
+        # Skip the work if nothing has changed since a cycle that decided nothing.
+        if scores.settled in self._get_versions():
+            return True
+        classes, has_all_classes = self._select_classes()
         before = self._budget.bytes
         if not self._place(classes) or not all(
             self._defer(unplaced) for unplaced in self._unplaced
         ):
             return False
         if self._budget.bytes == before:
-            version, turn = self._versions()  # they count bookings that were undone, too
-            scores.settled = version if whole and self.preemption.whole else turn
+            # Read the versions again, because reservations that were undone have changed them.
+            version, partial_version = self._get_versions()
+            scores.settled = (
+                version if has_all_classes and self.preemption.is_complete else partial_version
+            )
         return True
 
-    def _versions(self) -> tuple[object, object]:
-        """The version of the state for a cycle that looks at all of it, and for one that looks at a
-        part, as the next one looks at another.
+    def _get_versions(self) -> tuple[object, object]:
+        """Return the state's version for a complete cycle and for a partial cycle.
+
+        A partial cycle evaluates only some classes or clusters. Its version includes the cycle
+        number,
+        because the next cycle evaluates others.
         """
         version = self.selection.version(self._state)
         return version, (version, self._state.cycle)
 
     def place(self) -> bool:
-        """Place only; False if the budget ended first."""
-        return self._place(self._classes()[0])
+        """Place the pods that fit without deferring any. Return False if the budget runs out."""
+        return self._place(self._select_classes()[0])
 
-    def _classes(self) -> tuple[list[EquivalenceClass], bool]:
-        """The equivalence classes for this cycle, and whether these are all."""
+    def _select_classes(self) -> tuple[list[EquivalenceClass], bool]:
+        """Return the equivalence classes for this cycle, and whether none was left out."""
         by_namespace: dict[tuple[str, str], list[EquivalenceClass]] = {}
-        for kind, pods in self._state.backlog.queue.lines.items():
-            if self.selection.filter.is_reachable(kind.source):
-                by_namespace.setdefault((kind.source, kind.namespace), []).append(pods)
+        for key, pods in self._state.backlog.queue.lines.items():
+            if self.selection.filter.is_reachable(key.source):
+                by_namespace.setdefault((key.source, key.namespace), []).append(pods)
         share = max(1, MAX_CLASSES // max(1, len(by_namespace)))
         count = sum(map(len, by_namespace.values()))
         selected: list[EquivalenceClass] = []
@@ -127,17 +148,19 @@ class PlacementCycle:
         return selected, len(selected) == count
 
     def _place(self, classes: list[EquivalenceClass]) -> bool:
-        """Place all pods that fit, in the common order of all classes: first each namespace up to
-        its share of the budget, then the rest.
+        """Place all pods that fit in queue order. Return False if the budget runs out.
+
+        The first pass limits each namespace to its share of the budget, and the second pass has no
+        shares.
         """
-        queue, aside = ActiveQueue(classes), list[tuple[Order, int]]()
+        queue, over_share = ActiveQueue(classes), list[tuple[QueueOrder, int]]()
         spent: Counter[tuple[str, str]] = Counter()
-        share = self._share({(pods.kind.source, pods.kind.namespace) for pods in classes})
+        share = self._compute_share({(pods.key.source, pods.key.namespace) for pods in classes})
         while True:
             for number, pods, order in queue:
-                namespace = (pods.kind.source, pods.kind.namespace)
+                namespace = (pods.key.source, pods.key.namespace)
                 if spent[namespace] > share:
-                    aside.append((order, number))
+                    over_share.append((order, number))
                     continue
                 before = self._budget.bytes
                 if share == math.inf and before >= self._end:
@@ -145,62 +168,65 @@ class PlacementCycle:
                 if not self._place_next(queue, number, pods, order[2]):
                     return False
                 spent[namespace] += self._budget.bytes - before
-            if not aside:
+            if not over_share:
                 return True
-            for order, number in aside:
+            for order, number in over_share:
                 queue.requeue(order, number)
-            aside, share = [], math.inf
+            over_share, share = [], math.inf
 
-    def _share(self, namespaces: set[tuple[str, str]]) -> float:
+    def _compute_share(self, namespaces: set[tuple[str, str]]) -> float:
         return min(PLACING_BYTES, self._state.policy.cycle_bytes) // max(1, len(namespaces))
 
     def _place_next(
         self, queue: ActiveQueue, number: int, pods: EquivalenceClass, uid: str
     ) -> bool:
-        """Place the next pod of a class; False if the budget ended."""
+        """Try to place the next pod of a class. Return False if the budget runs out."""
         followed = pods
-        if pods.kind.group and not pods.kind.problem:
-            outcome = self._group(self._state.backlog.proxies[uid].gang)
+        if pods.key.group and not pods.key.problem:
+            outcome = self._evaluate_group(self._state.backlog.proxies[uid].gang)
             if outcome is None:
                 return False
+            # The group was placed together. Its further members follow in the next cycle.
             if outcome.places:
-                return True  # later members follow in the next cycle
-            followed = following_class(pods, outcome.led)
-            if outcome.waiting_for is not None or not outcome.room:
+                return True
+            followed = pin_to_group_cluster(pods, outcome.group_cluster)
+            if outcome.waiting_for is not None or not outcome.fits:
                 self._unplaced.append(Unplaced(pods, followed, outcome.waiting_for))
                 return True
         choice = self.selection.choose(followed) or self.preemption.choose(followed)
         growth = self.selection.growth if choice is None else None
-        if growth is not None and may_grow(self._state, self._state.backlog.proxies[uid]):
+        if growth is not None and may_scale_up(self._state, self._state.backlog.proxies[uid]):
             choice = growth.choose(followed)
         if choice is None:
             self._unplaced.append(Unplaced(pods, followed, None))
             return True
         proxy = self._state.backlog.proxies[uid]
-        event = self._decision(proxy, choice)
+        event = self._build_decision(proxy, choice)
         if not self._budget.take(event):
             return False
         self.selection.book(choice, event.requests)
         if proxy.group is not None:
-            self._lead(proxy, choice.target)
-        self._done.add(uid)
+            self._pin_group(proxy, choice.target)
+        self._placed_uids.add(uid)
         queue.advance(number)
         return True
 
-    def _lead(self, proxy: Proxy, target: str) -> None:
-        """Let its group follow this member, if no other one runs."""
+    def _pin_group(self, proxy: Proxy, target: str) -> None:
+        """Make the group follow this member to its target, if no other member is running."""
         members = self._state.backlog.queue.groups[proxy.gang]
-        if not self._groups[proxy.gang].led and not members.spread:
-            self._groups[proxy.gang] = Outcome(led=target)
+        if not self._groups[proxy.gang].group_cluster and not members.spread:
+            self._groups[proxy.gang] = Outcome(group_cluster=target)
 
-    def _group(self, gang: Gang) -> Outcome | None:
-        """The result for a group in this cycle; None: it must wait for the next cycle's budget."""
-        known = self._groups.get(gang)
-        if known is not None:
-            return known
+    def _evaluate_group(self, gang: GroupKey) -> Outcome | None:
+        """Return a group's result in this cycle, or None if it must wait for the next budget."""
+        cached = self._groups.get(gang)
+        if cached is not None:
+            return cached
         outcome = place_group(self._state, self.selection, self.preemption, gang)
         proxies = self._state.backlog.proxies
-        events = [self._decision(proxies[uid], choice) for uid, choice in outcome.places.items()]
+        events = [
+            self._build_decision(proxies[uid], choice) for uid, choice in outcome.places.items()
+        ]
         if events and not self._budget.take_all(events):
             for uid, choice in outcome.places.items():
                 self.selection.unbook(choice, proxies[uid].requests)
@@ -208,33 +234,36 @@ class PlacementCycle:
                 return None
             outcome = Outcome(waiting_for=WaitingReasons({}, BeyondBudget()))
         self._groups[gang] = outcome
-        self._done.update(outcome.places)
+        self._placed_uids.update(outcome.places)
         return outcome
 
-    def _decision(self, proxy: Proxy, choice: Choice) -> PodPlaced:
-        """The decision for one pod, under a name that the cycle does not use again."""
-        name = self._name(proxy, choice.target)
+    def _build_decision(self, proxy: Proxy, choice: Choice) -> PodPlaced:
+        """Build the placement event for a pod, and claim its delegate name for this cycle."""
+        name = self._choose_delegate_name(proxy, choice.target)
         self._names.add((choice.target, proxy.namespace, name))
-        return pod_placed(proxy, choice, name, self.preemption.victims(choice))
+        return build_pod_placed(proxy, choice, name, self.preemption.victims(choice))
 
     def _defer(self, unplaced: Unplaced) -> bool:
-        """Record why the pods of a class wait, where that changed; False when the budget ended."""
+        """Record changed waiting reasons for a class. Return False if the budget runs out."""
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
             verdicts = self.selection.reasons(unplaced.judged_as)
-            if unplaced.pods.kind.group:
-                verdicts = without_group_room(verdicts)
+            if unplaced.pods.key.group:
+                verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
-        changed = (proxies[uid] for uid in unplaced.pods.outdated(reasons) if uid not in self._done)
-        return all(self._budget.take(pod_deferred(proxy, reasons)) for proxy in changed)
+        changed = (
+            proxies[uid] for uid in unplaced.pods.outdated(reasons) if uid not in self._placed_uids
+        )
+        return all(self._budget.take(build_pod_deferred(proxy, reasons)) for proxy in changed)
 
-    def _name(self, proxy: Proxy, target: str) -> str:
-        """The delegate's name, unique among live placements and those of this cycle."""
+    def _choose_delegate_name(self, proxy: Proxy, target: str) -> str:
+        """Return a delegate name that no live placement and no decision of this cycle uses."""
+        # A local pod is its own delegate.
         if target == proxy.source and proxy.may_stay:
-            return proxy.name  # it runs itself
+            return proxy.name
         key = PodKey(proxy.namespace, proxy.name)
         name = delegate_name(proxy.source, key)
-        place = (target, proxy.namespace, name)
-        if place in self._state.ledger.names or place in self._names:
+        full_name = (target, proxy.namespace, name)
+        if full_name in self._state.ledger.names or full_name in self._names:
             return delegate_name(proxy.source, key, salt=proxy.uid)
         return name

@@ -1,4 +1,4 @@
-"""The events that place or defer a pod."""
+"""Builds the events that place or defer a pod."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from mcs.projections.equivalence import WaitingReasons
 from mcs.projections.proxy import Proxy
 
 
-def pod_placed(proxy: Proxy, choice: Choice, name: str, victims: tuple[str, ...] = ()) -> PodPlaced:
-    """The decision to run a pod in a cluster, as ``name``; ``victims`` make room for it."""
+def build_pod_placed(
+    proxy: Proxy, choice: Choice, name: str, victims: tuple[str, ...] = ()
+) -> PodPlaced:
+    """Build the decision to run a pod as the delegate `name`, preempting any `victims`."""
     return PodPlaced(
         placement=placement_id(proxy.uid, proxy.attempts + 1),
         uid=proxy.uid,
@@ -26,8 +28,8 @@ def pod_placed(proxy: Proxy, choice: Choice, name: str, victims: tuple[str, ...]
     )
 
 
-def pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
-    """The decision to let a pod wait, and why."""
+def build_pod_deferred(proxy: Proxy, waiting: WaitingReasons) -> PodDeferred:
+    """Build the decision that a pod waits for the given reasons."""
     return PodDeferred(
         uid=proxy.uid,
         source=proxy.source,

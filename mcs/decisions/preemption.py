@@ -1,11 +1,11 @@
-"""Room that pods of lower priority leave to those that fit nowhere.
+"""Chooses the cluster in which preempting lower-priority pods makes a pod fit.
 
-The target's kube-scheduler preempts them, within disruption budgets. mcs only chooses the cluster,
-as kube-scheduler chooses a node (``pickOneNodeForPreemption``): the one whose most important victim
-is the least important, then the one with the fewest. If nothing is preempted there after all, the
-pod moves as any that cannot start (``relocation``).
+The target's kube-scheduler does the preemption, and respects disruption budgets. mcs only chooses
+the cluster, in the way that kube-scheduler chooses a node (`pickOneNodeForPreemption`). It prefers
+the lowest priority of the highest-priority victim, and then the fewest victims. If the target
+preempts nothing after all, the pod is moved like any other that cannot start (see `relocation`).
 
-In each cluster a pod is worth what its PriorityClass says there.
+A pod's priority in a cluster is the value that its PriorityClass has in that cluster.
 """
 
 from __future__ import annotations
@@ -27,256 +27,313 @@ from mcs.projections.state import State
 from mcs.quantities import PODS, Resources
 
 MAX_PODS: Final = 20_000
-"""Pods that a cycle looks at, or those of one cluster; the next one continues behind them."""
+"""The most running pods that a cycle examines, unless a single cluster has more.
+
+The next cycle starts with another cluster.
+"""
 MAX_NODES: Final = 10_000
-"""Nodes after which it looks at no further classes of pods."""
+"""The number of examined nodes after which a cycle starts on no further class of pods."""
 
 _NO_CLASS: Final = ReportedPriorityClass(priority=0)
 """The class of a pod that names none, in a cluster without a default class."""
-_NOBODY: Final = -(1 << 40)
+_NO_VICTIM_PRIORITY: Final = -(1 << 40)
 _HIGHEST: Final = 1 << 40
-_GOLDEN: Final = 0x9E3779B1  # multiples of it are spread evenly over 32 bits
+# The multiples of this constant (2**32 divided by the golden ratio) spread evenly over 32 bits.
+_GOLDEN: Final = 0x9E3779B1
 
 
-class Worth(NamedTuple):
-    """What a PriorityClass says in a cluster."""
+class ResolvedPriority(NamedTuple):
+    """The priority and preemption policy that a PriorityClass has in one cluster."""
 
     priority: int
     preempts: bool
 
 
-class Tenant(NamedTuple):
-    """A pod on a node. ``id``: its placement, or the uid of one that mcs does not manage."""
+class VictimCandidate(NamedTuple):
+    """A pod on a node that could be preempted.
+
+    Its `id` is the placement id, or the UID for a pod that mcs does not manage.
+    """
 
     priority: int
     id: str
     requests: Resources
 
 
-class Offer(NamedTuple):
-    """A node that has room for a pod once the ``victims`` left, of whom some leave for earlier pods
-    already. The least offer is the best: that with the least important others, and the fewest.
+class PreemptionOption(NamedTuple):
+    """A node on which a pod fits after preemption. The option that sorts first is the best.
+
+    Attributes:
+        highest: The highest priority among the additional victims.
+        number: The number of additional victims.
+        choice: The cluster and node.
+        victims: All victims on the node, including those that earlier pods already preempt.
     """
 
-    highest: int  # priority of the others
+    highest: int
     number: int
     choice: Choice
     victims: tuple[str, ...]
 
 
 class Preemption:
-    """The room of clusters during one cycle if less important pods leave; see also
-    ``gang_placement.Room``. ``selection`` has the bookings.
+    """The capacity that preemption can free during one cycle, as a `GangCapacity`.
+
+    Reservations are kept in the cluster selector that is passed to the constructor.
     """
 
     def __init__(self, state: State, selection: Selection) -> None:
         self._state = state
         self._selection = selection
         self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
-        self._worths: dict[tuple[str, str], Worth | None] = {}
-        self._ranks: dict[tuple[str, str], dict[str, int]] = {}
-        self._tenants: dict[str, dict[str, list[Tenant]]] = {}
-        self._lowest: dict[str, int] = {}  # priority of any pod, by cluster
-        self._seen = 0  # nodes
-        self._postponed = False  # whether a class was left to the next cycle
-        self._booked: dict[str, list[str]] = defaultdict(list)  # nodes whose offers changed
-        self._offers: dict[tuple[EquivalenceClass, str], tuple[list[Offer], int]] = {}
+        self._resolved: dict[tuple[str, str], ResolvedPriority | None] = {}
+        self._priorities: dict[tuple[str, str], dict[str, int]] = {}
+        self._candidates: dict[str, dict[str, list[VictimCandidate]]] = {}
+        # The lowest priority of any pod, by cluster.
+        self._lowest: dict[str, int] = {}
+        self._examined_nodes = 0
+        # Whether a class was left to the next cycle.
+        self._postponed = False
+        # The nodes whose options changed because of a reservation, by cluster.
+        self._reserved_nodes: dict[str, list[str]] = defaultdict(list)
+        self._options: dict[tuple[EquivalenceClass, str], tuple[list[PreemptionOption], int]] = {}
         self._victims: dict[Choice, list[tuple[str, ...]]] = {}
 
     @property
-    def whole(self) -> bool:
-        """Whether it looked at all clusters, if at any."""
+    def is_complete(self) -> bool:
+        """Whether the search left out no cluster and no class of pods in this cycle."""
         clusters = self._selection.filter.clusters
-        whole = not self._tenants or len(self._turn) == len(clusters)
-        return whole and not (self.spent or self._postponed)
+        has_all_clusters = not self._candidates or len(self._examined_clusters) == len(clusters)
+        return has_all_clusters and not (self.is_exhausted or self._postponed)
 
     @property
-    def spent(self) -> bool:
-        """Whether it has looked at enough nodes: no further pod or group may ask in this cycle."""
-        return self._seen > MAX_NODES
+    def is_exhausted(self) -> bool:
+        """Whether the limit of examined nodes is reached, so that no further search may start."""
+        return self._examined_nodes > MAX_NODES
 
-    def may_ask(self, pods: EquivalenceClass) -> bool:
-        """Whether others might leave for pods of a class, or their group, and this cycle looks."""
-        if not self._rank(pods) or self.spent:
-            return False  # nearly always
-        later = pods in self._later
+    def may_preempt(self, pods: EquivalenceClass) -> bool:
+        """Return whether a class of pods can preempt others and is searched in this cycle."""
+        if not self._get_priorities(pods) or self.is_exhausted:
+            return False
+        later = pods in self._skipped_classes
         self._postponed |= later
         return not later
 
     def choose(self, pods: EquivalenceClass) -> Choice | None:
-        """The cluster and node for the next pod of a class; None: no pod would leave for it."""
-        if not self.may_ask(pods):
+        """Return the cluster and node for the next pod of a class, or None if it cannot preempt."""
+        if not self.may_preempt(pods):
             return None
-        offer = self._offer(pods, self._selection.open_to(pods))
-        if offer is None:
+        option = self._find_option(pods, self._selection.open_to(pods))
+        if option is None:
             return None
-        self._take(offer)
-        return offer.choice
+        self._accept(option)
+        return option.choice
 
     def victims(self, choice: Choice) -> tuple[str, ...]:
-        """The pods that leave for those chosen or booked to go there; returned once."""
-        found = self._victims.pop(choice, None)
-        return tuple(dict.fromkeys(chain.from_iterable(found))) if found else ()
+        """Return and clear the ids of the victims for the pods that were assigned to a node."""
+        victim_lists = self._victims.pop(choice, None)
+        return tuple(dict.fromkeys(chain.from_iterable(victim_lists))) if victim_lists else ()
 
     def replicas(self, shape: EquivalenceClass, cluster: str) -> int:
-        """How many such pods fit in a cluster if all that are less important leave."""
-        if cluster not in self._rank(shape) or not self._has_lower(shape, cluster):
+        """Return the number of such pods that fit if all lower-priority pods are preempted."""
+        if cluster not in self._get_priorities(shape) or not self._has_lower(shape, cluster):
             return 0
-        asked, nodes = _asked(shape.requests), self._state.inventory.nodes.get(cluster, {})
-        self._seen += len(nodes)
-        rooms = (self._room(shape, cluster, node) for node in nodes)
+        required, nodes = (
+            _get_required(shape.requests),
+            self._state.inventory.nodes.get(cluster, {}),
+        )
+        self._examined_nodes += len(nodes)
+        capacities = (self._inspect_node(shape, cluster, node) for node in nodes)
         return sum(
-            max(0, min(amount // asked[name] for name, amount in _freed(*room).items()))
-            for room in rooms
-            if room is not None
+            max(
+                0,
+                min(
+                    amount // required[name]
+                    for name, amount in _compute_free(*node_capacity).items()
+                ),
+            )
+            for node_capacity in capacities
+            if node_capacity is not None
         )
 
     def best(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
-        """The cluster with the best offer; empty: there is none."""
-        offer = self._offer(shape, clusters)
-        return offer.choice.target if offer is not None else ""
+        """Return the cluster with the best preemption option, or "" if there is none."""
+        option = self._find_option(shape, clusters)
+        return option.choice.target if option is not None else ""
 
     def book(self, shape: EquivalenceClass, cluster: str) -> str:
-        """Book such a pod in a cluster, which must have room; returns the node's name."""
-        offer = self._offer(shape, (cluster,))
-        assert offer is not None, "the cluster has room"
-        self._take(offer)
-        self._selection.book(offer.choice, shape.requests)
-        return offer.choice.node
+        """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
+        option = self._find_option(shape, (cluster,))
+        assert option is not None, "the caller must choose a cluster in which the pod fits"
+        self._accept(option)
+        self._selection.book(option.choice, shape.requests)
+        return option.choice.node
 
     def unbook(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
-        """Undo ``book``."""
+        """Cancel the reservation for one pod on a node, and drop its victims."""
         self._victims[Choice(cluster, node)].pop()
         self._selection.unbook(Choice(cluster, node), shape.requests)
-        self._booked[cluster].append(node)
+        self._reserved_nodes[cluster].append(node)
 
-    def _take(self, offer: Offer) -> None:
-        self._victims.setdefault(offer.choice, []).append(offer.victims)
-        self._booked[offer.choice.target].append(offer.choice.node)
+    def _accept(self, option: PreemptionOption) -> None:
+        self._victims.setdefault(option.choice, []).append(option.victims)
+        self._reserved_nodes[option.choice.target].append(option.choice.node)
 
-    def _offer(self, pods: EquivalenceClass, clusters: Iterable[str]) -> Offer | None:
-        ranks = self._rank(pods)
-        found = (self._best_in(pods, cluster) for cluster in clusters if cluster in ranks)
-        return min((offer for offer in found if offer is not None), default=None)
+    def _find_option(
+        self, pods: EquivalenceClass, clusters: Iterable[str]
+    ) -> PreemptionOption | None:
+        ranks = self._get_priorities(pods)
+        options = (
+            self._find_option_in_cluster(pods, cluster) for cluster in clusters if cluster in ranks
+        )
+        return min((option for option in options if option is not None), default=None)
 
-    def _best_in(self, pods: EquivalenceClass, cluster: str) -> Offer | None:
-        """The best offer of a cluster. All nodes are looked at once, then those that changed."""
-        booked = self._booked[cluster]
-        if (pods, cluster) not in self._offers:
+    def _find_option_in_cluster(
+        self, pods: EquivalenceClass, cluster: str
+    ) -> PreemptionOption | None:
+        """Return the best option in a cluster, or None.
+
+        The first call examines every node. Later calls examine only the nodes with changed
+        reservations.
+        """
+        reserved = self._reserved_nodes[cluster]
+        if (pods, cluster) not in self._options:
             nodes: Iterable[str] = self._state.inventory.nodes.get(cluster, {})
             if not self._has_lower(pods, cluster):
                 nodes = ()
-            self._offers[pods, cluster] = [], len(booked)
+            self._options[pods, cluster] = [], len(reserved)
         else:
-            nodes = dict.fromkeys(booked[self._offers[pods, cluster][1] :])
-        offers, _ = self._offers[pods, cluster]
+            nodes = dict.fromkeys(reserved[self._options[pods, cluster][1] :])
+        heap, _ = self._options[pods, cluster]
         for node in nodes:
-            self._seen += 1
-            if (offer := self._offer_of(pods, cluster, node)) is not None:
-                heappush(offers, offer)
-        self._offers[pods, cluster] = offers, len(booked)
-        while offers:
-            now = self._offer_of(pods, cluster, offers[0].choice.node)
-            if now == offers[0]:
-                return now
-            if now is None:
-                heappop(offers)
-            else:  # others were booked there meanwhile
-                heapreplace(offers, now)
+            self._examined_nodes += 1
+            if (option := self._find_option_on_node(pods, cluster, node)) is not None:
+                heappush(heap, option)
+        self._options[pods, cluster] = heap, len(reserved)
+        while heap:
+            current = self._find_option_on_node(pods, cluster, heap[0].choice.node)
+            if current == heap[0]:
+                return current
+            if current is None:
+                heappop(heap)
+            else:
+                # Other pods have reserved this node since its option was computed.
+                heapreplace(heap, current)
         return None
 
-    def _offer_of(self, pods: EquivalenceClass, cluster: str, node: str) -> Offer | None:
-        """What a node offers to the next pod of a class."""
-        room = self._room(pods, cluster, node)
-        if room is None:
+    def _find_option_on_node(
+        self, pods: EquivalenceClass, cluster: str, node: str
+    ) -> PreemptionOption | None:
+        """Return the preemption option on one node for the next pod of a class, or None."""
+        node_capacity = self._inspect_node(pods, cluster, node)
+        if node_capacity is None:
             return None
-        (free, lower), asked = room, _asked(pods.requests)
-        earlier = _leaving(free, lower)
+        (free, lower), required = node_capacity, _get_required(pods.requests)
+        # Earlier reservations may already overcommit the node. Their victims are preempted anyway,
+        # so they do not count against this option.
+        earlier = _select_victims(free, lower)
         if earlier is None:
             return None
-        left = {each: amount - asked[each] for each, amount in _freed(free, earlier).items()}
-        more = _leaving(left, [each for each in lower if each not in earlier])
+        left = {
+            each: amount - required[each] for each, amount in _compute_free(free, earlier).items()
+        }
+        more = _select_victims(left, [each for each in lower if each not in earlier])
         if more is None:
             return None
-        highest = max((each.priority for each in more), default=_NOBODY)
+        highest = max((each.priority for each in more), default=_NO_VICTIM_PRIORITY)
         ids = tuple(each.id for each in earlier + more)
-        return Offer(highest, len(more), Choice(cluster, node), ids)
+        return PreemptionOption(highest, len(more), Choice(cluster, node), ids)
 
-    def _room(
+    def _inspect_node(
         self, pods: EquivalenceClass, cluster: str, name: str
-    ) -> tuple[Resources, list[Tenant]] | None:
-        """What is free on a node, and who is less important there; None: it does not take them."""
-        node, asked = self._state.inventory.nodes[cluster][name], _asked(pods.requests)
+    ) -> tuple[Resources, list[VictimCandidate]] | None:
+        """Return a node's free capacity and its lower-priority pods.
+
+        The result is None if the pod could not run on the node even if it were empty.
+        """
+        node, required = self._state.inventory.nodes[cluster][name], _get_required(pods.requests)
         offered = {PODS: DEFAULT_PODS} | node.allocatable
-        if any(offered.get(each, 0) < amount for each, amount in asked.items()):
-            return None  # nor would it if it were empty
+        if any(offered.get(each, 0) < amount for each, amount in required.items()):
+            return None
         if filter_reason(pods.constraints, node):
             return None
-        used, priority = self._selection.scores.used(cluster, name), self._rank(pods)[cluster]
-        free = {each: offered.get(each, 0) - used.get(each, 0) for each in asked}
-        there = self._tenants_of(cluster).get(name, ())
-        return free, [each for each in there if each.priority < priority]
+        used, priority = (
+            self._selection.scores.used(cluster, name),
+            self._get_priorities(pods)[cluster],
+        )
+        free = {each: offered.get(each, 0) - used.get(each, 0) for each in required}
+        on_node = self._get_candidates(cluster).get(name, ())
+        return free, [each for each in on_node if each.priority < priority]
 
     def _has_lower(self, pods: EquivalenceClass, cluster: str) -> bool:
-        """Whether any pod in a cluster is less important."""
+        """Return whether any pod in a cluster has a lower priority than this class of pods."""
         if cluster not in self._lowest:
-            tenants = self._tenants_of(cluster).values()
+            candidates = self._get_candidates(cluster).values()
             self._lowest[cluster] = min(
-                (each.priority for there in tenants for each in there), default=_HIGHEST
+                (each.priority for on_node in candidates for each in on_node), default=_HIGHEST
             )
-        return self._lowest[cluster] < self._rank(pods)[cluster]
+        return self._lowest[cluster] < self._get_priorities(pods)[cluster]
 
-    def _rank(self, pods: EquivalenceClass) -> dict[str, int]:
-        """The priority of pods in each cluster where they may preempt others."""
-        key = source, named = pods.kind.source, _class_name(pods.kind.needs)
-        if key not in self._ranks:
-            worths = {cluster: self._worth(cluster, named) for cluster in (source, *self._turn)}
-            home = worths[source]
-            self._ranks[key] = {
-                cluster: worth.priority
-                for cluster in self._turn
-                if (worth := worths[cluster]) is not None
-                and worth.preempts
-                and (home is None or home.preempts)
-                and worth.priority > self._least[cluster]
+    def _get_priorities(self, pods: EquivalenceClass) -> dict[str, int]:
+        """Return the priority of a class of pods in each cluster where it may preempt."""
+        key = source, class_name = pods.key.source, _get_class_name(pods.key.needs)
+        if key not in self._priorities:
+            resolved_by_cluster = {
+                cluster: self._resolve_priority(cluster, class_name)
+                for cluster in (source, *self._examined_clusters)
             }
-        return self._ranks[key]
+            in_source = resolved_by_cluster[source]
+            self._priorities[key] = {
+                cluster: resolved.priority
+                for cluster in self._examined_clusters
+                if (resolved := resolved_by_cluster[cluster]) is not None
+                and resolved.preempts
+                # A class that never preempts in the source cluster must not preempt in any other.
+                and (in_source is None or in_source.preempts)
+                and resolved.priority > self._priority_floors[cluster]
+            }
+        return self._priorities[key]
 
-    def _worth(self, cluster: str, named: str) -> Worth | None:
-        """What a class is worth in a cluster; None: not known, as its agent is older."""
-        if (cluster, named) not in self._worths:
-            classes = self._classes(cluster)
+    def _resolve_priority(self, cluster: str, class_name: str) -> ResolvedPriority | None:
+        """Resolve a PriorityClass in a cluster, or return None if its priority is not known."""
+        if (cluster, class_name) not in self._resolved:
+            classes = self._get_priority_classes(cluster)
             # Of several default classes, this takes the one that was reported first. Kubernetes
             # takes the lowest, but recorded decisions depend on this order.
             default = next((each for each in classes.values() if each.is_default), _NO_CLASS)
-            reported = classes.get(named) if named else default
-            self._worths[cluster, named] = (
+            reported = classes.get(class_name) if class_name else default
+            self._resolved[cluster, class_name] = (
                 None
                 if reported is None or reported.priority is None
-                else Worth(reported.priority, reported.preempts)
+                else ResolvedPriority(reported.priority, reported.preempts)
             )
-        return self._worths[cluster, named]
+        return self._resolved[cluster, class_name]
 
-    def _classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
+    def _get_priority_classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
         """Return the PriorityClasses of a cluster by name."""
         if cluster not in self._priority_classes:
             self._priority_classes[cluster] = self._state.objects.list_priority_classes(cluster)
         return self._priority_classes[cluster]
 
     @cached_property
-    def _later(self) -> Collection[EquivalenceClass]:
-        """Classes that an earlier cycle found no room for, and that this one passes over. If there
-        are more than a cycle can look at, every second one does so with the first of the queue.
+    def _skipped_classes(self) -> Collection[EquivalenceClass]:
+        """The previously deferred classes that this cycle skips.
+
+        Classes are skipped only if there are more than one cycle can examine. About every second
+        cycle then
+        starts at the head of the queue, and the others start at evenly spread positions.
         """
         backlog = self._state.backlog
-        nodes = sum(len(self._state.inventory.nodes.get(name, ())) for name in self._turn)
+        nodes = sum(
+            len(self._state.inventory.nodes.get(name, ())) for name in self._examined_clusters
+        )
         if len(backlog.queue.lines) * nodes <= MAX_NODES:
             return ()
         firsts = sorted((pods.orders[0], pods) for pods in backlog.queue.lines.values())
         deferred = [
             pods
             for (*_, uid), pods in firsts
-            if backlog.proxies[uid].deferred is not None and self._rank(pods)
+            if backlog.proxies[uid].deferred is not None and self._get_priorities(pods)
         ]
         count = len(deferred)
         if (count - 1) * nodes <= MAX_NODES:
@@ -285,18 +342,23 @@ class Preemption:
         return frozenset(deferred[: max(0, begin)])
 
     @cached_property
-    def _least(self) -> dict[str, int]:
-        """By cluster, a priority that none of its pods is below."""
+    def _priority_floors(self) -> dict[str, int]:
+        """A lower bound on the priorities of the pods in each cluster."""
         lowest = self._state.inventory.pods.least
         # `lowest` is at most 0, so a class without a priority can count as 0.
         return {
-            name: min([lowest, *(each.priority or 0 for each in self._classes(name).values())])
-            for name in self._turn
+            name: min(
+                [
+                    lowest,
+                    *(each.priority or 0 for each in self._get_priority_classes(name).values()),
+                ]
+            )
+            for name in self._examined_clusters
         }
 
     @cached_property
-    def _turn(self) -> Collection[str]:
-        """The clusters that this cycle looks at."""
+    def _examined_clusters(self) -> Collection[str]:
+        """The clusters that this cycle examines."""
         living, pods = self._state.ledger.living, self._state.inventory.pods.rows
         names = self._selection.filter.clusters
         begin, seen = self._state.cycle % max(1, len(names)), 0
@@ -308,39 +370,39 @@ class Preemption:
             turn.append(name)
         return turn
 
-    def _tenants_of(self, cluster: str) -> dict[str, list[Tenant]]:
-        """The pods of a cluster by node."""
-        if cluster in self._tenants:
-            return self._tenants[cluster]
-        found = self._tenants[cluster] = defaultdict[str, list[Tenant]](list)
+    def _get_candidates(self, cluster: str) -> dict[str, list[VictimCandidate]]:
+        """Return the pods of a cluster by node."""
+        if cluster in self._candidates:
+            return self._candidates[cluster]
+        by_node = self._candidates[cluster] = defaultdict[str, list[VictimCandidate]](list)
         inventory, proxies = self._state.inventory, self._state.backlog.proxies
         for id in self._state.ledger.living.get(cluster, ()):
             placement, charge = self._state.ledger.placements[id], inventory.placed.get(id)
             proxy = proxies.get(placement.uid)
             if charge is None or proxy is None:
                 continue
-            worth = self._worth(cluster, _class_name(proxy.needs))
+            resolved = self._resolve_priority(cluster, _get_class_name(proxy.needs))
             if placement.in_place:
-                found[charge.node].append(Tenant(proxy.priority, id, charge.requests))
-            elif worth is not None:
-                found[charge.node].append(Tenant(worth.priority, id, charge.requests))
+                by_node[charge.node].append(VictimCandidate(proxy.priority, id, charge.requests))
+            elif resolved is not None:
+                by_node[charge.node].append(VictimCandidate(resolved.priority, id, charge.requests))
         if cluster in inventory.usage:
             for uid, node, requests, _, priority in inventory.pods.each(inventory.usage[cluster]):
-                found[node].append(Tenant(priority, uid, requests))
-        return found
+                by_node[node].append(VictimCandidate(priority, uid, requests))
+        return by_node
 
 
-def _class_name(needs: Iterable[Dependency]) -> str:
+def _get_class_name(needs: Iterable[Dependency]) -> str:
     return next((each.name for each in needs if each.kind == PRIORITY_CLASS), "")
 
 
-def _asked(requests: Resources) -> Resources:
-    """What must be free for a pod."""
+def _get_required(requests: Resources) -> Resources:
+    """Return the amounts that must be free for a pod, including one pod slot."""
     return {PODS: 1} | {name: amount for name, amount in requests.items() if amount > 0}
 
 
-def _freed(free: Resources, pods: Iterable[Tenant], sign: int = 1) -> Resources:
-    """What is free once these pods left; with ``sign`` -1, came back."""
+def _compute_free(free: Resources, pods: Iterable[VictimCandidate], sign: int = 1) -> Resources:
+    """Return the free amounts after the pods are removed, or added back if `sign` is -1."""
     left = dict(free)
     for each in pods:
         for name in left:
@@ -348,17 +410,22 @@ def _freed(free: Resources, pods: Iterable[Tenant], sign: int = 1) -> Resources:
     return left
 
 
-def _leaving(free: Resources, lower: Sequence[Tenant]) -> list[Tenant] | None:
-    """The least important pods that leave until nothing is overcommitted: as kube-scheduler does,
-    all leave, and the most important come back while there is room. None: it always is.
+def _select_victims(
+    free: Resources, lower: Sequence[VictimCandidate]
+) -> list[VictimCandidate] | None:
+    """Return the pods to preempt so that no resource is overcommitted, or None if that fails.
+
+    As in kube-scheduler, all lower-priority pods are removed first. They are then added back in
+    order
+    of descending priority, as long as they fit.
     """
-    left, leaving = _freed(free, lower), []
+    left, victims = _compute_free(free, lower), []
     if min(left.values()) < 0:
         return None
-    for each in sorted(lower, key=lambda each: (-each.priority, each.id)):
-        with_it = _freed(left, (each,), -1)
-        if min(with_it.values()) < 0:
-            leaving.append(each)
+    for pod in sorted(lower, key=lambda pod: (-pod.priority, pod.id)):
+        with_pod = _compute_free(left, (pod,), -1)
+        if min(with_pod.values()) < 0:
+            victims.append(pod)
         else:
-            left = with_it
-    return leaving
+            left = with_pod
+    return victims

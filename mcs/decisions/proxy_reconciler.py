@@ -1,24 +1,27 @@
-"""Reconciles one proxy: compares it with its placements in the log and returns feedback's next
-steps.
+"""Computes the feedback controller's next steps for a proxy, from the proxy and the log.
 
-The proxy shows the state of its delegate, with a delay. It is bound only once the delegate has
-started, since until then another cluster can be tried, or when the target is lost and may still run
-it: then Kubernetes' own eviction must reach the proxy. A step is taken only if the proxy differs
-from what it should show. So a restart writes nothing, and a status that others changed is restored.
+A proxy shows the state of its delegate, with a delay. It is bound to a virtual node only once the
+delegate has started, because another cluster can be tried until then. It is also bound when the
+target is lost and may still run the pod, so that Kubernetes' own eviction reaches the proxy.
 
-    released                     finalize it, with the delegate's end or Failed
+A step is taken only if the proxy differs from what it should show. A restart therefore writes
+nothing, and a status that another writer changed is restored.
+
+    situation                    step
+    ---------------------------  -----------------------------------------------------------
+    released                     remove the finalizer, and set the delegate's end or Failed
     being deleted                show the delegate's last status
-    evicted                      delete it: its owner may replace it, the finalizer still holds
-    gated by others              nothing
-    placed in its own cluster    nothing: it runs itself, once the executor has opened its gate
-    bound elsewhere              fail it
-    ended, results not here      wait for them; if they are lost, fail it
-    delegate vanished            fail it, unless its end or deletion was seen, or decided
-    delegate has started         bind it, show its status
-    delegate has not started     show its status, and why it cannot start
-    delegate cannot be created   show why
-    on a lost cluster            bind it
-    rejected, deferred, ignored  show why it waits
+    evicted                      delete the proxy, so that its controller can replace it
+    gated by other controllers   nothing
+    placed locally               nothing: the pod runs once the executor has removed its gate
+    bound to another node        fail the proxy
+    ended, results pending       wait for the results, and fail the proxy if they are lost
+    delegate vanished            fail the proxy, unless the end was observed or decided
+    delegate has started         bind the proxy and show the status
+    delegate has not started     show the status, and why the delegate cannot start
+    delegate cannot be created   show the reason
+    target is lost               bind the proxy
+    rejected, deferred, ignored  show why the pod waits
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ from collections.abc import Set as AbstractSet
 import msgspec
 
 from mcs.decisions import user_messages
-from mcs.decisions.reason_text import deferral_text, reason_text
+from mcs.decisions.reason_text import format_deferral, reason_text
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
@@ -43,8 +46,11 @@ RESULTS_LOST = "ResultsLost"
 
 
 class Results(msgspec.Struct, frozen=True):
-    """What the delegate wrote about itself: ``due`` until it stands beside the proxy; ``lost``: why
-    it never will.
+    """The state of the workflow results that a delegate wrote in its target.
+
+    Attributes:
+        due: Whether the results still have to be copied to the source cluster.
+        lost: The reason why they will never arrive, if there is one.
     """
 
     due: bool = False
@@ -52,8 +58,18 @@ class Results(msgspec.Struct, frozen=True):
 
 
 class View(msgspec.Struct, frozen=True, kw_only=True):
-    """All that is known about a proxy. ``deferred`` is newer than ``latest``, the newest placement.
-    ``lost`` never contains the proxy's own cluster.
+    """All facts about a proxy that its reconciliation needs.
+
+    Attributes:
+        proxy: The pod in the source cluster.
+        latest: Its newest placement.
+        deferred: Its last deferral, if that is newer than `latest`.
+        released: The decision that released it, if any.
+        evicted: Whether the scheduler evicted it.
+        lost: The lost clusters, never including the proxy's source.
+        results: The state of its delegate's workflow results.
+        expected: The forecast of its start, as text, while it is deferred.
+        ignored: Whether it has been without any decision for longer than a scheduler needs.
     """
 
     proxy: Pod
@@ -63,19 +79,23 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     evicted: bool = False
     lost: AbstractSet[str] = frozenset()
     results: Results = Results()
-    expected: str = ""  # when it starts, while it is deferred
-    ignored: bool = False  # nothing was decided about it, for longer than schedulers need
+    expected: str = ""
+    ignored: bool = False
 
 
 class Bind(msgspec.Struct, frozen=True):
-    """Bind the proxy to a virtual node."""
+    """The step that binds the proxy to a virtual node."""
 
     node: str
 
 
 class Show(msgspec.Struct, frozen=True):
-    """Show the delegate's status, where it differs. If not ``urgent``, it may wait for the next
-    observation, which usually replaces it. ``waits``: why the proxy is not bound yet.
+    """The step that copies the delegate's status to the proxy, where the two differ.
+
+    Attributes:
+        delegate: The last observation of the delegate.
+        urgent: If false, the write may wait for the next observation, which usually supersedes it.
+        waits: The reason why the proxy is not bound yet.
     """
 
     delegate: DelegateObserved
@@ -84,14 +104,14 @@ class Show(msgspec.Struct, frozen=True):
 
 
 class Explain(msgspec.Struct, frozen=True):
-    """Show why the proxy waits, in its ``PodScheduled`` condition."""
+    """The step that shows in the `PodScheduled` condition why the proxy waits."""
 
     reason: str
     message: str
 
 
 class Finish(msgspec.Struct, frozen=True):
-    """Set a terminal phase that no status of the delegate shows."""
+    """The step that sets a terminal phase which no status of the delegate shows."""
 
     phase: Phase
     reason: str
@@ -99,16 +119,19 @@ class Finish(msgspec.Struct, frozen=True):
 
 
 class Collect(msgspec.Struct, frozen=True):
-    """Fetch the delegate's results; until then the proxy does not end."""
+    """The step that fetches the delegate's workflow results before the proxy may end."""
 
 
 class DeleteProxy(msgspec.Struct, frozen=True):
-    """Delete the proxy with its own grace period."""
+    """The step that deletes the proxy with its own grace period."""
 
 
 class Release(msgspec.Struct, frozen=True):
-    """Remove the finalizer and set a terminal phase in one patch; with ``delete``, then delete the
-    proxy with grace 0. The phase is that of ``delegate``, or ``end``, or else Failed.
+    """The step that removes the finalizer and sets a terminal phase, in one patch.
+
+    The phase is taken from `delegate` or from `end`, and is Failed otherwise. If `delete` is true,
+    the
+    proxy is then deleted with a grace period of 0.
     """
 
     delegate: DelegateObserved | None
@@ -121,7 +144,7 @@ Step = Bind | Show | Explain | Finish | Collect | DeleteProxy | Release
 
 
 def reflect(view: View, keys: Keys) -> tuple[Step, ...]:
-    """The next steps for a proxy, in order."""
+    """Return the next steps for a proxy, in order."""
     proxy, latest = view.proxy, view.latest
     if view.released is not None:
         return _release(view, view.released, keys)
@@ -131,7 +154,7 @@ def reflect(view: View, keys: Keys) -> tuple[Step, ...]:
         return _show(view, latest)
     if view.evicted:
         return (DeleteProxy(),)
-    if _ended(proxy):
+    if _has_ended(proxy):
         return _show(view, latest)
     if gates(proxy.spec):
         return ()
@@ -141,15 +164,15 @@ def reflect(view: View, keys: Keys) -> tuple[Step, ...]:
 
 
 def _follow(view: View, latest: Placement) -> tuple[Step, ...]:
-    """The steps for a proxy that has a placement and is not being deleted."""
+    """Return the steps for a proxy that has a placement and is not being deleted."""
     if latest.live and view.proxy.spec.node_name not in {None, "", virtual_node(latest.target)}:
-        return (_bound_elsewhere(view.proxy, latest),)
+        return (_fail_bound_elsewhere(view.proxy, latest),)
     succeeded = latest.phase is Phase.SUCCEEDED or latest.end is End.SUCCEEDED
     failed = latest.phase is Phase.FAILED or latest.end is End.FAILED
     if view.results.due and (succeeded or failed):
         return (*_bind(view, latest), Collect())
     if view.results.lost and succeeded:
-        return (_results_lost(latest, view.results.lost),)
+        return (_fail_results_lost(latest, view.results.lost),)
     if finish := _finish(latest):
         return (finish,)
     if latest.stage is Stage.DECIDED and latest.problem:
@@ -165,18 +188,19 @@ def _release(view: View, released: ProxyReleased, keys: Keys) -> tuple[Step, ...
     proxy, latest = view.proxy, view.latest
     meta = proxy.metadata
     finalizers = meta.finalizers or ()
-    held = keys.finalizer in finalizers
+    has_finalizer = keys.finalizer in finalizers
     deleting = meta.deletion_timestamp is not None
-    # A finished proxy stays until it is deleted, without its finalizer, as finished pods do. One
-    # whose grace period is over vanishes with its last finalizer. If it has none and still exists,
-    # the API server stopped between the two steps, and it must be deleted again.
-    delete = not _ended(proxy) or deleting
+    # Like any finished pod, a finished proxy remains until it is deleted. A proxy whose grace
+    # period is over disappears when its last finalizer is removed. If it has no finalizer and still
+    # exists, the API server stopped between those two steps, and the proxy must be deleted again.
+    delete = not _has_ended(proxy) or deleting
     if deleting and not meta.deletion_grace_period_seconds and finalizers:
         delete = False
-    if not held and not delete:
+    if not has_finalizer and not delete:
         return ()
-    if view.results.due and not deleting and not _ended(proxy):
-        latest = None  # without its results, its success is worth nothing
+    if view.results.due and not deleting and not _has_ended(proxy):
+        # The proxy must not be reported as succeeded without its results.
+        latest = None
     return (
         Release(
             delegate=latest.seen if latest else None,
@@ -187,19 +211,19 @@ def _release(view: View, released: ProxyReleased, keys: Keys) -> tuple[Step, ...
     )
 
 
-def _bound_elsewhere(proxy: Pod, latest: Placement) -> Finish:
+def _fail_bound_elsewhere(proxy: Pod, latest: Placement) -> Finish:
     node, wanted = proxy.spec.node_name, virtual_node(latest.target)
     message = f"bound to node {node}, while its delegate is placed in {latest.target} ({wanted})"
     return Finish(phase=Phase.FAILED, reason=BOUND_ELSEWHERE, message=message)
 
 
-def _results_lost(latest: Placement, why: str) -> Finish:
+def _fail_results_lost(latest: Placement, why: str) -> Finish:
     message = f"it succeeded in cluster {latest.target}, but its results are lost: {why}"
     return Finish(phase=Phase.FAILED, reason=RESULTS_LOST, message=message)
 
 
 def _finish(latest: Placement) -> Finish | None:
-    """A terminal phase that no observation of the delegate shows."""
+    """Return the step that sets a terminal phase if the delegate's end was never observed."""
     if latest.stage is not Stage.GONE or latest.phase.ended:
         return None
     where = f"{latest.target}: {latest.namespace}/{latest.delegate}"
@@ -223,23 +247,28 @@ def _bind(view: View, latest: Placement) -> tuple[Step, ...]:
 
 
 def _show(view: View, latest: Placement | None) -> tuple[Step, ...]:
-    """The delegate's status, also the last one of a lost target: feedback shows it as not Ready."""
+    """Return the step that shows the delegate's status, if the proxy should show it.
+
+    This includes the last status from a lost target, which the feedback controller shows as not
+    Ready.
+    """
     if latest is None or latest.seen is None:
         return ()
     seen = latest.seen
     if latest.stage is Stage.GONE and not seen.phase.ended:
         return ()
     phase = view.proxy.status.phase
-    if _ended(view.proxy) and phase != seen.phase:
-        return ()  # a terminal phase never changes
+    # A terminal phase never changes.
+    if _has_ended(view.proxy) and phase != seen.phase:
+        return ()
     leaving = view.proxy.metadata.deletion_timestamp is not None
     if not latest.started:
-        return () if leaving or latest.target in view.lost else _starting(latest, seen)
+        return () if leaving or latest.target in view.lost else _show_unstarted(latest, seen)
     return (Show(seen, urgent=seen.phase is not Phase.PENDING and not leaving),)
 
 
-def _starting(latest: Placement, seen: DelegateObserved) -> tuple[Step, ...]:
-    """The status of a delegate that has not started, unless its pod is about to leave it."""
+def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[Step, ...]:
+    """Return the step that shows an unstarted delegate, unless that delegate is about to go."""
     if seen.phase.ended or seen.deleting or latest.stage is not Stage.PENDING:
         return ()
     where = f"{latest.target} as pod {latest.namespace}/{latest.delegate}"
@@ -250,19 +279,20 @@ def _starting(latest: Placement, seen: DelegateObserved) -> tuple[Step, ...]:
 
 
 def _explain(view: View) -> tuple[Step, ...]:
-    """Why the proxy waits: a rejection, or the verdicts of all clusters."""
-    reason, words = scheduled_condition.WAITING, []
+    """Return the step that shows why the proxy waits, such as a rejection or a deferral."""
+    reason, parts = scheduled_condition.WAITING, []
     if view.latest is not None and view.latest.stage is Stage.REJECTED:
         latest = view.latest
         reason = scheduled_condition.REJECTED
-        words.append(user_messages.rejection(latest.reason, latest.message, latest))
+        parts.append(user_messages.rejection(latest.reason, latest.message, latest))
     if view.deferred is not None:
-        words += [view.expected] if view.expected else []  # first, as long texts are cut
-        words.append(deferral_text(view.deferred))
+        # The forecast comes before the verdicts, because long messages are truncated.
+        parts += [view.expected] if view.expected else []
+        parts.append(format_deferral(view.deferred))
     if view.ignored:
-        words.append(user_messages.IGNORED)
-    return (Explain(reason, "; ".join(words)),) if words else ()
+        parts.append(user_messages.IGNORED)
+    return (Explain(reason, "; ".join(parts)),) if parts else ()
 
 
-def _ended(proxy: Pod) -> bool:
+def _has_ended(proxy: Pod) -> bool:
     return proxy.status.phase in {Phase.SUCCEEDED, Phase.FAILED}

@@ -1,4 +1,7 @@
-"""Reasons as words: the only place that makes them, for the log, conditions, Events and tables."""
+"""Formats verdicts and reasons for `mcs log`, pod conditions, Events and tables.
+
+The texts are only displayed, and the log stores the verdicts themselves.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from mcs.events.forecasts import Forecast
 from mcs.events.observations import NodePoolObserved
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
-NO_FORECAST: Final = "starts at a time that is not known: too few earlier runs of what runs now"
+NO_FORECAST: Final = "starts at an unknown time: too few earlier runs of the current workloads"
 NO_CLUSTER: Final = "no cluster has joined the federation"
 
 
@@ -36,33 +39,33 @@ _REMEDIES: Final = {
         "if it has the same data"
     ),
     Exclusion.OBJECT_ELSEWHERE: "run the pod there",
-    Exclusion.NO_SUCH_TARGET: "let the annotation clustername name another cluster of this list",
+    Exclusion.NO_SUCH_TARGET: "set the clustername annotation to another cluster in this list",
 }
 
 
 def reason_text(reason: Exclusion | Cause) -> str:
-    """A reason in words."""
+    """Return a reason code as words."""
     return reason.replace("-", " ")
 
 
 def pool_text(pool: NodePoolObserved) -> str:
-    """A node pool and its size: ``pool a100, 2 of 8 nodes``."""
+    """Describe a node pool and its size, as in `pool a100, 2 of 8 nodes`."""
     of = f" of {pool.limit}" if pool.limit else ""
     return f"pool {pool.name}, {pool.nodes}{of} nodes"
 
 
 def forecast_text(forecast: Forecast) -> str:
-    """When a pod starts; empty if that is not known."""
+    """Describe when a pod is expected to start, or return "" if that is not known."""
     if forecast.likely_s is None:
         return ""
     within = "or much later"
     if forecast.within_s is not None:
-        within = f"within {_about(forecast.within_s)} in nine of ten cases"
-    return f"starts in about {_about(forecast.likely_s)}, {within}"
+        within = f"within {_format_rounded_up(forecast.within_s)} in nine of ten cases"
+    return f"starts in about {_format_rounded_up(forecast.likely_s)}, {within}"
 
 
-def _about(seconds: int) -> str:
-    """Rounded up, as less would be no promise: ``50 min``, ``2 h``."""
+def _format_rounded_up(seconds: int) -> str:
+    """Format a duration such as `50 min` or `2 h`, rounded up so that it promises no less."""
     if seconds <= 60:
         return f"{max(10, -(-seconds // 10) * 10)} s"
     if seconds <= 90 * 60:
@@ -73,7 +76,7 @@ def _about(seconds: int) -> str:
 
 
 def verdict_text(verdict: Verdict) -> str:
-    """Why a cluster does not take a pod, with the remedy if there is one, or that it does."""
+    """Describe a cluster's verdict on a pod, with the remedy if there is one."""
     match verdict:
         case Fits():
             return "fits, in a later cycle"
@@ -83,13 +86,13 @@ def verdict_text(verdict: Verdict) -> str:
             words = f"{reason_text(reason)} ({detail})" if detail else reason_text(reason)
             return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
         case GroupTooLarge():
-            return "not enough room for the whole group"
+            return "not enough capacity for the whole group"
         case _:
             assert_never(verdict)
 
 
 def group_text(verdict: GroupVerdict) -> str:
-    """Why no cluster was looked at for a pod of a group."""
+    """Describe why a pod group was not tried in any cluster."""
     match verdict:
         case Incomplete(size=size):
             return f"its group waits for members: {size} are placed together, or none"
@@ -100,23 +103,23 @@ def group_text(verdict: GroupVerdict) -> str:
 
 
 def by_interest(reasons: Mapping[str, Verdict]) -> list[str]:
-    """The clusters in the order of their names, but last those that the pod does not ask for."""
+    """Return the cluster names sorted, with the clusters that the pod's pin excludes last."""
 
-    def is_elsewhere(name: str) -> bool:
+    def is_excluded_by_pin(name: str) -> bool:
         verdict = reasons[name]
         return isinstance(verdict, Excluded) and verdict.reason is Exclusion.PINNED_ELSEWHERE
 
-    return sorted(reasons, key=lambda name: (is_elsewhere(name), name))
+    return sorted(reasons, key=lambda name: (is_excluded_by_pin(name), name))
 
 
-def deferral_text(event: PodDeferred) -> str:
-    """Why a pod waits: because of its group, or the reason of each cluster.
+def format_deferral(event: PodDeferred) -> str:
+    """Describe why a pod waits, with the verdict on its group or that of each cluster.
 
-    Those that the pod does not ask for are last, since long messages are cut.
+    Clusters that the pod's pin excludes come last, because long messages are truncated.
     """
     if event.group is not None:
         return group_text(event.group)
     if not event.reasons:
         return NO_CLUSTER
-    each = (f"{name}: {verdict_text(event.reasons[name])}" for name in by_interest(event.reasons))
-    return "no cluster takes the pod: " + "; ".join(each)
+    lines = (f"{name}: {verdict_text(event.reasons[name])}" for name in by_interest(event.reasons))
+    return "no cluster takes the pod: " + "; ".join(lines)

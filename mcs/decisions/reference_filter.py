@@ -1,9 +1,10 @@
-"""Reference filter: a target must have what a pod refers to, and mean the same by it.
+"""The filter that requires a target to have the objects that a pod refers to.
 
-Namespaces, ServiceAccounts and classes mean the same where they have the same name. Everything else
-that is not copied, such as a claim, stays in the pod's own cluster, and so does the pod.
+Namespaces, ServiceAccounts and classes are equivalent in all clusters that have them under the same
+name. Any other object that mcs does not copy, such as a PersistentVolumeClaim, keeps the pod in its
+source cluster.
 
-A target's namespaces, ServiceAccounts and claims are open to its own pods, and to those of the
+A target's namespaces, ServiceAccounts and claims are open to its own pods, and to pods from the
 clusters that their labels name. A target can also close a PriorityClass to other clusters.
 """
 
@@ -21,22 +22,23 @@ from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, Objects
 
 
-def unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excluded | None:
-    """Why a target cannot give pods of a class what they refer to; None: it can."""
+def find_unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excluded | None:
+    """Return the reason why a target cannot provide the objects for a class of pods, or None."""
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
         return Excluded(reason=Exclusion.NAMESPACE_NOT_ENABLED, detail=pods.namespace)
-    at_home = target == pods.source
-    if not at_home and not namespace.is_open_to(pods.source):
-        return _closed(NAMESPACE, pods.namespace, pods)
-    for lacked in pods.missing:
-        if at_home or lacked.kind != CLAIM:  # another cluster may share its claim
-            return _excluded(Exclusion.MISSING_AT_HOME, lacked, pods)
+    is_local = target == pods.source
+    if not is_local and not namespace.is_open_to(pods.source):
+        return _exclude_as_closed(NAMESPACE, pods.namespace, pods)
+    for absent in pods.missing:
+        # A claim that is missing in the source can still be provided by a remote target.
+        if is_local or absent.kind != CLAIM:
+            return _build_exclusion(Exclusion.MISSING_AT_HOME, absent, pods)
     for needed in pods.needs:
-        if reason := _unmet(objects, needed, pods, target, at_home=at_home):
+        if reason := _check_reference(objects, needed, pods, target, is_local=is_local):
             if reason is Exclusion.SOURCE_NOT_ACCEPTED:
-                return _closed(needed.kind, needed.name, pods)
-            return _excluded(reason, needed, pods)
+                return _exclude_as_closed(needed.kind, needed.name, pods)
+            return _build_exclusion(reason, needed, pods)
     return None
 
 
@@ -52,23 +54,27 @@ def check_default_class(
     """
     if any(needed.kind == PRIORITY_CLASS for needed in pods.needs):
         return None
-    return None if default.is_open_to(pods.source) else _closed(PRIORITY_CLASS, name, pods)
+    return (
+        None if default.is_open_to(pods.source) else _exclude_as_closed(PRIORITY_CLASS, name, pods)
+    )
 
 
-def is_bound_to_home(pods: EquivalenceKey) -> bool:
-    """Whether pods of a class refer to something of their own cluster."""
-    return any(not _means_the_same(needed) for needed in pods.needs)
+def requires_source_cluster(pods: EquivalenceKey) -> bool:
+    """Return whether a class of pods refers to an object that exists only in its source."""
+    return any(not _is_portable(needed) for needed in pods.needs)
 
 
-def _unmet(
-    objects: Objects, needed: Dependency, pods: EquivalenceKey, target: str, *, at_home: bool
+def _check_reference(
+    objects: Objects, needed: Dependency, pods: EquivalenceKey, target: str, *, is_local: bool
 ) -> Exclusion | None:
-    if needed.kind == ROLES.name:  # at home, a workflow engine writes its results itself
+    # The Role for workflow results is needed only remotely. A local pod writes its results
+    # directly.
+    if needed.kind == ROLES.name:
         role = objects.get(target, needed.kind, needed.name, pods.namespace)
-        return Exclusion.NO_RESULTS if role is None and not at_home else None
-    if _means_the_same(needed):
+        return Exclusion.NO_RESULTS if role is None and not is_local else None
+    if _is_portable(needed):
         return _check_portable_object(objects, needed, pods, target)
-    if at_home:
+    if is_local:
         return None
     if needed.kind != CLAIM:
         return Exclusion.OBJECT_ELSEWHERE
@@ -97,22 +103,27 @@ def _check_portable_object(
     return None if is_open else Exclusion.SOURCE_NOT_ACCEPTED
 
 
-def _means_the_same(needed: Dependency) -> bool:
+def _is_portable(needed: Dependency) -> bool:
     return needed.kind in {SERVICE_ACCOUNT, ROLES.name} or needed.kind in CLASSES
 
 
-def _closed(kind: str, name: str, pods: EquivalenceKey) -> Excluded:
+def _exclude_as_closed(kind: str, name: str, pods: EquivalenceKey) -> Excluded:
     command = opening(kind, name, pods.namespace, pods.source)
     return Excluded(reason=Exclusion.SOURCE_NOT_ACCEPTED, detail=command)
 
 
-def _excluded(reason: Exclusion, named: Dependency, pods: EquivalenceKey) -> Excluded:
-    """The exclusion, with the object's kind, namespace (if any) and name."""
+def _build_exclusion(reason: Exclusion, dependency: Dependency, pods: EquivalenceKey) -> Excluded:
+    """Build an exclusion whose detail gives the object's kind, namespace (if any) and name."""
     if reason is Exclusion.NO_RESULTS:
         return Excluded(reason=reason, detail=pods.namespace)
-    place = "" if named.kind in CLASSES else f"{pods.namespace}/"
-    home = f" of {pods.source}" if reason in _HOME else ""
-    return Excluded(reason=reason, detail=f"{named.kind} {place}{named.name}{home}")
+    prefix = "" if dependency.kind in CLASSES else f"{pods.namespace}/"
+    suffix = f" of {pods.source}" if reason in _REASONS_ABOUT_SOURCE else ""
+    # The detail is stored in decisions, so its format must not change.
+    return Excluded(reason=reason, detail=f"{dependency.kind} {prefix}{dependency.name}{suffix}")
 
 
-_HOME: Final = (Exclusion.CLAIM_ELSEWHERE, Exclusion.OBJECT_ELSEWHERE, Exclusion.MISSING_AT_HOME)
+_REASONS_ABOUT_SOURCE: Final = (
+    Exclusion.CLAIM_ELSEWHERE,
+    Exclusion.OBJECT_ELSEWHERE,
+    Exclusion.MISSING_AT_HOME,
+)

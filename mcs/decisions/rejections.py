@@ -1,7 +1,7 @@
-"""Why a target rejects a delegate: an API server's answer as a ``DelegateRejected``.
+"""Builds the `DelegateRejected` events that explain why a target rejects a delegate.
 
-The reason is one CamelCase word, as in Kubernetes conditions; the message is the API server's own,
-which helps its user most.
+The reason is one CamelCase word, as in Kubernetes conditions. Where possible, the message is the
+API server's own, because that helps the user most. Reasons and messages are stored in the log.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ DEPENDENCY_MISSING: Final = "DependencyMissing"
 NOT_SENT: Final = "NotSent"
 ONLY_ELSEWHERE: Final = "OnlyElsewhere"
 
-# The API server answers 403 with reason Forbidden for all of them; only the text differs
-# (apiserver plugin/resourcequota and plugin/namespace/lifecycle). No decision depends on it.
+# The API server returns 403 Forbidden in both cases, so only the message distinguishes them (see
+# its plugins resourcequota and namespace/lifecycle). No decision depends on the distinction.
 _FORBIDDEN_REASONS: Final = (
     ("exceeded quota", QUOTA_EXCEEDED),
     ("because it is being terminated", NAMESPACE_TERMINATING),
@@ -38,14 +38,14 @@ _FORBIDDEN_REASONS: Final = (
 
 
 def of_namespace(placement: Placement, namespace: Namespace | None) -> DelegateRejected | None:
-    """The rejection by a namespace (None: it does not exist); None if it takes it."""
+    """Return a rejection if the namespace is missing, not enabled or closed to the source."""
     if namespace is None:
-        return _rejected(
+        return _build_rejection(
             placement, NAMESPACE_MISSING, f'namespaces "{placement.namespace}" not found'
         )
     if not takes_delegates(namespace):
         text = f'namespace "{placement.namespace}" is not labelled'
-        return _rejected(
+        return _build_rejection(
             placement, NAMESPACE_NOT_OPTED_IN, f"{text} {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
         )
     return of_closed(placement, NAMESPACES.name, placement.namespace, namespace)
@@ -54,9 +54,7 @@ def of_namespace(placement: Placement, namespace: Namespace | None) -> DelegateR
 def of_closed(
     placement: Placement, kind: str, name: str, item: Object | None
 ) -> DelegateRejected | None:
-    """The rejection by an object of the target that is missing, or not open to the pod's cluster;
-    None if its pods may use it.
-    """
+    """Return a rejection if an object of the target is missing or closed to a remote source."""
     labels = item.metadata.labels or {} if item is not None else {}
     allowed = AllowedSources(frozenset(sources(labels)))
     if placement.source == placement.target or allowed.is_open_to(placement.source):
@@ -66,7 +64,7 @@ def of_closed(
 
 def reject_source(placement: Placement, kind: str, name: str) -> DelegateRejected:
     """Return the rejection of a delegate whose source may not use an object of the target."""
-    return _rejected(
+    return _build_rejection(
         placement,
         SOURCE_NOT_ACCEPTED,
         f"{kind} {name} is not open to pods of cluster {placement.source}: "
@@ -75,35 +73,39 @@ def reject_source(placement: Placement, kind: str, name: str) -> DelegateRejecte
 
 
 def takes_delegates(namespace: Namespace) -> bool:
-    """Whether the namespace is labelled for mcs."""
+    """Return whether a namespace has the label that allows mcs to create delegates in it."""
     return (namespace.metadata.labels or {}).get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
 
 
 def of_error(placement: Placement, error: ClusterError) -> DelegateRejected | None:
-    """The rejection by an error of a create request; None if a retry may succeed."""
+    """Return the rejection for a failed create request, or None if a retry may succeed."""
     match error:
-        case NotFound():  # of a create: its namespace
-            return _rejected(placement, NAMESPACE_MISSING, error.message)
+        case NotFound():
+            # For a create request, the object that was not found is the namespace.
+            return _build_rejection(placement, NAMESPACE_MISSING, error.message)
         case Forbidden():
             reasons = (reason for text, reason in _FORBIDDEN_REASONS if text in error.message)
-            return _rejected(placement, next(reasons, FORBIDDEN), error.message)
+            return _build_rejection(placement, next(reasons, FORBIDDEN), error.message)
         case Invalid():
-            return _rejected(placement, INVALID, error.message)
+            return _build_rejection(placement, INVALID, error.message)
         case _:
             return None
 
 
 def delay_text(error: ClusterError) -> str:
-    """Why a delegate cannot be created yet: the API server's words, if it has any."""
+    """Describe why a delegate cannot be created yet, with the API server's message if any."""
     if isinstance(error, Unreachable) and not error.code:
         return f"its API server does not answer: {error.message}"
     return error.message
 
 
 def is_refusal(error: ClusterError) -> bool:
-    """Whether a create that failed certainly stored nothing. Not so without an answer, or with one
-    that cannot be read, and not with all of 5xx: etcd reports that it is full after the write that
-    filled it (``quotaApplierV3``). But an API server calls webhooks before it stores anything.
+    """Return whether a failed create request certainly stored nothing.
+
+    That is not certain if the response is missing or unreadable, or for most 5xx responses. For
+    example, etcd reports that it is full after the write that filled it (`quotaApplierV3`). A
+    failed
+    webhook call is certain, because the API server calls webhooks before it stores anything.
     """
     if type(error) in {Unreachable, ClusterError}:
         return error.code == 500 and "failed calling webhook" in error.message
@@ -111,39 +113,43 @@ def is_refusal(error: ClusterError) -> bool:
 
 
 def bad_manifest(placement: Placement, error: BadManifest) -> DelegateRejected:
-    """The rejection of what a source sent, if that is no pod."""
-    return _rejected(placement, INVALID, str(error))
+    """Return the rejection for a manifest from the source that is not a valid pod."""
+    return _build_rejection(placement, INVALID, str(error))
 
 
 def not_sent(placement: Placement, why: str) -> DelegateRejected:
-    """The rejection of a delegate whose source does not send the pod."""
-    return _rejected(placement, NOT_SENT, why)
+    """Return the rejection for a delegate whose source did not send the pod's manifest."""
+    return _build_rejection(placement, NOT_SENT, why)
 
 
 def name_taken(placement: Placement) -> DelegateRejected:
-    """The rejection of a delegate whose name a pod has that mcs did not create."""
+    """Return the rejection for a delegate whose name is used by a pod that mcs did not create."""
     text = f'pods "{placement.delegate}" already exists, and is not a delegate of mcs'
-    return _rejected(placement, NAME_TAKEN, text)
+    return _build_rejection(placement, NAME_TAKEN, text)
 
 
 def of_dependency(placement: Placement, problem: str) -> DelegateRejected:
-    """The rejection of a delegate without a ConfigMap or Secret that it needs."""
-    return _rejected(placement, DEPENDENCY_MISSING, problem)
+    """Return the rejection for a delegate that lacks a required ConfigMap or Secret."""
+    return _build_rejection(placement, DEPENDENCY_MISSING, problem)
 
 
 def only_elsewhere(placement: Placement) -> DelegateRejected:
-    """The rejection of a pod that cannot run in its own cluster any more: its gate was opened for
-    another one, and a gate cannot be added again.
+    """Return the rejection for a pod that can no longer run locally.
+
+    Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a
+    gate
+    again.
     """
     text = f"it was to run elsewhere already; create it again to run it in {placement.source}"
-    return _rejected(placement, ONLY_ELSEWHERE, text)
+    return _build_rejection(placement, ONLY_ELSEWHERE, text)
 
 
-def _rejected(placement: Placement, reason: str, message: str) -> DelegateRejected:
+def _build_rejection(placement: Placement, reason: str, message: str) -> DelegateRejected:
     return DelegateRejected(
         placement=placement.id,
         namespace=placement.namespace,
         name=placement.delegate,
         reason=reason,
-        message=message[:MAX_MESSAGE],  # it may quote whole fields of a pod, at each attempt
+        # The message can quote whole fields of the pod, and is logged for every attempt.
+        message=message[:MAX_MESSAGE],
     )

@@ -9,7 +9,7 @@ from mcs.events.constraints import Taint, Toleration
 
 
 def tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
-    """Whether a toleration matches the taint (k8s.io/api/core/v1, ToleratesTaint)."""
+    """Return whether any toleration matches the taint, like `ToleratesTaint` in Kubernetes."""
     return any(_tolerates(toleration, taint) for toleration in tolerations)
 
 

@@ -1,4 +1,4 @@
-"""Messages for the user of a proxy: Kubernetes Events and the waiting condition."""
+"""The messages that users see on a proxy, in Kubernetes Events and in its waiting condition."""
 
 from __future__ import annotations
 
@@ -6,30 +6,35 @@ from typing import Final, Literal, assert_never
 
 import msgspec
 
-from mcs.decisions.reason_text import deferral_text, reason_text
+from mcs.decisions.reason_text import format_deferral, reason_text
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, KubernetesEvent
 from mcs.names import PROVIDER
 from mcs.projections.placement import Placement
 
-WHEREABOUTS: Final = frozenset({"Placed", "Scheduled"})  # reasons of Events that say where it goes
+WHEREABOUTS: Final = frozenset({"Placed", "Scheduled"})
+"""The reasons of the Events that name the cluster or node of a pod."""
 MAX_MESSAGE: Final = 1024
-"""The API server rejects Events with longer messages (core validation, ``ValidateEvent``)."""
+"""The longest message that the API server accepts in an Event (see `ValidateEvent`)."""
 
 IGNORED: Final = (
-    "no scheduler has decided about it yet: does this cluster reach NATS, and is a scheduler "
-    "active? `mcs check` finds out"
+    "no scheduler has decided about this pod yet: run `mcs check` to see whether this cluster "
+    "reaches NATS and a scheduler is active"
 )
 
-Announced = (
+AnnouncedEvent = (
     PodPlaced | PodDeferred | PlacementWithdrawn | ProxyEvicted | DelegateDelayed | DelegateRejected
 )
-"""Decisions and observations that cause an Event on the proxy."""
+"""The decisions and observations that cause an Event on the proxy."""
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):
-    """An Event about a proxy. ``reason``: one CamelCase word; ``about``: the placement, if any;
-    ``component``: who reports it.
+    """A Kubernetes Event to record on a proxy.
+
+    Attributes:
+        reason: One CamelCase word.
+        about: The id of the placement that the Event concerns, if any.
+        component: The component that is shown as the Event's source.
     """
 
     type: Literal["Normal", "Warning"]
@@ -41,7 +46,7 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def relayed(event: KubernetesEvent, placement: Placement) -> Notice:
-    """The Event for one about the proxy's delegate."""
+    """Convert an Event about a delegate to the corresponding Event on its proxy."""
     return Notice(
         type="Warning" if event.warning else "Normal",
         reason=event.reason,
@@ -52,44 +57,44 @@ def relayed(event: KubernetesEvent, placement: Placement) -> Notice:
     )
 
 
-def announce(event: Announced, placement: Placement | None = None) -> Notice:
-    """The Event for a decision or an observation; ``placement``: the one it concerns, if known."""
+def announce(event: AnnouncedEvent, placement: Placement | None = None) -> Notice:
+    """Return the Event for a decision or observation, with details from its placement if known."""
     match event:
         case PodPlaced():
             where = f"{event.target}, as {event.namespace}/{event.delegate}"
-            return _notice("Normal", "Placed", f"goes to cluster {where}", event.placement)
+            return _build_notice("Normal", "Placed", f"goes to cluster {where}", event.placement)
         case PodDeferred():
-            return _notice("Warning", "Deferred", deferral_text(event))
+            return _build_notice("Warning", "Deferred", format_deferral(event))
         case PlacementWithdrawn():
             why = (placement.problem if placement else "") or reason_text(event.reason)
             text = f"leaves cluster {event.target}: {why}"
-            return _notice("Normal", "Withdrawn", text, event.placement)
+            return _build_notice("Normal", "Withdrawn", text, event.placement)
         case ProxyEvicted():
             text = f"deleted with its delegate: {reason_text(event.reason)}"
-            return _notice("Warning", "Evicted", text, event.placement)
+            return _build_notice("Warning", "Evicted", text, event.placement)
         case DelegateDelayed():
             text = delay(placement) if placement else event.message
-            return _notice("Warning", "DelegateDelayed", text, event.placement)
+            return _build_notice("Warning", "DelegateDelayed", text, event.placement)
         case DelegateRejected():
             text = rejection(event.reason, event.message, placement)
-            return _notice("Warning", "DelegateRejected", text, event.placement)
+            return _build_notice("Warning", "DelegateRejected", text, event.placement)
         case _:
             assert_never(event)
 
 
 def delay(placement: Placement) -> str:
-    """Why a delegate does not exist yet."""
+    """Describe why a delegate could not be created yet."""
     where = f"{placement.target} as pod {placement.namespace}/{placement.delegate}"
     return f"cannot be created yet in cluster {where}: {placement.problem}"
 
 
 def rejection(reason: str, message: str, placement: Placement | None) -> str:
-    """Why a cluster rejected a delegate, with its API server's message."""
+    """Describe why a cluster rejected a delegate, with the API server's message."""
     where = placement.target if placement and placement.target else "the target"
     return f"cluster {where} rejected it: {reason}: {message}"
 
 
-def _notice(
+def _build_notice(
     type: Literal["Normal", "Warning"], reason: str, message: str, about: str = ""
 ) -> Notice:
     if len(message) > MAX_MESSAGE:

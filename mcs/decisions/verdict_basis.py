@@ -1,7 +1,7 @@
-"""What a verdict is based on: the facts behind it, and the bookings that counted.
+"""Finds the facts and reservations on which a cluster's verdict is based, for `mcs why`.
 
-A fact is named by its subject (``("node", "c1", "n1")``). ``fact_sources`` finds the
-latest message about each.
+A fact is identified by a tuple such as `("node", "c1", "n1")`. The module `fact_sources` finds the
+latest message about each fact.
 """
 
 from __future__ import annotations
@@ -16,14 +16,16 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 Fact = tuple[str, ...]
-_MAX_NODES = 5  # nodes listed where a filter excludes many
+_MAX_NODES = 5
+"""The most nodes that are listed when a filter excludes many."""
 
 
 class Booking(msgspec.Struct, frozen=True, kw_only=True):
-    """Capacity reserved for a delegate that is not bound yet.
+    """The capacity that is reserved for a delegate which is not bound yet.
 
-    ``decision``: the sequence of its decision, or 0. ``ahead``: its pod is ahead in the queue, so
-    the cycle that decides about this pod places it first.
+    Attributes:
+        decision: The sequence of the placement's decision, or 0 if there is none yet.
+        ahead: Whether the pod is ahead in the queue, so that the same cycle places it first.
     """
 
     placement: str
@@ -36,7 +38,7 @@ class Booking(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class VerdictBasis(msgspec.Struct, frozen=True):
-    """What one cluster's verdict is based on."""
+    """The facts and reservations on which one cluster's verdict is based."""
 
     facts: tuple[Fact, ...]
     bookings: tuple[Booking, ...]
@@ -45,10 +47,10 @@ class VerdictBasis(msgspec.Struct, frozen=True):
 def basis_of(
     state: State, selection: Selection, proxy: Proxy, cluster: str, verdict: Verdict
 ) -> VerdictBasis:
-    """The basis of a cluster's verdict on a proxy, without bookings of the same cycle."""
+    """Return the basis of a cluster's verdict on a proxy, without this cycle's reservations."""
     match verdict:
         case Excluded():
-            return VerdictBasis(_excluding(state, proxy, cluster, verdict), ())
+            return VerdictBasis(_list_exclusion_facts(state, proxy, cluster, verdict), ())
         case Fits() | GroupTooLarge():
             node = selection.fit(proxy, cluster).node
         case Insufficient(resource=resource):
@@ -58,11 +60,11 @@ def basis_of(
         for key, charge in state.inventory.charges.items()
         if (charge.cluster, charge.node) == (cluster, node) and not charge.booking
     ]
-    return VerdictBasis((("node", cluster, node), *used), _bookings(state, cluster))
+    return VerdictBasis((("node", cluster, node), *used), _list_reservations(state, cluster))
 
 
 def ahead(proxy: Proxy, node: str) -> Booking:
-    """The booking for a pod that is ahead in the queue."""
+    """Return the reservation that a pod further ahead in the queue will make on a node."""
     return Booking(
         placement=placement_id(proxy.uid, proxy.attempts + 1),
         namespace=proxy.namespace,
@@ -74,7 +76,10 @@ def ahead(proxy: Proxy, node: str) -> Booking:
 
 
 def freest(state: State, selection: Selection, proxy: Proxy, cluster: str, resource: str) -> str:
-    """The eligible node with most of a resource free, ties go to the first name; empty: none."""
+    """Return the eligible node with the most of a resource free, or "" if no node is eligible.
+
+    Ties go to the first name.
+    """
     free = free_of(state, selection, proxy, cluster, resource)
     return min(free, key=lambda name: (-free[name], name), default="")
 
@@ -82,7 +87,7 @@ def freest(state: State, selection: Selection, proxy: Proxy, cluster: str, resou
 def free_of(
     state: State, selection: Selection, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
-    """What each eligible node has free of a resource."""
+    """Return the free amount of a resource on each eligible node."""
     return {
         name: node.allocatable.get(resource, 0)
         - selection.scores.used(cluster, name).get(resource, 0)
@@ -91,13 +96,13 @@ def free_of(
     }
 
 
-def _bookings(state: State, cluster: str) -> tuple[Booking, ...]:
-    """All bookings in a cluster, in the order of their decisions."""
-    found = []
+def _list_reservations(state: State, cluster: str) -> tuple[Booking, ...]:
+    """Return all reservations in a cluster, in the order of their decisions."""
+    reservations = []
     for id, charge in state.inventory.charges.items():
         placement = state.ledger.placements.get(id)
         if charge.booking and charge.cluster == cluster and placement is not None:
-            booking = Booking(
+            reservation = Booking(
                 placement=id,
                 namespace=placement.namespace,
                 name=placement.name,
@@ -105,13 +110,17 @@ def _bookings(state: State, cluster: str) -> tuple[Booking, ...]:
                 requests=charge.requests,
                 decision=placement.decided,
             )
-            found.append(booking)
-    return tuple(sorted(found, key=lambda booking: (booking.decision, booking.placement)))
+            reservations.append(reservation)
+    return tuple(
+        sorted(reservations, key=lambda reservation: (reservation.decision, reservation.placement))
+    )
 
 
-def _excluding(state: State, proxy: Proxy, cluster: str, excluded: Excluded) -> tuple[Fact, ...]:
-    """The facts because of which the filters exclude a cluster."""
-    asked, joined, capacity = ("proxy", proxy.uid), ("joined", cluster), ("capacity", cluster)
+def _list_exclusion_facts(
+    state: State, proxy: Proxy, cluster: str, excluded: Excluded
+) -> tuple[Fact, ...]:
+    """Return the facts that cause the filters to exclude a cluster."""
+    pod, joined, capacity = ("proxy", proxy.uid), ("joined", cluster), ("capacity", cluster)
     table: dict[Exclusion, tuple[Fact, ...]] = {
         Exclusion.CLUSTER_LOST: (("lost", cluster),),
         Exclusion.AGENT_STOPPED: (("left", cluster),),
@@ -119,7 +128,7 @@ def _excluding(state: State, proxy: Proxy, cluster: str, excluded: Excluded) -> 
         Exclusion.VIRTUAL_NODE_CORDONED: (("virtual", proxy.source, cluster),),
         Exclusion.CAPACITY_UNKNOWN: (joined, capacity),
         Exclusion.NO_NODES: (capacity,),
-        Exclusion.NO_SUCH_TARGET: (asked, joined),
+        Exclusion.NO_SUCH_TARGET: (pod, joined),
     }
     if excluded.reason in table:
         return table[excluded.reason]
@@ -131,4 +140,4 @@ def _excluding(state: State, proxy: Proxy, cluster: str, excluded: Excluded) -> 
         for name, node in state.inventory.nodes.get(cluster, {}).items()
         if filter_reason(proxy.constraints, node) == excluded
     ]
-    return (asked, *nodes[:_MAX_NODES])
+    return (pod, *nodes[:_MAX_NODES])

@@ -1,14 +1,14 @@
-"""Decides what ends: withdraws placements, evicts and releases proxies.
+"""Decides which placements are withdrawn, and which proxies are evicted or released.
 
-proxy deleted or gone, delegate may exist    PlacementWithdrawn, with the proxy's grace period
-proxy deleted, no delegate left              ProxyReleased
-an operator releases a deleted proxy         ProxyReleased, while its delegate may exist
-delegate deleted by others                   ProxyEvicted
-a kubelet refused the delegate               PlacementWithdrawn, only if it has not started
-target removed                               ProxyReleased
-source removed, no delegate left             ProxyReleased, in case the source returns
+    proxy deleted or gone, delegate may exist    PlacementWithdrawn, with the proxy's grace period
+    proxy deleted, no delegate left              ProxyReleased
+    an operator releases a deleted proxy         ProxyReleased, although its delegate may exist
+    delegate deleted from outside mcs            ProxyEvicted
+    a kubelet refused the delegate               PlacementWithdrawn, only if it has not started
+    target removed                               ProxyReleased
+    source removed, no delegate left             ProxyReleased, in case the source returns
 
-``relocation`` withdraws delegates that wait in vain for something, if another cluster has room.
+The module `relocation` withdraws stuck delegates that fit in another cluster.
 """
 
 from __future__ import annotations
@@ -16,22 +16,22 @@ from __future__ import annotations
 from mcs.decisions.cycle_budget import Budget
 from mcs.events.decisions import Cause, Decision, PlacementWithdrawn, ProxyEvicted, ProxyReleased
 from mcs.projections.placement import Intent, Placement
-from mcs.projections.proxy import Proxy, Release
+from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
 
 
-def reclaim(state: State, budget: Budget) -> bool:
-    """Decide every end that is due; False if the budget ended first."""
-    return all(budget.take(event) for event in _due(state))
+def decide_withdrawals(state: State, budget: Budget) -> bool:
+    """Add all due withdrawals, evictions and releases. Return False if the budget runs out."""
+    return all(budget.take(event) for event in _list_due_decisions(state))
 
 
-def _due(state: State) -> list[Decision]:
+def _list_due_decisions(state: State) -> list[Decision]:
     proxies, placements = state.backlog.proxies, state.ledger.placements
-    found = [
+    events = [
         *(_end_of_proxy(state, proxies[uid]) for uid in sorted(state.backlog.leaving)),
         *(_end_of_placement(state, placements[id]) for id in sorted(state.ledger.attention)),
     ]
-    return [event for event in found if event is not None]
+    return [event for event in events if event is not None]
 
 
 def _end_of_proxy(state: State, proxy: Proxy) -> Decision | None:
@@ -39,11 +39,11 @@ def _end_of_proxy(state: State, proxy: Proxy) -> Decision | None:
         return None
     live = state.ledger.live(proxy.uid)
     if live is not None:
-        if proxy.release is Release.REQUESTED and proxy.deleting:
+        if proxy.release is ReleaseState.REQUESTED and proxy.deleting:
             return released(proxy, live, Cause.OPERATOR)
         if not (proxy.deleting or proxy.gone):
             return None
-        if live.intent is Intent.WITHDRAWN and not _grace_shortened(proxy, live):
+        if live.intent is Intent.WITHDRAWN and not _is_grace_shortened(proxy, live):
             return None
         return withdrawn(
             live,
@@ -57,8 +57,8 @@ def _end_of_proxy(state: State, proxy: Proxy) -> Decision | None:
     return None
 
 
-def _grace_shortened(proxy: Proxy, live: Placement) -> bool:
-    """Whether a deletion under way got a shorter grace period (``kubectl delete --force``)."""
+def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
+    """Return whether a pending deletion got a shorter grace period, as by `delete --force`."""
     if proxy.gone or proxy.grace_s is None:
         return False
     return live.grace_s is None or proxy.grace_s < live.grace_s
@@ -71,13 +71,13 @@ def _end_of_placement(state: State, placement: Placement) -> Decision | None:
     if proxy is None or proxy.deleting or proxy.gone or not placement.wanted:
         return None
     if placement.evictable:
-        return _evicted(placement)
+        return _build_eviction(placement)
     if placement.stuck and placement.refused and placement.intent is Intent.WANTED:
         return withdrawn(placement, Cause.CANNOT_START, unstarted_only=True)
     return None
 
 
-def _evicted(placement: Placement) -> ProxyEvicted:
+def _build_eviction(placement: Placement) -> ProxyEvicted:
     return ProxyEvicted(
         uid=placement.uid,
         source=placement.source,
@@ -96,7 +96,7 @@ def withdrawn(
     unstarted_only: bool = False,
     node: str = "",
 ) -> PlacementWithdrawn:
-    """The decision to withdraw a placement."""
+    """Build the decision to withdraw a placement."""
     return PlacementWithdrawn(
         placement=placement.id,
         uid=placement.uid,
@@ -113,7 +113,14 @@ def withdrawn(
 
 
 def released(named: Proxy | Placement, placement: Placement | None, reason: Cause) -> ProxyReleased:
-    """The decision to release a proxy. ``named``: it, or its placement if it is not known."""
+    """Build the decision to release a proxy.
+
+    Args:
+        named: The proxy, or its placement if the proxy is not known. It provides the pod's
+            identity.
+        placement: The last placement of the proxy, if any.
+        reason: The cause of the release.
+    """
     return ProxyReleased(
         uid=named.uid,
         source=named.source,

@@ -1,7 +1,8 @@
-"""Events of the log: frozen structs, the frames that carry them, their subjects and their encoding.
+"""The events of the log, the frames that carry them, and their subjects and encoding.
 
-Pure: no I/O, no clock, no randomness. Names of events and fields are the storage format. A new
-field has a default, a new meaning gets a new tag, and every log ever written stays readable.
+This package does no I/O and uses no clock or randomness. The names of events and fields are the
+storage format, and every log ever written must stay readable. A new field therefore needs a
+default, and a new meaning needs a new tag.
 """
 
 from mcs.events.decisions import Decision

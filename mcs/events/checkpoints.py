@@ -1,12 +1,13 @@
-"""Checkpoints: one line of text that identifies the content of both logs up to a position.
+"""Checkpoints, which identify the content of both streams up to a position in one line of text.
 
-The digests in a log show any change before its last cycle, but not that its end was cut off. A
-checkpoint that is kept elsewhere does: it holds the last decision with its digest (each decision
-frame contains the digest of the one before) and the last observation with the running digest of
-OBSERVATIONS. ``mcs status`` and ``mcs export`` print one, an export's manifest holds one, and
-``mcs verify --expect`` compares a log with one.
+The digests in a log reveal any change before its last cycle, but not that its end was cut off. A
+checkpoint that is kept elsewhere reveals that too. It holds the digest of the last decision frame,
+which is chained to all earlier ones, and the running digest of OBSERVATIONS:
 
-    412:3f0c…:10233:9be1…     decision, its digest, observation, running digest
+    412:3f0c…:10233:9be1…     decision sequence, its digest, observation sequence, running digest
+
+`mcs status` and `mcs export` print a checkpoint, and the manifest of an export contains one.
+`mcs verify --expect` compares a log with a checkpoint.
 """
 
 from __future__ import annotations
@@ -20,23 +21,28 @@ from mcs.errors import BadSettings
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest, running_digest
 
-_FORM: Final = re.compile(r"(\d{1,20}):([0-9a-f]{32})?:(\d{1,20}):([0-9a-f]{32})?")
+_CHECKPOINT_PATTERN: Final = re.compile(r"(\d{1,20}):([0-9a-f]{32})?:(\d{1,20}):([0-9a-f]{32})?")
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """The ends of both logs, each a sequence and a digest; ``LogPosition()`` is the beginning."""
+    """A position in both streams, with the digests that identify their content up to it.
+
+    Attributes:
+        decided: The last message of DECISIONS. `LogPosition()` stands for an empty stream.
+        observed: The last message of OBSERVATIONS, with the running digest of that stream.
+    """
 
     decided: LogPosition = LogPosition()
     observed: LogPosition = LogPosition()
 
     @classmethod
     def parse(cls, text: str) -> Checkpoint:
-        """Parse a checkpoint as it was printed.
+        """Parse the printed form of a checkpoint.
 
         Raises:
-            BadSettings: the text is not a checkpoint.
+            BadSettings: The text is not a checkpoint.
         """
-        match = _FORM.fullmatch(text.strip())
+        match = _CHECKPOINT_PATTERN.fullmatch(text.strip())
         if match is None:
             raise BadSettings(
                 f"{text!r} is not a checkpoint: copy the whole line that `mcs status` prints "
@@ -59,13 +65,16 @@ class Checkpoint(msgspec.Struct, frozen=True):
         return ":".join(f"{last.sequence}:{last.digest}" for last in ends)
 
     def decide(self, sequence: int, subject: str, data: bytes) -> Checkpoint:
-        """The checkpoint after one more message of DECISIONS."""
+        """Return the checkpoint after one more message of DECISIONS."""
         last = LogPosition(sequence=sequence, digest=digest(subject, data))
         return Checkpoint(decided=last, observed=self.observed)
 
     def observe(self, sequence: int, subject: str, time_ns: int, data: bytes) -> Checkpoint:
-        """The checkpoint after one more message of OBSERVATIONS; ``time_ns`` is the server's."""
-        seen = running_digest(self.observed.digest, sequence, subject, time_ns, data)
+        """Return the checkpoint after one more message of OBSERVATIONS.
+
+        `time_ns` is the time at which the NATS server stored the message.
+        """
+        stream_digest = running_digest(self.observed.digest, sequence, subject, time_ns, data)
         return Checkpoint(
-            decided=self.decided, observed=LogPosition(sequence=sequence, digest=seen)
+            decided=self.decided, observed=LogPosition(sequence=sequence, digest=stream_digest)
         )

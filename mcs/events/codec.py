@@ -1,7 +1,7 @@
 """Encodes frames as JSON and decodes them.
 
-An event with an unknown tag or bad fields decodes as ``Unknown``; the other events of its frame are
-unaffected. A frame whose header cannot be decoded raises ``BadFrame``.
+An event with an unknown tag or invalid fields is returned as `Unknown`, and the other events of its
+frame are still decoded. A frame whose header cannot be decoded raises `BadFrame`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ from mcs.events.observations import Observation, Unknown
 T = TypeVar("T")
 
 UNREADABLE: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
-"""What msgspec raises for bad input; ``RecursionError`` for values nested some thousand deep."""
+"""The exceptions that msgspec raises for malformed input.
+
+`RecursionError` occurs for values that are nested a few thousand levels deep.
+"""
 
 _encoder = msgspec.json.Encoder()
 _observations = msgspec.json.Decoder(ObservationFrame)
@@ -33,7 +36,7 @@ class _Tag(msgspec.Struct):
     type: str = ""
 
 
-class _ObservationHead(msgspec.Struct):
+class _ObservationHeader(msgspec.Struct):
     schema: Count
     cluster: str
     channel: str
@@ -44,7 +47,7 @@ class _ObservationHead(msgspec.Struct):
     at: str = ""
 
 
-class _DecisionHead(msgspec.Struct):
+class _DecisionHeader(msgspec.Struct):
     schema: Count
     term: Count
     cycle: Count
@@ -59,15 +62,18 @@ class _DecisionHead(msgspec.Struct):
 
 
 def encode(frame: ObservationFrame | DecisionFrame) -> bytes:
-    """The frame as JSON."""
+    """Return the JSON encoding of a frame."""
     return _encoder.encode(frame)
 
 
 def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tuple[Unknown, ...]]:
-    """The frame in a message of OBSERVATIONS, and the events in it that cannot be decoded.
+    """Decode a message of OBSERVATIONS.
+
+    Returns:
+        The frame with its readable events, and the events that could not be decoded.
 
     Raises:
-        BadFrame: it cannot be decoded, or its cluster and channel are not those of ``subject``.
+        BadFrame: The header cannot be decoded, or its cluster and channel do not match the subject.
     """
     try:
         cluster, channel = subjects.parse_observation(subject)
@@ -77,42 +83,47 @@ def decode_observation(subject: str, data: bytes) -> tuple[ObservationFrame, tup
     try:
         frame = _observations.decode(data)
     except UNREADABLE:
-        frame, unknown = _observation_parts(data)
+        # Decode the events one by one, so that a single bad event does not hide the others.
+        frame, unknown = _decode_observation_leniently(data)
+    # NATS grants permissions by subject, so only the subject proves which cluster wrote the frame.
     if (frame.cluster, frame.channel) != (cluster, channel):
         raise BadFrame(f"frame of {frame.cluster}/{frame.channel} on subject {subject}")
     return frame, unknown
 
 
 def decode_decision(subject: str, data: bytes) -> tuple[DecisionFrame, tuple[Unknown, ...]]:
-    """The frame in a message of DECISIONS, and the events in it that cannot be decoded.
+    """Decode a message of DECISIONS.
+
+    Returns:
+        The frame with its readable events, and the events that could not be decoded.
 
     Raises:
-        BadFrame: it cannot be decoded.
+        BadFrame: The header cannot be decoded.
     """
     try:
         return _decisions.decode(data), ()
     except UNREADABLE:
         pass
     try:
-        head = msgspec.json.decode(data, type=_DecisionHead)
+        header = msgspec.json.decode(data, type=_DecisionHeader)
     except UNREADABLE as error:
         raise BadFrame(f"unreadable decision frame on {subject}: {error}") from error
-    events, unknown = _each(head.events, _decision)
-    fields = {name: getattr(head, name) for name in head.__struct_fields__ if name != "events"}
+    events, unknown = _decode_events(header.events, _decision)
+    fields = {name: getattr(header, name) for name in header.__struct_fields__ if name != "events"}
     return DecisionFrame(events=events, **fields), unknown
 
 
-def _observation_parts(data: bytes) -> tuple[ObservationFrame, tuple[Unknown, ...]]:
+def _decode_observation_leniently(data: bytes) -> tuple[ObservationFrame, tuple[Unknown, ...]]:
     try:
-        head = msgspec.json.decode(data, type=_ObservationHead)
+        header = msgspec.json.decode(data, type=_ObservationHeader)
     except UNREADABLE as error:
         raise BadFrame(f"unreadable observation frame: {error}") from error
-    events, unknown = _each(head.events, _observation)
-    fields = {name: getattr(head, name) for name in head.__struct_fields__ if name != "events"}
+    events, unknown = _decode_events(header.events, _observation)
+    fields = {name: getattr(header, name) for name in header.__struct_fields__ if name != "events"}
     return ObservationFrame(events=events, **fields), unknown
 
 
-def _each(
+def _decode_events(
     raws: list[msgspec.Raw], decoder: msgspec.json.Decoder[T]
 ) -> tuple[tuple[T, ...], tuple[Unknown, ...]]:
     events: list[T] = []
@@ -121,11 +132,11 @@ def _each(
         try:
             events.append(decoder.decode(raw))
         except UNREADABLE as error:
-            unknown.append(Unknown(tag=_tag(raw), error=str(error)))
+            unknown.append(Unknown(tag=_read_tag(raw), error=str(error)))
     return tuple(events), tuple(unknown)
 
 
-def _tag(raw: msgspec.Raw) -> str:
+def _read_tag(raw: msgspec.Raw) -> str:
     try:
         return msgspec.json.decode(raw, type=_Tag).type
     except UNREADABLE:

@@ -1,4 +1,4 @@
-"""Node selectors, affinity, taints and tolerations, as far as placement reads them."""
+"""The parts of node selectors, node affinity, taints and tolerations that affect placement."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from mcs.events.event import Count, Part
 
 
 class Toleration(Part, frozen=True, kw_only=True):
-    """``spec.tolerations[]``; an empty key with operator Exists tolerates every taint."""
+    """An entry of a pod's `spec.tolerations`.
+
+    An empty key with the operator `Exists` tolerates every taint.
+    """
 
     key: str = ""
     operator: str = "Equal"
@@ -17,7 +20,7 @@ class Toleration(Part, frozen=True, kw_only=True):
 
 
 class Taint(Part, frozen=True, kw_only=True):
-    """``node.spec.taints[]``."""
+    """An entry of a node's `spec.taints`."""
 
     key: str
     value: str = ""
@@ -25,14 +28,17 @@ class Taint(Part, frozen=True, kw_only=True):
 
 
 class Requirement(Part, frozen=True, kw_only=True):
-    """A label or field requirement: operator In, NotIn, Exists, DoesNotExist, Gt or Lt."""
+    """A requirement on a label or field of a node.
+
+    The operator is `In`, `NotIn`, `Exists`, `DoesNotExist`, `Gt` or `Lt`.
+    """
 
     key: str
     operator: str
     values: tuple[str, ...] = ()
 
     def holds(self, labels: Mapping[str, str]) -> bool:
-        """Whether these labels fulfil it."""
+        """Return whether the labels satisfy this requirement."""
         value = labels.get(self.key)
         match self.operator:
             case "In":
@@ -44,11 +50,12 @@ class Requirement(Part, frozen=True, kw_only=True):
             case "DoesNotExist":
                 return value is None
             case "Gt" | "Lt":
-                return self._compares(value)
+                return self._compare_number(value)
             case _:
-                return False  # an operator of a newer Kubernetes
+                # An operator from a newer version of Kubernetes matches no node.
+                return False
 
-    def _compares(self, value: str | None) -> bool:
+    def _compare_number(self, value: str | None) -> bool:
         try:
             left, right = int(value or ""), int(self.values[0])
         except (ValueError, IndexError):
@@ -57,22 +64,31 @@ class Requirement(Part, frozen=True, kw_only=True):
 
 
 class Term(Part, frozen=True, kw_only=True):
-    """One node selector term: all of its requirements must hold; an empty one matches nothing."""
+    """A node selector term, which matches a node if all of its requirements hold.
+
+    As in Kubernetes, an empty term matches no node.
+    """
 
     labels: tuple[Requirement, ...] = ()
     fields: tuple[Requirement, ...] = ()
 
 
 class Preference(Part, frozen=True, kw_only=True):
-    """A node selector term that need not match, and how much it counts: from 1 to 100."""
+    """A preferred node selector term, with a weight from 1 to 100."""
 
     weight: Count
     term: Term
 
 
 class Constraints(Part, frozen=True, kw_only=True):
-    """What a pod requires of its node, and prefers. One of the terms of ``affinity`` must match;
-    None: the pod has no required node affinity.
+    """The requirements and preferences that a pod has for its node.
+
+    Attributes:
+        selector: The pod's `nodeSelector`.
+        affinity: The required node selector terms, one of which must match. None if the pod has no
+            required node affinity.
+        tolerations: The pod's tolerations.
+        preferred: The preferred node affinity.
     """
 
     selector: dict[str, str] = {}
@@ -82,7 +98,10 @@ class Constraints(Part, frozen=True, kw_only=True):
 
 
 class Dependency(Part, frozen=True, kw_only=True, order=True):
-    """An object that the pod refers to by its kind and name; ``optional``: it runs without, too."""
+    """An object that a pod refers to by kind and name.
+
+    If `optional` is true, the pod also runs without the object.
+    """
 
     kind: str
     name: str
@@ -93,10 +112,12 @@ class Dependency(Part, frozen=True, kw_only=True, order=True):
 
 
 class Group(Part, frozen=True, kw_only=True):
-    """Pods of one source and namespace that are placed all or none.
+    """A group of pods in one source and namespace that are placed together or not at all.
 
-    ``size``: how many must be placed at once; later ones follow one by one. ``spread``: whether
-    several clusters may share them.
+    Attributes:
+        name: The name of the group.
+        size: The number of pods that must be placed at once. Further pods follow one by one.
+        spread: Whether the group may span clusters.
     """
 
     name: str

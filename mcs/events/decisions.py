@@ -1,4 +1,4 @@
-"""Decisions of the active scheduler."""
+"""The events that the active scheduler writes to DECISIONS."""
 
 from __future__ import annotations
 
@@ -9,37 +9,58 @@ from mcs.events.observations import DelegateObserved, End
 
 
 class Exclusion(StrEnum):
-    """Why a filter excludes a cluster, or all of its nodes; in brackets: the ``detail``."""
+    """The reason why a filter excludes a cluster, or all of its nodes.
 
-    PINNED_ELSEWHERE = "pinned-elsewhere"  # (the cluster that the pod names)
-    GROUP_ELSEWHERE = "group-runs-elsewhere"  # (the cluster of the other members)
+    The values are stored in the log. Some reasons come with an `Excluded.detail`.
+
+    Attributes:
+        PINNED_ELSEWHERE: The pod is pinned to another cluster, which the detail names.
+        GROUP_ELSEWHERE: The pod's group runs in another cluster, which the detail names.
+        VIRTUAL_NODE_CORDONED: The cluster's virtual node is cordoned in the pod's source.
+        BACKOFF: The cluster is backed off. The detail says why the last attempt failed.
+        NAMESPACE_NOT_ENABLED: The namespace is not labeled for mcs. The detail is its name.
+        SOURCE_NOT_ACCEPTED: An object is closed to the pod's source. The detail is the command that
+            opens it.
+        MISSING_OBJECT: The cluster lacks an object. The detail is its kind and name.
+        NO_RESULTS: The cluster does not accept workflow results. The detail is the namespace.
+        MISSING_AT_HOME: The pod's source lacks an object, which the detail names.
+        CLAIM_ELSEWHERE: The pod uses a PersistentVolumeClaim of its source, which the detail names.
+        OBJECT_ELSEWHERE: The pod uses another object of its source, which the detail names.
+        NOT_A_TARGET: Only the pod's source could run it, and that cluster is not a target.
+        INVALID_POD: No cluster can run the pod. The detail says what is wrong with it.
+        TAINT: The nodes have a taint that the pod does not tolerate. The detail is its key.
+        NODE_SELECTOR: The nodes do not match the node selector. The detail is the label's key.
+    """
+
+    PINNED_ELSEWHERE = "pinned-elsewhere"
+    GROUP_ELSEWHERE = "group-runs-elsewhere"
     NO_SUCH_TARGET = "no-such-target-cluster"
     CLUSTER_LOST = "cluster-lost"
     CLUSTER_CORDONED = "cluster-cordoned"
     CLUSTER_REMOVED = "cluster-removed"
     AGENT_STOPPED = "agent-stopped"
     CAPACITY_UNKNOWN = "capacity-not-known-yet"
-    VIRTUAL_NODE_CORDONED = "virtual-node-cordoned"  # that of the cluster, in the pod's own one
-    BACKOFF = "backing-off"  # (why the last attempt there failed)
-    NAMESPACE_NOT_ENABLED = "namespace-not-enabled"  # (its name)
-    SOURCE_NOT_ACCEPTED = "source-not-accepted"  # (the command that accepts it)
-    MISSING_OBJECT = "missing-object"  # (its kind and name)
-    NO_RESULTS = "results-not-accepted"  # (the namespace)
-    MISSING_AT_HOME = "missing-in-its-own-cluster"  # (as before, as in the next two)
+    VIRTUAL_NODE_CORDONED = "virtual-node-cordoned"
+    BACKOFF = "backing-off"
+    NAMESPACE_NOT_ENABLED = "namespace-not-enabled"
+    SOURCE_NOT_ACCEPTED = "source-not-accepted"
+    MISSING_OBJECT = "missing-object"
+    NO_RESULTS = "results-not-accepted"
+    MISSING_AT_HOME = "missing-in-its-own-cluster"
     CLAIM_ELSEWHERE = "claim-of-another-cluster"
     OBJECT_ELSEWHERE = "object-of-another-cluster"
-    NOT_A_TARGET = "not-a-target-cluster"  # the pod's own one, which alone could run it
-    INVALID_POD = "invalid-pod"  # (what is wrong with it)
+    NOT_A_TARGET = "not-a-target-cluster"
+    INVALID_POD = "invalid-pod"
     NO_NODES = "no-nodes"
     NODE_NOT_READY = "node-not-ready"
     NODE_CORDONED = "node-cordoned"
-    TAINT = "untolerated-taint"  # (its key)
-    NODE_SELECTOR = "unmatched-node-selector"  # (the label's key)
+    TAINT = "untolerated-taint"
+    NODE_SELECTOR = "unmatched-node-selector"
     NODE_AFFINITY = "unmatched-node-affinity"
 
 
 class Cause(StrEnum):
-    """Why a placement is withdrawn, or a proxy evicted or released."""
+    """The reason why a placement is withdrawn, or a proxy is evicted or released."""
 
     PROXY_DELETED = "proxy-deleted"
     PROXY_GONE = "proxy-gone"
@@ -50,60 +71,86 @@ class Cause(StrEnum):
 
 
 class Fits(Part, tag="fits", tag_field="verdict", frozen=True, kw_only=True):
-    """The pod fits in the cluster now."""
+    """The verdict that the pod currently fits in the cluster."""
 
 
 class Insufficient(Part, tag="insufficient", tag_field="verdict", frozen=True, kw_only=True):
-    """No eligible node has enough free of ``resource``. Wait for capacity."""
+    """The verdict that no eligible node has enough of `resource` free."""
 
     resource: str
 
 
 class Excluded(Part, tag="excluded", tag_field="verdict", frozen=True, kw_only=True, order=True):
-    """A filter excludes the cluster until the pod or the cluster changes."""
+    """The verdict that a filter excludes the cluster until the pod or the cluster changes.
+
+    Attributes:
+        reason: The filter that excludes the cluster.
+        detail: Text that depends on the reason (see `Exclusion`). `mcs verify` recomputes it byte
+            for byte, so its wording must not change.
+    """
 
     reason: Exclusion
     detail: str = ""
 
 
 class GroupTooLarge(Part, tag="group-too-large", tag_field="verdict", frozen=True, kw_only=True):
-    """The pod fits, but not its whole group."""
+    """The verdict that the pod fits in the cluster, but its whole group does not."""
 
 
 Verdict = Fits | Insufficient | Excluded | GroupTooLarge
 
 
 class Incomplete(Part, tag="incomplete", tag_field="verdict", frozen=True, kw_only=True):
-    """Fewer than ``size`` members of the pod's group can be placed or already are."""
+    """The verdict that fewer than `size` members of the pod's group are waiting or placed."""
 
     size: Count
 
 
 class BeyondBudget(Part, tag="beyond-budget", tag_field="verdict", frozen=True, kw_only=True):
-    """The placements of the pod's group exceed the limits of a cycle."""
+    """The verdict that the placements of the pod's group exceed the size limits of a cycle."""
 
 
 GroupVerdict = Incomplete | BeyondBudget
 
 
 class Policy(Part, frozen=True, kw_only=True):
-    """Settings of the scheduler, recorded when they take effect. Durations are in log time."""
+    """The settings of the scheduler, which are recorded in the log when they take effect.
 
-    score: str = "most-replicas"  # see mcs.decisions.policies.registry
-    lost_after_s: Count = 40  # a cluster is lost after so long without heartbeats
-    stuck_after_s: Count = 30  # then a pod whose delegate cannot start is placed elsewhere
-    grow_after_s: Count = 0  # a pod waits so long for room before a cluster may grow for it
-    grow_within_s: Count = 600  # in place of stuck_after_s, for a delegate that needs a new node
-    backoff_s: Count = 10  # first wait before a cluster that failed a pod gets it again
+    Durations are in log time unless noted otherwise.
+
+    Attributes:
+        score: The scoring policy (see `mcs.decisions.policies.registry`).
+        lost_after_s: The time without heartbeats after which a cluster is lost.
+        stuck_after_s: The time after which a pod whose delegate cannot start is moved.
+        grow_after_s: The time that a pod waits for free capacity before a cluster may scale up for
+            it.
+        grow_within_s: The replacement of `stuck_after_s` for a delegate that needs a new node.
+        backoff_s: The first back-off before a cluster that failed a pod gets that pod again.
+        backoff_max_s: The longest back-off.
+        max_gap_s: The most that a gap between two messages adds to log time.
+        cycle_bytes: The size limit for the decisions of one cycle.
+        cycle_frames: The most frames that one cycle may write.
+        compact_every_s: The interval of compactions by the NATS server's clock, or 0 for never.
+    """
+
+    score: str = "most-replicas"
+    lost_after_s: Count = 40
+    stuck_after_s: Count = 30
+    grow_after_s: Count = 0
+    grow_within_s: Count = 600
+    backoff_s: Count = 10
     backoff_max_s: Count = 300
-    max_gap_s: Count = 5  # the most that a gap between two messages adds to log time
+    max_gap_s: Count = 5
     cycle_bytes: Count = 4 * 1024 * 1024
     cycle_frames: Count = 256
-    compact_every_s: Count = 86_400  # by the server's clock; 0: never
+    compact_every_s: Count = 86_400
 
 
 class SchedulerClaimed(Event, tag="scheduler.claimed", frozen=True, kw_only=True):
-    """A scheduler became the active one. ``id`` is random: it recognises its own claim by it."""
+    """The decision by which a scheduler becomes the active one.
+
+    The `id` is random, so that the scheduler can recognize its own claim in the log.
+    """
 
     term: Count
     id: str
@@ -111,11 +158,14 @@ class SchedulerClaimed(Event, tag="scheduler.claimed", frozen=True, kw_only=True
 
 
 class SchedulerHeartbeat(Event, tag="scheduler.heartbeat", frozen=True, kw_only=True):
-    """The active scheduler has read the observations up to the frame's ``based_on``."""
+    """A record that the active scheduler has read the observations up to the frame's `based_on`."""
 
 
 class PolicyActivated(Event, tag="policy.activated", frozen=True, kw_only=True):
-    """These rules apply from now on, and agents may write events of ``schema``."""
+    """The decision that a version of the rules and a policy apply from this cycle on.
+
+    Agents may then write events up to the version `schema`.
+    """
 
     rules: Count
     schema: Count
@@ -124,7 +174,7 @@ class PolicyActivated(Event, tag="policy.activated", frozen=True, kw_only=True):
 
 
 class ProxyDecision(Event, frozen=True, kw_only=True):
-    """A decision about a proxy. ``source`` is its cluster."""
+    """The base class of decisions about a proxy in the cluster `source`."""
 
     uid: str
     source: str
@@ -133,7 +183,17 @@ class ProxyDecision(Event, frozen=True, kw_only=True):
 
 
 class PlacementDecision(Event, frozen=True, kw_only=True):
-    """A decision about a placement of a proxy. ``delegate`` is its delegate's name."""
+    """The base class of decisions about a placement.
+
+    Attributes:
+        placement: The id of the placement.
+        uid: The UID of the proxy.
+        source: The cluster of the proxy.
+        target: The cluster of the delegate.
+        namespace: The namespace of both pods.
+        name: The name of the proxy.
+        delegate: The name of the delegate.
+    """
 
     placement: str
     uid: str
@@ -145,11 +205,14 @@ class PlacementDecision(Event, frozen=True, kw_only=True):
 
 
 class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
-    """Create this proxy's delegate in ``target``.
+    """The decision to create a proxy's delegate in the cluster `target`.
 
-    ``digest`` is that of the user's pod, which the target gets from ``source``. ``requests`` are
-    booked on ``node`` until the delegate is bound. ``victims``: pods of lower priority which the
-    target's kube-scheduler has to preempt there for that, by placement, others by uid.
+    Attributes:
+        digest: The digest of the user's pod, which the target fetches from the source.
+        node: The node on which the requests are reserved until the delegate is bound.
+        requests: The resource requests of the pod.
+        victims: The lower-priority pods that the target's kube-scheduler has to preempt on that
+            node. Pods of mcs are listed by placement id, and other pods by UID.
     """
 
     digest: str
@@ -159,13 +222,16 @@ class PodPlaced(PlacementDecision, tag="pod.placed", frozen=True, kw_only=True):
 
     @property
     def in_place(self) -> bool:
-        """Whether the pod itself runs, in its own cluster: it is its own delegate."""
+        """Whether the pod runs locally as its own delegate, so that no second pod is created."""
         return (self.source, self.name) == (self.target, self.delegate)
 
 
 class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
-    """No cluster can take the pod now. ``reasons`` are by cluster; or ``group`` is why the pod's
-    group cannot be placed anywhere.
+    """The decision that a pod waits, because no cluster can currently run it.
+
+    Attributes:
+        reasons: The verdict for each cluster.
+        group: The reason why the pod's group cannot be placed in any cluster, if that is the cause.
     """
 
     reasons: dict[str, Verdict] = {}
@@ -173,10 +239,13 @@ class PodDeferred(ProxyDecision, tag="pod.deferred", frozen=True, kw_only=True):
 
 
 class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=True, kw_only=True):
-    """Delete the placement's delegate, or do not create it.
+    """The decision to delete a placement's delegate, or not to create it.
 
-    ``unstarted_only``: only if it has not started. ``grace_s``: None means the pod's own. ``node``:
-    the virtual node that takes a pod which was to run in its own cluster, and found no node there.
+    Attributes:
+        reason: The cause of the withdrawal.
+        grace_s: The grace period of the deletion, or None for the pod's own.
+        unstarted_only: Whether the withdrawal applies only if the delegate has not started.
+        node: For a local pod that found no node in its source, the virtual node to bind it to.
     """
 
     reason: Cause
@@ -186,22 +255,30 @@ class PlacementWithdrawn(PlacementDecision, tag="placement.withdrawn", frozen=Tr
 
 
 class DelegateUpdated(PlacementDecision, tag="delegate.updated", frozen=True, kw_only=True):
-    """The proxy was changed, and has this ``digest`` now: change its delegate alike."""
+    """The decision to apply a change of the proxy to its delegate.
+
+    `digest` identifies the user's pod after the change.
+    """
 
     digest: str
 
 
 class ProxyEvicted(ProxyDecision, tag="proxy.evicted", frozen=True, kw_only=True):
-    """Something else deletes the delegate: delete the proxy, so that its owner replaces it."""
+    """The decision to delete a proxy because something other than mcs deletes its delegate.
+
+    The proxy's controller can then replace it.
+    """
 
     placement: str
     reason: Cause
 
 
 class ProxyReleased(ProxyDecision, tag="proxy.released", frozen=True, kw_only=True):
-    """Remove the proxy's finalizer: no delegate is left, or an operator gave it up.
+    """The decision to remove a proxy's finalizer.
 
-    ``placement`` is its last one, if any.
+    Either no delegate is left, or an operator chose not to wait for it. `placement` is the proxy's
+    last
+    placement, if it had one.
     """
 
     placement: str = ""
@@ -210,25 +287,25 @@ class ProxyReleased(ProxyDecision, tag="proxy.released", frozen=True, kw_only=Tr
 
 
 class ClusterLost(Event, tag="cluster.lost", frozen=True, kw_only=True):
-    """The cluster's heartbeats stopped."""
+    """The decision that a cluster is lost, because its heartbeats stopped."""
 
     cluster: str
 
 
 class ClusterRecovered(Event, tag="cluster.recovered", frozen=True, kw_only=True):
-    """A lost cluster reports again."""
+    """The decision that a lost cluster is available again, because its agent reports again."""
 
     cluster: str
 
 
 class ClusterRemoved(Event, tag="cluster.removed", frozen=True, kw_only=True):
-    """An operator removed the cluster; its epoch ends."""
+    """The decision to remove a cluster on an operator's command, which ends its epoch."""
 
     cluster: str
 
 
 class KnownCluster(Part, frozen=True, kw_only=True):
-    """A cluster as its last join described it, and what was decided about it since."""
+    """A cluster as its last join described it, with the decisions made about it since."""
 
     name: str
     uid: str
@@ -241,9 +318,15 @@ class KnownCluster(Part, frozen=True, kw_only=True):
 
 
 class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=True):
-    """The scheduler restates what is still needed of earlier events, beginning with the clusters:
-    later the log can begin here. ``schema`` is the one that agents may write. ``erased_by``: the
-    operator for whom all earlier events are erased; empty if they are kept for a while.
+    """The start of a compaction, at which a trimmed log can later begin.
+
+    From here on, the scheduler restates everything that is still needed of earlier events.
+
+    Attributes:
+        clusters: All known clusters.
+        schema: The schema version that agents may write.
+        erased_by: The operator who requested that all earlier events be erased. It is empty if they
+            are retained for a while.
     """
 
     clusters: tuple[KnownCluster, ...] = ()
@@ -252,9 +335,11 @@ class CompactionStarted(Event, tag="compaction.started", frozen=True, kw_only=Tr
 
 
 class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True, kw_only=True):
-    """A placement as all events so far describe it. ``decided`` is the sequence of its decision;
-    ``stage`` and ``intent`` are those of the ledger (``mcs.projections.placement``); ``node`` is
-    that of its withdrawal.
+    """A summary of all earlier events about a placement, written during a compaction.
+
+    The fields mirror those of `mcs.projections.placement.Placement`. `decided` is the sequence of
+    the
+    original decision, and `node` is the virtual node of its withdrawal, if any.
     """
 
     decided: Count
@@ -273,7 +358,7 @@ class PlacementRestated(PlacementDecision, tag="placement.restated", frozen=True
 
 
 class CompactionCompleted(Event, tag="compaction.completed", frozen=True, kw_only=True):
-    """Readers that begin at decision ``started`` know all that they need."""
+    """The end of a compaction, after which readers need no decision before sequence `started`."""
 
     started: Count
 
@@ -295,4 +380,4 @@ Decision = (
     | PlacementRestated
     | CompactionCompleted
 )
-"""Every event of DECISIONS."""
+"""The union of all events in DECISIONS."""

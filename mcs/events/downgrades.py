@@ -1,7 +1,7 @@
-"""Downgrades observations for an active scheduler that knows only an older event schema.
+"""Converts observations for an active scheduler that supports only an older event schema.
 
-Schedulers are upgraded first. An agent that is newer than the active scheduler publishes events in
-the schema which that scheduler activated (``PolicyActivated.schema``).
+Schedulers are normally upgraded first. An agent that is newer than the active scheduler publishes
+its events in the schema that the scheduler activated (`PolicyActivated.schema`).
 """
 
 from __future__ import annotations
@@ -27,22 +27,24 @@ from mcs.events.observations import (
 )
 
 
-def _without_delays(event: Observation) -> tuple[Observation, ...]:
+def _strip_delays(event: Observation) -> tuple[Observation, ...]:
     return () if isinstance(event, DelegateDelayed) else (event,)
 
 
-def _without_homes(event: Observation) -> tuple[Observation, ...]:
-    """Older schedulers do not know pods that run in their own cluster themselves. Without the
-    field, their decisions about these can be derived again.
+def _strip_local_pods(event: Observation) -> tuple[Observation, ...]:
+    """Remove `may_stay`, because schedulers before schema 3 create a delegate for every pod.
+
+    Without the field, their decisions can be recomputed.
     """
     if isinstance(event, ProxyObserved) and event.may_stay:
         return (msgspec.structs.replace(event, may_stay=False),)
     return (event,)
 
 
-def _without_growth(event: Observation) -> tuple[Observation, ...]:
-    """Older schedulers place pods on real nodes only, and know no preferences. Without these
-    fields, their states and decisions can be derived again.
+def _strip_autoscaling(event: Observation) -> tuple[Observation, ...]:
+    """Remove autoscaling and node preferences, which schedulers before schema 4 do not support.
+
+    Without these fields, their states and decisions can be recomputed.
     """
     match event:
         case ProxyObserved(constraints=Constraints(preferred=(_, *_))):
@@ -56,9 +58,11 @@ def _without_growth(event: Observation) -> tuple[Observation, ...]:
             return (event,)
 
 
-def _without_priorities(event: Observation) -> tuple[Observation, ...]:
-    """Older schedulers make no room for urgent pods. Where no class is worth anything, no decision
-    differs. Their states have no growth of whole clusters either.
+def _strip_priorities(event: Observation) -> tuple[Observation, ...]:
+    """Remove priorities, because schedulers before schema 5 do not preempt.
+
+    Without priorities, the current rules reach the same decisions as those schedulers. Their states
+    also lack the `growth` field of heartbeats.
     """
     match event:
         case ClusterHeartbeat():
@@ -73,7 +77,7 @@ def _without_priorities(event: Observation) -> tuple[Observation, ...]:
             return (event,)
 
 
-def _without_class_consent(event: Observation) -> tuple[Observation, ...]:
+def _strip_priority_class_sources(event: Observation) -> tuple[Observation, ...]:
     """Remove the sources that may use a PriorityClass, which older schedulers cannot parse.
 
     Such a scheduler may place a pod with a closed class. The executor then rejects the pod.
@@ -84,19 +88,20 @@ def _without_class_consent(event: Observation) -> tuple[Observation, ...]:
 
 
 DOWNGRADES: Final[dict[int, Callable[[Observation], tuple[Observation, ...]]]] = {
-    2: _without_delays,
-    3: _without_homes,
-    4: _without_growth,
-    5: _without_priorities,
-    6: _without_class_consent,
+    2: _strip_delays,
+    3: _strip_local_pods,
+    4: _strip_autoscaling,
+    5: _strip_priorities,
+    6: _strip_priority_class_sources,
 }
-"""By schema: converts an event of that schema to events of the schema before it. A change that adds
-a tag, or a field that older schedulers need, adds its entry here.
+"""For each schema version, the function that converts its events to the previous version.
+
+Add an entry when a new schema adds a tag, or a field that older schedulers must not receive.
 """
 
 
 def downgrade(event: Observation, schema: int) -> tuple[Observation, ...]:
-    """``event`` as events of ``schema``."""
+    """Return the events that represent an observation in the given schema version."""
     events: tuple[Observation, ...] = (event,)
     for newer in range(SCHEMA, schema, -1):
         step = DOWNGRADES.get(newer)

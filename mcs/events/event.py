@@ -9,29 +9,36 @@ import msgspec
 from mcs.quantities import MAX_AMOUNT
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=MAX_AMOUNT)]
-"""A number that is not negative: an amount, a sequence, a count. It has a limit because the encoder
-has one and JSON has not: a number that can be read but not written again would stop the scheduler.
+"""A non-negative integer, such as an amount, a sequence or a count.
+
+JSON allows integers of any size, but the encoder does not. Without the upper limit, a number that
+can be read but not written again would stop the scheduler.
 """
 
 Number = Annotated[int, msgspec.Meta(ge=-MAX_AMOUNT, le=MAX_AMOUNT)]
-"""A number that may be negative, such as a priority."""
+"""An integer that may be negative, such as a priority."""
 
 
 class Event(
     msgspec.Struct, frozen=True, kw_only=True, tag_field="type", omit_defaults=True, gc=False
 ):
-    """An observation or a decision. ``tag`` is its name in the log, such as ``proxy.observed``.
+    """The base class of observations and decisions.
 
-    ``gc=False``: events are never part of a reference cycle.
+    The `tag` of a subclass is its name in the log, such as `proxy.observed`. Events are never part
+    of a
+    reference cycle, so the garbage collector does not track them.
     """
 
 
 class Part(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """A value inside an event."""
+    """The base class of structured values inside an event."""
 
 
 class LogPosition(Part, frozen=True, kw_only=True):
-    """A message of the log by sequence and digest; (0, "") is the beginning."""
+    """The sequence and digest of a message in a stream.
+
+    The default value stands for the beginning of the stream.
+    """
 
     sequence: Count = 0
     digest: str = ""

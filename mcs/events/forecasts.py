@@ -1,4 +1,4 @@
-"""When a waiting pod is expected to be placed."""
+"""The expected waiting time of a pod that is not placed yet."""
 
 from __future__ import annotations
 
@@ -6,8 +6,13 @@ import msgspec
 
 
 class Forecast(msgspec.Struct, frozen=True, kw_only=True):
-    """In how many seconds a pod is placed: ``likely_s`` in half of the cases, ``within_s`` in nine
-    of ten; None if the past does not tell.
+    """The expected time until a waiting pod is placed.
+
+    A value is None if there are too few past runs to estimate it.
+
+    Attributes:
+        likely_s: The median, in seconds.
+        within_s: The 90th percentile, in seconds.
     """
 
     likely_s: int | None = None

@@ -1,7 +1,7 @@
-"""Frames: one message of the log holds one frame, an ordered list of events.
+"""Frames, the ordered lists of events that are stored as one message of the log.
 
-Each frame has the digest of the previous one, so that a reader of the whole log finds frames that
-were removed, changed, reordered or added.
+Each frame contains the digest of the previous one. A reader of the whole log can therefore detect
+frames that were removed, changed, reordered or added.
 """
 
 from __future__ import annotations
@@ -16,17 +16,19 @@ from mcs.events.event import Count, LogPosition
 from mcs.events.observations import Observation
 
 SCHEMA: Final = 6
-"""Version of the event schema that this version of mcs writes."""
+"""The version of the event schema that this version of mcs writes."""
 
 FRAME_BYTES: Final = 256 * 1024
-"""Limit of a frame's size; a single event may exceed it."""
+"""The size limit of a frame. Only a frame with a single event may exceed it."""
 
 
 class ObservationFrame(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Events of one cluster on one channel.
+    """A list of events that one cluster reports on one channel.
 
-    ``number`` counts the frames of (cluster, epoch, channel) from 0; ``previous`` is the digest of
-    the previous one; ``at`` is the writer's clock, for people only.
+    Attributes:
+        number: The position of the frame in its channel and epoch, counted from 0.
+        previous: The digest of the previous frame of that channel.
+        at: The time by the writer's clock. It is only displayed, and affects no decision.
     """
 
     schema: Count = SCHEMA
@@ -40,12 +42,16 @@ class ObservationFrame(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class DecisionFrame(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Decisions of one cycle for one subject: frame ``index`` of ``count``.
+    """The decisions of one cycle for one subject.
 
-    ``based_on``: the last observation that was folded before the cycle was decided;
-    ``previous``: digest of the frame before this one in the stream; ``previous_on_subject``: the
-    frame before this one on its subject; ``observations_digest``: running digest of OBSERVATIONS up
-    to ``based_on``; ``state_digest``: digest of the projections that the cycle was decided from.
+    Attributes:
+        index: The position of the frame in its cycle, counted from 0.
+        count: The number of frames in the cycle.
+        based_on: The sequence of the last observation that was folded before the cycle.
+        previous: The digest of the previous frame in the stream.
+        previous_on_subject: The previous frame on the same subject.
+        observations_digest: The running digest of OBSERVATIONS up to `based_on`.
+        state_digest: The digest of the state from which the cycle was decided.
     """
 
     schema: Count = SCHEMA
@@ -65,13 +71,16 @@ Frame = ObservationFrame | DecisionFrame
 
 
 def digest(subject: str, data: bytes) -> str:
-    """Digest of one message: 128 bits of BLAKE2b over subject and bytes, as hex."""
+    """Return the digest of a message: 128 bits of BLAKE2b over subject and data, in hex."""
     return hashlib.blake2b(subject.encode() + b"\n" + data, digest_size=16).hexdigest()
 
 
 def running_digest(before: str, sequence: int, subject: str, time_ns: int, data: bytes) -> str:
-    """Digest of a whole stream after one more message; ``before`` is the one before it, and
-    ``time_ns`` the server's time.
+    """Return the digest of a whole stream after one more message.
+
+    `before` is the running digest up to the previous message. `time_ns` is the time at which the
+    NATS
+    server stored the message.
     """
     hashed = hashlib.blake2b(
         f"{before}\n{sequence}\n{subject}\n{time_ns}\n".encode(), digest_size=16

@@ -1,6 +1,7 @@
-"""Observations: what agents report, the clock's ticks, and operators' commands.
+"""The events in OBSERVATIONS: reports of agents, clock ticks and commands of operators.
 
-Resource amounts are ``mcs.quantities`` integers; times are RFC 3339 text as Kubernetes gives it.
+Resource amounts are integers in the units of `mcs.quantities`. Times are RFC 3339 strings, as
+Kubernetes provides them.
 """
 
 from __future__ import annotations
@@ -17,10 +18,14 @@ from mcs.events.event import Count, Event, LogPosition, Number, Part
 
 
 class ClusterJoined(Event, tag="cluster.joined", frozen=True, kw_only=True):
-    """An agent became its cluster's only writer; the sequence of this frame is its epoch.
+    """A report that an agent became the only writer for its cluster.
 
-    ``id`` is random, to recognise the frame after a lost acknowledgement; ``uid`` is that of the
-    namespace ``kube-system``; ``key`` is the public key to which others seal what they send it.
+    The sequence of this frame is the number of the new epoch.
+
+    Attributes:
+        id: A random value by which the agent recognizes the frame after a lost acknowledgement.
+        uid: The UID of the namespace `kube-system`, which identifies the cluster.
+        key: The public key with which other agents encrypt their messages to this agent.
     """
 
     id: str
@@ -32,11 +37,12 @@ class ClusterJoined(Event, tag="cluster.joined", frozen=True, kw_only=True):
 
 
 class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True):
-    """The agent is alive. Carries a summary of its cluster.
+    """A periodic report that the agent is alive, with a summary of its cluster.
 
-    ``growth``: what its node pools may still add, where that has a limit. ``resyncs`` maps each
-    channel to the sequence of its last completed ``ResyncStarted``; ``decision`` is the last
-    decision that the agent read.
+    Attributes:
+        growth: The resources that the cluster's node pools can still add, if that is limited.
+        resyncs: For each channel, the sequence at which its last completed resync started.
+        decision: The last decision that the agent read.
     """
 
     allocatable: dict[str, Count] = {}
@@ -50,27 +56,28 @@ class ClusterHeartbeat(Event, tag="cluster.heartbeat", frozen=True, kw_only=True
 
 
 class ClusterLeft(Event, tag="cluster.left", frozen=True, kw_only=True):
-    """The agent shut down."""
+    """A report that the agent shut down."""
 
     reason: str = ""
 
 
 class ResyncStarted(Event, tag="resync.started", frozen=True, kw_only=True):
-    """The agent lists everything on this channel again. What it does not list is gone, except
-    delegates.
+    """The start of a full resync, in which the agent lists all objects of a channel again.
+
+    An object that the resync does not list is gone, unless it is a delegate.
     """
 
     reason: str = ""
 
 
 class ResyncCompleted(Event, tag="resync.completed", frozen=True, kw_only=True):
-    """The resync that began at sequence ``started`` is complete."""
+    """The end of the full resync that began at sequence `started`."""
 
     started: Count
 
 
 class NodeObserved(Event, tag="node.observed", frozen=True, kw_only=True):
-    """A real node is new or changed."""
+    """A report that a real node was added or changed."""
 
     name: str
     allocatable: dict[str, Count]
@@ -82,17 +89,23 @@ class NodeObserved(Event, tag="node.observed", frozen=True, kw_only=True):
 
 
 class NodeGone(Event, tag="node.gone", frozen=True, kw_only=True):
-    """The node was deleted."""
+    """A report that a node was deleted."""
 
     name: str
 
 
 class NodePoolObserved(Event, tag="nodepool.observed", frozen=True, kw_only=True):
-    """The size of a node pool, and what its cluster's autoscaler can still add to it.
+    """A report of a node pool's size, and of the nodes that an autoscaler can add to it.
 
-    ``allocatable``, ``labels`` and ``taints`` are those of a new node; without ``allocatable`` the
-    pool does not grow. ``limit``: the most nodes that it may have; 0: new nodes have any size, and
-    ``allocatable`` is all that may come.
+    Attributes:
+        name: The name of the pool.
+        nodes: The current number of nodes.
+        limit: The maximum number of nodes. With 0, new nodes can have any size, and `allocatable`
+            is the total that can be added.
+        allocatable: The allocatable resources of a new node. It is empty if the pool cannot scale
+            up.
+        labels: The labels of a new node.
+        taints: The taints of a new node.
     """
 
     name: str
@@ -104,13 +117,13 @@ class NodePoolObserved(Event, tag="nodepool.observed", frozen=True, kw_only=True
 
 
 class NodePoolGone(Event, tag="nodepool.gone", frozen=True, kw_only=True):
-    """The pool has no nodes left, and does not grow."""
+    """A report that a node pool has no nodes left and cannot scale up."""
 
     name: str
 
 
 class PodObserved(Event, tag="pod.observed", frozen=True, kw_only=True):
-    """A pod that is neither proxy nor delegate uses a real node."""
+    """A report that a pod which is neither a proxy nor a delegate uses a real node."""
 
     uid: str
     namespace: str
@@ -121,11 +134,12 @@ class PodObserved(Event, tag="pod.observed", frozen=True, kw_only=True):
 
 
 class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
-    """Many ``PodObserved`` in columns, for a resync.
+    """Many `PodObserved` events in columnar form, used in a full resync.
 
-    ``uid`` and ``name`` have an entry for each pod. So have ``namespace``, ``node`` and
-    ``request``: an index into ``namespaces``, ``nodes`` and ``requests``, which many pods share.
-    ``priorities`` has one for each of ``requests``; without any, all pods have priority 0.
+    `uid`, `name`, `namespace`, `node` and `request` have one entry for each pod. The last three are
+    indexes into `namespaces`, `nodes` and `requests`, whose values many pods share. `priorities`
+    has
+    one entry for each entry of `requests`, or is empty if all pods have priority 0.
     """
 
     uid: tuple[str, ...]
@@ -140,7 +154,7 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
 
     @property
     def fits(self) -> bool:
-        """Whether the columns have one length and no index is out of range."""
+        """Whether all columns have the same length and every index is in range."""
         if len(self.priorities) not in {0, len(self.requests)}:
             return False
         columns = (self.name, self.namespace, self.node, self.request)
@@ -150,35 +164,39 @@ class PodsObserved(Event, tag="pods.observed", frozen=True, kw_only=True):
             (self.request, self.requests),
         )
         return all(len(column) == len(self.uid) for column in columns) and all(
-            max(column, default=-1) < len(words) for column, words in indexes
+            max(column, default=-1) < len(values) for column, values in indexes
         )
 
     def each(self) -> Iterator[PodObserved]:
-        """The pods one by one. Check ``fits`` first."""
-        for uid, name, space, node, ask in zip(
+        """Yield one `PodObserved` for each pod. The caller must check `fits` first."""
+        for uid, name, namespace, node, request in zip(
             self.uid, self.name, self.namespace, self.node, self.request, strict=True
         ):
             yield PodObserved(
                 uid=uid,
-                namespace=self.namespaces[space],
+                namespace=self.namespaces[namespace],
                 name=name,
                 node=self.nodes[node],
-                requests=self.requests[ask],
-                priority=self.priorities[ask] if self.priorities else 0,
+                requests=self.requests[request],
+                priority=self.priorities[request] if self.priorities else 0,
             )
 
 
 class PodGone(Event, tag="pod.gone", frozen=True, kw_only=True):
-    """That pod ended or was deleted, and uses nothing."""
+    """A report that an unmanaged pod ended or was deleted, which frees its resources."""
 
     uid: str
 
 
 class ObjectObserved(Event, tag="object.observed", frozen=True, kw_only=True):
-    """An object that pods of other clusters may refer to here is new or changed.
+    """A report that an object which delegates can refer to was added or changed.
 
-    A Namespace that takes delegates is its own ``namespace``; classes have none. ``value`` is what
-    else matters: see ``mcs.kubernetes.objects.referenced_objects``.
+    Attributes:
+        kind: The Kubernetes kind.
+        name: The name of the object.
+        namespace: Its namespace. A Namespace has its own name here, and other cluster-scoped
+            objects have none.
+        value: The properties that matter for placement (see `mcs.events.object_values`).
     """
 
     kind: str
@@ -188,7 +206,10 @@ class ObjectObserved(Event, tag="object.observed", frozen=True, kw_only=True):
 
 
 class ObjectGone(Event, tag="object.gone", frozen=True, kw_only=True):
-    """Pods can no longer refer to that object. A Namespace takes all that is in it with it."""
+    """A report that delegates can no longer refer to an object.
+
+    If the object is a Namespace, all objects in it are gone too.
+    """
 
     kind: str
     name: str
@@ -196,7 +217,7 @@ class ObjectGone(Event, tag="object.gone", frozen=True, kw_only=True):
 
 
 class VirtualNodeObserved(Event, tag="virtualnode.observed", frozen=True, kw_only=True):
-    """The virtual node for ``target`` in this source cluster changed."""
+    """A report that the virtual node for `target` changed in the reporting source cluster."""
 
     target: str
     cordoned: bool = False
@@ -204,14 +225,19 @@ class VirtualNodeObserved(Event, tag="virtualnode.observed", frozen=True, kw_onl
 
 
 class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
-    """An elected pod is new or changed.
+    """A report that an elected pod was created or changed.
 
-    ``digest`` identifies the user's pod, which targets get from its source; ``requests`` are the
-    effective ones; ``pinned_to`` is the cluster that the user chose, if any; ``gates`` are the
-    scheduling gates of others still closed; ``may_stay``: it can run in its own cluster as it is;
-    ``ended``: its phase is terminal; ``group``: the pods it is placed with; ``missing``: the
-    ``dependencies`` that it needs from its own cluster, which lacks them; ``user``: who created it;
-    ``problem``: why no cluster can run it.
+    Attributes:
+        digest: The digest of the user's pod, which targets fetch from the source.
+        requests: The effective resource requests of the pod.
+        gates: The remaining scheduling gates, apart from the gate of mcs.
+        missing: The `dependencies` that the pod needs from its source, but that do not exist there.
+        pinned_to: The cluster that the user chose, if any.
+        may_stay: Whether the pod can run locally as it is, without a delegate.
+        ended: Whether the pod's phase is terminal.
+        group: The group with which the pod is placed, if any.
+        user: The user who created the pod.
+        problem: The reason why no cluster can run the pod, if there is one.
     """
 
     uid: str
@@ -234,8 +260,11 @@ class ProxyObserved(Event, tag="proxy.observed", frozen=True, kw_only=True):
 
 
 class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):
-    """The proxy's deletion was requested, with a grace period of ``grace_s``; None: the pod's own
-    (Kubernetes always sets 0 for a pod that was never bound).
+    """A report that the deletion of a proxy was requested.
+
+    `grace_s` is the grace period, or None for the pod's own. None is needed because Kubernetes
+    always
+    sets 0 for a pod that was never bound.
     """
 
     uid: str
@@ -245,7 +274,7 @@ class ProxyDeleting(Event, tag="proxy.deleting", frozen=True, kw_only=True):
 
 
 class ProxyGone(Event, tag="proxy.gone", frozen=True, kw_only=True):
-    """The proxy no longer exists."""
+    """A report that a proxy no longer exists."""
 
     uid: str
     namespace: str
@@ -253,7 +282,7 @@ class ProxyGone(Event, tag="proxy.gone", frozen=True, kw_only=True):
 
 
 class Phase(StrEnum):
-    """``status.phase`` of a pod."""
+    """The `status.phase` of a pod."""
 
     PENDING = "Pending"
     RUNNING = "Running"
@@ -264,19 +293,22 @@ class Phase(StrEnum):
     @property
     def ended(self) -> bool:
         """Whether no container of the pod will run again."""
-        return self in _OVER
+        return self in _TERMINAL_PHASES
 
 
-_OVER: Final = (Phase.SUCCEEDED, Phase.FAILED)
+_TERMINAL_PHASES: Final = (Phase.SUCCEEDED, Phase.FAILED)
 
 
 class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True):
-    """A delegate is new or changed.
+    """A report that a delegate was created or changed.
 
-    ``node`` is empty until it is bound; ``started``: a container of it ran, or it ended;
-    ``problem``: why it cannot start; ``refused``: an autoscaler says that it adds no node for it;
-    ``status`` is the part of ``pod.status`` that its proxy shows (JSON); ``annotations`` are those
-    that others set.
+    Attributes:
+        node: The node of the delegate. It is empty until the delegate is bound.
+        started: Whether a container of the delegate has run, or the delegate has ended.
+        problem: The reason why the delegate cannot start, if there is one.
+        refused: Whether an autoscaler reported that it will not add a node for the delegate.
+        annotations: The annotations that other controllers or users set.
+        status: The part of `pod.status` that the proxy shows, as JSON.
     """
 
     placement: str
@@ -295,7 +327,7 @@ class DelegateObserved(Event, tag="delegate.observed", frozen=True, kw_only=True
 
 
 class KubernetesEvent(Part, frozen=True, kw_only=True):
-    """An Event (``v1``) about a delegate; ``component`` reported it."""
+    """A Kubernetes Event (`v1`) about a delegate, reported by `component`."""
 
     reason: str
     message: str = ""
@@ -305,22 +337,26 @@ class KubernetesEvent(Part, frozen=True, kw_only=True):
 
 
 class DelegateReported(Event, tag="delegate.reported", frozen=True, kw_only=True):
-    """Components of the target reported something about a delegate, in this order."""
+    """The Kubernetes Events that the target recorded about a delegate, in order."""
 
     placement: str
     events: tuple[KubernetesEvent, ...]
 
 
 class DelegateConnected(Event, tag="delegate.connected", frozen=True, kw_only=True):
-    """The delegate's source opened a connection to it: ``exec``, ``attach`` or ``portforward``."""
+    """A report that the source opened a connection to a delegate.
+
+    The subresource is `exec`, `attach` or `portforward`.
+    """
 
     placement: str
     subresource: str
 
 
 class DelegateDelayed(Event, tag="delegate.delayed", frozen=True, kw_only=True):
-    """The delegate does not exist yet, and ``message`` is why: the API server's error, or what is
-    missing. The target goes on trying.
+    """A report that the target could not create a delegate yet and keeps trying.
+
+    `message` is the API server's error, or names the object that is missing.
     """
 
     placement: str
@@ -330,7 +366,7 @@ class DelegateDelayed(Event, tag="delegate.delayed", frozen=True, kw_only=True):
 
 
 class DelegateRejected(Event, tag="delegate.rejected", frozen=True, kw_only=True):
-    """The target did not accept the delegate; ``message`` is the API server's."""
+    """A report that the target rejected a delegate, with the API server's `message`."""
 
     placement: str
     namespace: str
@@ -340,17 +376,22 @@ class DelegateRejected(Event, tag="delegate.rejected", frozen=True, kw_only=True
 
 
 class End(StrEnum):
-    """How a delegate ended that is gone."""
+    """The way in which a delegate ended before it disappeared.
+
+    Attributes:
+        DELETED: The agent observed its deletion.
+        UNKNOWN: The delegate existed, but the agent did not observe its end.
+    """
 
     SUCCEEDED = "succeeded"
     FAILED = "failed"
-    DELETED = "deleted"  # its deletion was observed
+    DELETED = "deleted"
     NEVER_CREATED = "never-created"
-    UNKNOWN = "unknown"  # it existed, and nothing more was observed
+    UNKNOWN = "unknown"
 
 
 class DelegateGone(Event, tag="delegate.gone", frozen=True, kw_only=True):
-    """The delegate does not exist, and is never created again."""
+    """A report that a delegate does not exist and will never be created again."""
 
     placement: str
     namespace: str
@@ -359,26 +400,37 @@ class DelegateGone(Event, tag="delegate.gone", frozen=True, kw_only=True):
 
 
 class Ticked(Event, tag="clock.ticked", frozen=True, kw_only=True):
-    """Log time advanced: no other message was appended for a second, or many were.
+    """A clock tick, which advances log time.
 
-    ``decision`` is the last one that the scheduler had appended: a later one notices if it is lost.
+    The scheduler appends one after a second without other messages, or after many messages.
+    `decision`
+    is the last decision that it had appended, so that a later scheduler notices if that is lost.
     """
 
     decision: LogPosition = LogPosition()
 
 
 class Verb(StrEnum):
-    """What operators can command."""
+    """The action that an operator's command requests.
+
+    Attributes:
+        REMOVE: Remove a cluster that is permanently down.
+        RELEASE: Stop waiting for the delegate of a deleted proxy.
+        ERASE: Trim the log up to the current point in time.
+    """
 
     CORDON = "cordon"
     UNCORDON = "uncordon"
-    REMOVE = "remove"  # the cluster is dead
-    RELEASE = "release"  # give up waiting for a proxy's delegate
-    ERASE = "erase"  # trim the log to this moment
+    REMOVE = "remove"
+    RELEASE = "release"
+    ERASE = "erase"
 
 
 class OperatorCommanded(Event, tag="operator.commanded", frozen=True, kw_only=True):
-    """An operator's command. Each ``id`` counts once. ``namespace`` and ``name`` are a proxy's."""
+    """A command of an operator.
+
+    A command with the same `id` takes effect only once. `namespace` and `name` identify a proxy.
+    """
 
     id: str
     verb: Verb
@@ -392,14 +444,15 @@ _TAG: Final = re.compile(r"[a-z][a-z0-9]{0,30}\.[a-z][a-z0-9]{0,30}\Z")
 
 
 class Unknown(Part, frozen=True, kw_only=True):
-    """An event that this version cannot decode; skipped."""
+    """An event that this version cannot decode, and therefore skips."""
 
     tag: str
     error: str = ""
 
     @property
     def named(self) -> str:
-        """The tag if it is well formed, as its writer may have put anything there."""
+        """The tag if it is well formed, or a placeholder, because a writer can send any text."""
+        # This text enters the state digest, so it must not change.
         return self.tag if _TAG.match(self.tag) else "(no tag)"
 
 
@@ -431,4 +484,4 @@ Observation = (
     | Ticked
     | OperatorCommanded
 )
-"""Every event of OBSERVATIONS."""
+"""The union of all events in OBSERVATIONS."""

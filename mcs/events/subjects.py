@@ -1,10 +1,11 @@
-"""NATS subjects of the log and of requests between agents and schedulers.
+"""The NATS subjects of the log, and of requests between agents and schedulers.
 
-mcs.obs.<cluster>.cluster | capacity | proxy | delegate.<source>
-mcs.obs._clock                       mcs.obs._operator.<verb>
-mcs.dec.<target>.<source>            ``_`` where there is no target or no source
-mcs.ctl.<asked>.<asker>.<what>       requests (core NATS, not stored)
-mcs.in.<asked>.<asker>.<what>        the same, as it arrives in the account of ``asked``
+mcs.obs.<cluster>.<channel>           cluster, capacity, proxy or delegate.<source>
+mcs.obs._clock                        clock ticks
+mcs.obs._operator.<verb>              commands of operators
+mcs.dec.<target>.<source>             decisions, with `_` for no target or no source
+mcs.ctl.<recipient>.<sender>.<topic>  requests (core NATS, not stored)
+mcs.in.<recipient>.<sender>.<topic>   a request as it arrives in the recipient's account
 """
 
 from __future__ import annotations
@@ -19,62 +20,73 @@ OBSERVATIONS: Final = "mcs.obs.>"
 DECISIONS: Final = "mcs.dec.>"
 TICKS: Final = f"mcs.obs.{CLOCK}"
 GLOBAL_DECISIONS: Final = f"mcs.dec.{NO_CLUSTER}.{NO_CLUSTER}"
-"""Decisions that concern every cluster."""
+"""The subject of decisions that concern every cluster."""
 
 CLUSTER: Final = "cluster"
 CAPACITY: Final = "capacity"
 PROXY: Final = "proxy"
 SCHEDULER: Final = "_scheduler"
-"""The schedulers' name in requests."""
+"""The name that stands for the schedulers in the subject of a request."""
 _DELEGATE: Final = "delegate."
 _INCOMING: Final = "mcs.in."
 _CHANNELS: Final = {CLUSTER, CAPACITY, PROXY}
 
 
 def delegate_channel(source: str) -> str:
-    """The channel on which a target reports the delegates of ``source``."""
+    """Return the channel on which a target reports the delegates of a source."""
     return _DELEGATE + source
 
 
 def delegate_source(channel: str) -> str | None:
-    """The source of a delegate channel; None for other channels."""
+    """Return the source cluster of a delegate channel, or None for any other channel."""
     return channel.removeprefix(_DELEGATE) if channel.startswith(_DELEGATE) else None
 
 
 def observation(cluster: str, channel: str) -> str:
-    """Subject of a cluster's channel."""
+    """Return the subject of a cluster's channel."""
     return f"mcs.obs.{cluster}.{channel}"
 
 
 def operator(verb: str) -> str:
-    """Subject of an operator's command."""
+    """Return the subject of an operator's command."""
     return f"mcs.obs._operator.{verb}"
 
 
 def decision(target: str = "", source: str = "") -> str:
-    """Subject of a decision that concerns this target and this source, if any."""
+    """Return the subject of decisions about a target and a source, either of which can be empty."""
     return f"mcs.dec.{target or NO_CLUSTER}.{source or NO_CLUSTER}"
 
 
 def control(asked: str, asker: str, what: str) -> str:
-    """Subject of a request from ``asker`` to ``asked``."""
+    """Return the subject of a request.
+
+    Args:
+        asked: The recipient, which is a cluster or `SCHEDULER`.
+        asker: The sender.
+        what: The topic of the request.
+    """
     return f"mcs.ctl.{asked}.{asker}.{what}"
 
 
 def asker(control: str) -> str:
-    """Who sent a request."""
+    """Return the sender of a request, given the request's subject."""
     return control.split(".")[3]
 
 
 def incoming(control: str) -> str:
-    """Subject on which a request on ``control`` arrives if the asked cluster has a NATS account of
-    its own: an account cannot import and export the same subject.
+    """Return the subject on which a request arrives in a cluster with its own NATS account.
+
+    The subject differs from the sender's because an account cannot import and export the same
+    subject.
     """
     return control.replace("mcs.ctl.", _INCOMING, 1)
 
 
 def control_of(incoming: str) -> str:
-    """The reverse of ``incoming``; it leaves other subjects as they are."""
+    """Return the subject that the sender used, given the result of `incoming`.
+
+    Any other subject is returned unchanged.
+    """
     return (
         incoming.replace(_INCOMING, "mcs.ctl.", 1) if incoming.startswith(_INCOMING) else incoming
     )
@@ -82,10 +94,12 @@ def control_of(incoming: str) -> str:
 
 @lru_cache(maxsize=4096)
 def parse_observation(subject: str) -> tuple[str, str]:
-    """Cluster and channel of an observation's subject (``_clock``: channel empty).
+    """Return the cluster and channel of an observation's subject.
+
+    The channel of a clock tick is empty.
 
     Raises:
-        BadSubject: it is no subject of OBSERVATIONS.
+        BadSubject: The subject does not belong to OBSERVATIONS.
     """
     mcs, obs, writer, channel = (*subject.split(".", 3), "", "", "", "")[:4]
     if (mcs, obs) != ("mcs", "obs") or not all(subject.split(".")):
@@ -99,15 +113,15 @@ def parse_observation(subject: str) -> tuple[str, str]:
         if channel not in _CHANNELS:
             cluster_name(delegate_source(channel) or "")
     except BadName as error:
-        raise BadSubject(f"{subject!r} names no cluster, or no channel of one") from error
+        raise BadSubject(f"{subject!r} does not name a valid cluster and channel") from error
     return writer, channel
 
 
 def parse_decision(subject: str) -> tuple[str, str]:
-    """Target and source of a decision's subject; empty where there is none.
+    """Return the target and source of a decision's subject, each empty if there is none.
 
     Raises:
-        BadSubject: not ``mcs.dec.<target>.<source>``.
+        BadSubject: The subject does not have the form `mcs.dec.<target>.<source>`.
     """
     parts = subject.split(".")
     if len(parts) != 4 or parts[:2] != ["mcs", "dec"] or not all(parts):
@@ -117,18 +131,21 @@ def parse_decision(subject: str) -> tuple[str, str]:
 
 
 def is_heartbeat(subject: str) -> bool:
-    """Whether only joins, ends and heartbeats of clusters, or the time, are on this subject."""
+    """Return whether a subject carries only clock ticks, or joins, heartbeats and shutdowns."""
     return subject == TICKS or subject.endswith(f".{CLUSTER}")
 
 
 def matches(pattern: str, subject: str) -> bool:
-    """Whether a subject matches a pattern with NATS wildcards; an empty one matches all."""
+    """Return whether a subject matches a pattern with NATS wildcards.
+
+    An empty pattern matches every subject.
+    """
     if not pattern or pattern == subject:
         return True
-    wanted, tokens = pattern.split("."), subject.split(".")
-    for at, want in enumerate(wanted):
-        if want == ">":
-            return at < len(tokens)
-        if at >= len(tokens) or want not in ("*", tokens[at]):
+    pattern_tokens, tokens = pattern.split("."), subject.split(".")
+    for index, expected in enumerate(pattern_tokens):
+        if expected == ">":
+            return index < len(tokens)
+        if index >= len(tokens) or expected not in ("*", tokens[index]):
             return False
-    return len(wanted) == len(tokens)
+    return len(pattern_tokens) == len(tokens)

@@ -1,6 +1,8 @@
-"""State, folded from the events of the log.
+"""The state of the federation, folded from the events of the log.
 
-Pure and deterministic: no I/O, no clock (time is that of the newest event), no randomness. All that
-is iterated has an order that follows from the log. Each projection keeps a digest that is cheap to
-update, so that replays can be compared.
+This package is deterministic. It does no I/O and uses no randomness, and its only clock is the time
+of the newest event. Every iteration order follows from the log. Each projection keeps a digest that
+is cheap to update, so that replays can be compared.
+
+Read `added_fields` before you change a struct that enters a digest.
 """

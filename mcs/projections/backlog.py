@@ -1,4 +1,4 @@
-"""All proxies. Each method records one change of a proxy and updates the indexes."""
+"""The table of all proxies, with the indexes from which the scheduler finds its work."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from mcs.events.decisions import GroupVerdict
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.objects.dependencies import needs
 from mcs.projections.digest import Digest
-from mcs.projections.equivalence import Reasons
+from mcs.projections.equivalence import VerdictsByCluster
 from mcs.projections.ledger import Ledger
 from mcs.projections.proxy import (
     DECIDED,
@@ -28,22 +28,30 @@ from mcs.projections.scheduling_queue import SchedulingQueue
 
 
 class BacklogDump(msgspec.Struct):
-    """Everything a backlog holds, in its order."""
+    """The content of a `Backlog`, as it is stored in a snapshot."""
 
     proxies: list[Proxy] = []
     users: dict[str, str] = {}
 
 
 class Backlog:
-    """All proxies by uid; those that wait are in ``queue``, those that may have to be withdrawn or
-    released in ``leaving``, those that were changed since their delegate was in ``changed``.
+    """All proxies of the federation.
 
-    ``ledger`` holds their placements: fold an event there first.
+    Each method records one change of a proxy and updates the indexes. The backlog reads placements
+    from
+    the ledger, so an event must be folded into the ledger first.
+
+    Attributes:
+        proxies: The proxies by UID.
+        users: The user who created each proxy. No decision depends on it, so it is not hashed.
+        queue: The proxies that wait for a placement.
+        leaving: The UIDs of proxies for which a withdrawal or a release may be due.
+        changed: The UIDs of proxies that changed after their delegate was placed or last updated.
     """
 
     def __init__(self, ledger: Ledger) -> None:
         self.proxies: dict[str, Proxy] = {}
-        self.users: dict[str, str] = {}  # who created them; in no digest, as nothing depends on it
+        self.users: dict[str, str] = {}
         self.queue = SchedulingQueue(self.proxies)
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
@@ -51,15 +59,15 @@ class Backlog:
         self._digest: Digest[str] = Digest()
 
     def find(self, source: str, namespace: str, name: str) -> list[Proxy]:
-        """The proxies of that name in ``source`` (several, when one was replaced)."""
+        """Return the proxies with this name, of which there are several if a pod was replaced."""
         wanted = (source, namespace, name)
-        found = [p for p in self.proxies.values() if (p.source, p.namespace, p.name) == wanted]
-        return sorted(found, key=lambda proxy: proxy.uid)
+        matching = [p for p in self.proxies.values() if (p.source, p.namespace, p.name) == wanted]
+        return sorted(matching, key=lambda proxy: proxy.uid)
 
-    # -- what agents observe ---------------------------------------------------------------------
+    # -- Observations ----------------------------------------------------------------------------
 
     def observe(self, source: str, event: ProxyObserved, resync: int) -> None:
-        """Add a proxy, or update its description; what was decided about it stays."""
+        """Add a proxy or update its observed fields, and keep the decisions made about it."""
         proxy = Proxy(
             uid=event.uid,
             source=source,
@@ -78,19 +86,22 @@ class Backlog:
             problem=event.problem,
             resync=resync,
         )
-        known = self.proxies.get(event.uid)
-        if known is not None:
-            proxy.phase = known.phase
-            proxy.release = known.release
-            proxy.presence = RETURNED if known.orphaned else PRESENT
-            proxy.deleting = known.deleting
-            proxy.grace_s = known.grace_s
-            proxy.attempts = known.attempts
-            proxy.backoff = known.backoff
-            proxy.deferred = known.deferred
-            proxy.deferred_group = known.deferred_group
-            if known.missing and not proxy.missing:
-                proxy.backoff = {}  # clusters may have failed it for that
+        previous = self.proxies.get(event.uid)
+        # Every field that does not come from the event must be carried over here.
+        if previous is not None:
+            proxy.phase = previous.phase
+            proxy.release = previous.release
+            proxy.presence = RETURNED if previous.orphaned else PRESENT
+            proxy.deleting = previous.deleting
+            proxy.grace_s = previous.grace_s
+            proxy.attempts = previous.attempts
+            proxy.backoff = previous.backoff
+            proxy.deferred = previous.deferred
+            proxy.deferred_group = previous.deferred_group
+            if previous.missing and not proxy.missing:
+                # The missing objects may have caused the earlier failures, so all clusters are
+                # tried again.
+                proxy.backoff = {}
         if event.ended:
             proxy.phase = ENDED
         self.proxies[event.uid] = proxy
@@ -99,30 +110,35 @@ class Backlog:
         self.refresh(event.uid)
 
     def delete(self, uid: str, grace_s: int | None) -> None:
-        """Note that a proxy's deletion was requested, with this grace period."""
+        """Record that the deletion of a proxy was requested, with its grace period."""
         if proxy := self.proxies.get(uid):
             proxy.deleting = True
             proxy.grace_s = grace_s
             self.refresh(uid)
 
     def remove(self, uid: str) -> None:
-        """Note that a proxy's object is gone. Forgotten once none of its placements is live."""
+        """Record that a proxy no longer exists. It is dropped once it has no live placement."""
         if proxy := self.proxies.get(uid):
             proxy.presence = GONE
             self.refresh(uid)
 
     def complete_resync(self, source: str, resync: int, *, outdated: bool = False) -> None:
-        """Note that the proxies of ``source`` which a resync did not list are gone. An ``outdated``
-        agent does not see any that could have run there: they wait, or run elsewhere.
+        """Mark the proxies of a source as gone if a full resync did not list them.
+
+        Args:
+            source: The cluster that completed the resync.
+            resync: The sequence at which the resync started.
+            outdated: Whether the agent is older than schema 3. Such an agent does not list pods
+                that could run locally, so those that wait or run remotely are kept.
         """
-        for uid in self._not_listed(source, resync):
+        for uid in self._find_unlisted(source, resync):
             live = self._ledger.live(uid)
-            runs_there = live is not None and live.in_place and live.seen is not None
-            if runs_there or not (outdated and self.proxies[uid].may_stay):
+            runs_locally = live is not None and live.in_place and live.seen is not None
+            if runs_locally or not (outdated and self.proxies[uid].may_stay):
                 self.remove(uid)
 
     def end(self, uid: str) -> None:
-        """Note that a proxy will not run again."""
+        """Record that a proxy will not run again."""
         if proxy := self.proxies.get(uid):
             proxy.phase = ENDED
         self.refresh(uid)
@@ -137,8 +153,15 @@ class Backlog:
         *,
         known_objects: int = 0,
     ) -> None:
-        """Exclude a cluster that failed a proxy for a while, twice as long each time.
-        ``known_objects``: see ``Backoff``.
+        """Exclude a cluster for a proxy after a failure, for twice as long as the last time.
+
+        Args:
+            uid: The UID of the proxy.
+            cluster: The target that failed to run the pod.
+            reason: The failure, as shown to the user.
+            first_ms: The duration of the first back-off.
+            max_ms: The longest duration.
+            known_objects: The sequence of the last change to the objects in that target.
         """
         if proxy := self.proxies.get(uid):
             before, now_ms = proxy.backoff.get(cluster), self.queue.now_ms
@@ -147,46 +170,48 @@ class Backlog:
             )
         self.refresh(uid)
 
-    # -- what is decided, or commanded -----------------------------------------------------------
+    # -- Decisions and commands ------------------------------------------------------------------
 
     def place(self, uid: str) -> None:
-        """Note a new placement of a proxy."""
+        """Record that a proxy has a new placement."""
         if proxy := self.proxies.get(uid):
             proxy.attempts += 1
             proxy.deferred = proxy.deferred_group = None
         self.refresh(uid)
 
     def pin(self, uid: str, target: str) -> None:
-        """Note that a proxy can only run in this cluster from now on."""
+        """Record that a proxy can run only in the given target from this point on."""
         if proxy := self.proxies.get(uid):
             proxy.pinned_to = target
             self.refresh(uid)
 
-    def defer(self, uid: str, reasons: Reasons, group: GroupVerdict | None) -> None:
-        """Note why a proxy waits."""
+    def defer(self, uid: str, reasons: VerdictsByCluster, group: GroupVerdict | None) -> None:
+        """Record the reasons why a proxy waits."""
         if proxy := self.proxies.get(uid):
             proxy.deferred = reasons
             proxy.deferred_group = group
             self.refresh(uid)
 
     def request_release(self, source: str, namespace: str, name: str) -> None:
-        """Note that an operator gives up waiting for the delegates of the proxies of that name."""
+        """Record an operator's request to release the proxies with this name."""
         for proxy in self.find(source, namespace, name):
             proxy.release = max(proxy.release, REQUESTED)
             self.refresh(proxy.uid)
 
     def release(self, uid: str) -> None:
-        """Note that a proxy was released."""
+        """Record that a proxy was released."""
         if proxy := self.proxies.get(uid):
             proxy.release = DECIDED
         self.refresh(uid)
 
     def remove_cluster(self, source: str, sequence: int) -> None:
-        """Note that all proxies of a removed cluster are gone; ``sequence`` is beyond its last
-        resync. Those that had a placement are remembered: if the cluster joins again, they must not
-        be placed again as if for the first time.
+        """Mark all proxies of a removed cluster as gone.
+
+        Proxies that had a placement are retained, so that they do not run a second time if the
+        cluster
+        joins again. `sequence` must be greater than the sequence of the cluster's last resync.
         """
-        for uid in self._not_listed(source, sequence):
+        for uid in self._find_unlisted(source, sequence):
             if not self._ledger.of(uid):
                 self.remove(uid)
                 continue
@@ -194,11 +219,16 @@ class Backlog:
             proxy.presence = REMOVED
             self.refresh(uid)
 
-    # -- indexes ---------------------------------------------------------------------------------
+    # -- Indexes ---------------------------------------------------------------------------------
 
     def refresh(self, uid: str, *, changed: bool = True) -> None:
-        """Bring a proxy in line with its placements, and the indexes with it. Both are forgotten
-        once the proxy is gone and none is live. ``changed``: whether the proxy itself may have.
+        """Recompute a proxy's phase from its placements, and update the indexes.
+
+        A proxy that is gone and has no live placement is dropped, together with its placements.
+
+        Args:
+            uid: The UID of the proxy.
+            changed: Whether the proxy itself may have changed, and not only its placements.
         """
         live = self._ledger.live(uid)
         proxy = self.proxies.get(uid)
@@ -226,11 +256,11 @@ class Backlog:
             self._ledger.forget(uid)
 
     def dump(self) -> BacklogDump:
-        """All there is, in order; not a copy."""
+        """Return the content for a snapshot. The result shares its objects with the backlog."""
         return BacklogDump(proxies=list(self.proxies.values()), users=self.users)
 
     def restore(self, dump: BacklogDump, elapsed_ms: int) -> None:
-        """Load a dump into a new backlog, whose ledger is restored."""
+        """Load a snapshot into an empty backlog. The ledger must be restored first."""
         self.queue.now_ms = elapsed_ms
         self.users = dump.users
         for proxy in dump.proxies:
@@ -238,11 +268,11 @@ class Backlog:
             self.refresh(proxy.uid)
 
     def digest(self) -> str:
-        """Digest of all proxies."""
+        """Return the digest of all proxies."""
         return self._digest.settle(self.proxies.get)
 
-    def _not_listed(self, source: str, resync: int) -> list[str]:
-        """The proxies of ``source`` that no resync listed since this one began."""
+    def _find_unlisted(self, source: str, resync: int) -> list[str]:
+        """Return the UIDs of a source's proxies that were last listed before the given resync."""
         return sorted(
             uid for uid, p in self.proxies.items() if p.source == source and p.resync < resync
         )

@@ -18,7 +18,7 @@ import msgspec
 from mcs.names import PROSPECTIVE
 from mcs.projections.proxy import Backoff
 
-DELAYS: Final = 2
+SCHEMA_WITH_DELAYS: Final = 2
 """The schema version that added the event `delegate.delayed`.
 
 An older scheduler decides without that event. The event therefore has no effect while such a

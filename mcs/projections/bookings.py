@@ -1,8 +1,8 @@
-"""Bookings: capacity that decisions set aside until their delegates are bound.
+"""Reservations: the capacity that decisions set aside until their delegates are bound.
 
-kube-scheduler may bind a delegate to another node than the booked one, and other pods may take the
-booked capacity. What a node then lacks for its bookings is overcommitted: the delegates will use
-other nodes of that cluster.
+kube-scheduler may bind a delegate to a different node, and other pods may take the reserved
+capacity. A node is then overcommitted by the amount that it lacks for its reservations. The
+affected delegates will use other nodes of the same cluster.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from mcs.quantities import PODS, Resources
 
 
 class Bookings:
-    """What is booked on each node, and how much of it is overcommitted.
+    """The reservations on each node, and the amount by which they overcommit it.
 
-    ``nodes`` and ``usage`` are the inventory's, by cluster.
+    The constructor takes the inventory's tables of nodes and usage, both by cluster.
     """
 
     def __init__(
@@ -25,49 +25,50 @@ class Bookings:
     ) -> None:
         self._nodes = nodes
         self._usage = usage
-        self._booked: dict[str, dict[str, Resources]] = {}
+        self._reserved: dict[str, dict[str, Resources]] = {}
         self._overcommitted: dict[str, dict[str, Resources]] = {}
 
     def add(self, cluster: str, node: str, requests: Resources) -> None:
-        """Book one pod's requests on a node."""
-        booked = self._booked.setdefault(cluster, {}).setdefault(node, {})
+        """Reserve the requests of one pod on a node."""
+        reserved = self._reserved.setdefault(cluster, {}).setdefault(node, {})
         for name, amount in requests.items():
-            booked[name] = booked.get(name, 0) + amount
-        booked[PODS] = booked.get(PODS, 0) + 1
+            reserved[name] = reserved.get(name, 0) + amount
+        reserved[PODS] = reserved.get(PODS, 0) + 1
 
     def remove(self, cluster: str, node: str, requests: Resources) -> None:
-        """Give one pod's booking back."""
-        booked = self._booked[cluster][node]
+        """Cancel the reservation of one pod."""
+        reserved = self._reserved[cluster][node]
         for name, amount in requests.items():
-            booked[name] -= amount
-        booked[PODS] -= 1
-        if not booked[PODS]:
-            del self._booked[cluster][node]
+            reserved[name] -= amount
+        reserved[PODS] -= 1
+        if not reserved[PODS]:
+            del self._reserved[cluster][node]
 
     def overcommitted(self, cluster: str) -> list[Resources]:
-        """What bookings lack on their nodes (with pods under ``pods``), node by node."""
-        found = self._overcommitted.get(cluster)
-        return [found[node] for node in sorted(found)] if found else []
+        """Return the shortfall of each overcommitted node, with the pod count under `pods`."""
+        shortfalls = self._overcommitted.get(cluster)
+        return [shortfalls[node] for node in sorted(shortfalls)] if shortfalls else []
 
     def update(self, cluster: str, node: str) -> None:
-        """Compute again what a node lacks, after a change of its capacity or usage."""
-        bookings, known = self._booked.get(cluster), self._overcommitted.get(cluster)
-        booked = bookings.get(node) if bookings else None
-        if booked is None and (not known or node not in known):
-            return  # nearly always
+        """Recompute the shortfall of a node after its capacity or usage changed."""
+        by_node, shortfalls = self._reserved.get(cluster), self._overcommitted.get(cluster)
+        reserved = by_node.get(node) if by_node else None
+        # This is the usual case: the node has no reservations and was not overcommitted.
+        if reserved is None and (not shortfalls or node not in shortfalls):
+            return
         state, usage = self._nodes.get(cluster, {}).get(node), self._usage[cluster]
         allocatable = state.allocatable if state is not None else {}
-        lacking = usage.lacking(node, booked, allocatable) if booked else None
-        if lacking:
-            self._overcommitted.setdefault(cluster, {})[node] = lacking
-        elif known and node in known:
-            del known[node]
+        shortfall = usage.lacking(node, reserved, allocatable) if reserved else None
+        if shortfall:
+            self._overcommitted.setdefault(cluster, {})[node] = shortfall
+        elif shortfalls and node in shortfalls:
+            del shortfalls[node]
         else:
             return
         if node in usage.rows:
             usage.touch(usage.rows[node])
 
     def update_cluster(self, cluster: str) -> None:
-        """``update`` every node with bookings."""
-        for node in {**self._booked.get(cluster, {}), **self._overcommitted.get(cluster, {})}:
+        """Recompute the shortfall of every node in a cluster that has or had reservations."""
+        for node in {**self._reserved.get(cluster, {}), **self._overcommitted.get(cluster, {})}:
             self.update(cluster, node)

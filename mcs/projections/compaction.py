@@ -1,4 +1,4 @@
-"""How far log compaction has come (``mcs.decisions.compaction``)."""
+"""The progress of log compaction, which `mcs.decisions.compaction` carries out."""
 
 from __future__ import annotations
 
@@ -9,12 +9,17 @@ from mcs.projections.added_fields import always_hashed
 
 @always_hashed("since_ns started cursor completed demanded_by erased")
 class Compaction(msgspec.Struct):
-    """``since_ns``: when the last compaction began, or the log. ``started``: the sequence at which
-    the open one began, 0 if none is open. ``cursor``: the last placement that it restated.
-    ``completed``: where the newest complete one began.
+    """The progress of the current compaction, and the results of earlier ones.
 
-    ``demanded_by``: the operator who wants earlier events erased, until the next one begins.
-    ``erased``: where the newest one began after which earlier events are erased at once.
+    Attributes:
+        since_ns: The time at which the last compaction began, or else the log itself.
+        started: The sequence at which the current compaction began, or 0 if none is running.
+        cursor: The id of the last placement that the current compaction restated.
+        completed: The sequence at which the newest completed compaction began.
+        demanded_by: The operator who requested an erasure. It is cleared when that compaction
+            begins.
+        erased: The sequence at which the newest erasing compaction began. The events before it are
+            deleted without a retention period.
     """
 
     since_ns: int = 0
@@ -25,7 +30,7 @@ class Compaction(msgspec.Struct):
     erased: int = 0
 
     def begin(self, sequence: int, now_ns: int, *, erases: bool) -> None:
-        """Note that a compaction began at decision ``sequence``."""
+        """Record that a compaction began at the given sequence of DECISIONS."""
         if erases:
             self.erased, self.demanded_by = sequence, ""
         self.since_ns = now_ns
@@ -33,6 +38,6 @@ class Compaction(msgspec.Struct):
         self.cursor = ""
 
     def complete(self) -> None:
-        """Note that everything was restated."""
+        """Record that the current compaction has restated everything."""
         self.completed = self.started
         self.started = 0

@@ -25,12 +25,12 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
-from mcs.projections.backoff import DELAYS, PoolKey
-from mcs.projections.tables import GROWTH, Tables
+from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey
+from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, Tables
 
 
 def fold_decisions(state: Tables, events: Iterable[Decision], sequence: int) -> None:
-    """Fold decisions in order."""
+    """Fold the decisions of one frame in order, with consecutive placements as a batch."""
     placed: list[PodPlaced] = []
     for event in events:
         if isinstance(event, PodPlaced):
@@ -43,8 +43,11 @@ def fold_decisions(state: Tables, events: Iterable[Decision], sequence: int) -> 
 
 
 def _place(state: Tables, events: Sequence[PodPlaced], sequence: int) -> None:
-    """Fold placements into one table after the other. That takes a quarter less time than one
-    placement after the other, since the processor's caches hold the code of a single table.
+    """Fold a batch of placements into one table at a time.
+
+    This takes a quarter less time than folding one placement at a time, because the code for a
+    single
+    table fits into the processor's caches.
     """
     for event in events:
         state.ledger.apply(event, sequence=sequence, elapsed_ms=state.elapsed_ms)
@@ -56,8 +59,9 @@ def _place(state: Tables, events: Sequence[PodPlaced], sequence: int) -> None:
 
 
 def fold_decision(state: Tables, event: Decision, sequence: int) -> None:
-    """Fold one decision."""
-    match event:  # the frequent ones first
+    """Fold one decision into the projections."""
+    # The most frequent events come first, because the cases are tested in order.
+    match event:
         case PodPlaced():
             _place(state, (event,), sequence)
         case SchedulerClaimed():
@@ -90,7 +94,8 @@ def fold_decision(state: Tables, event: Decision, sequence: int) -> None:
             state.rests.forget(event.cluster)
             state.ledger.orphan(event.cluster)
             state.backlog.remove_cluster(event.cluster, state.observed.sequence + 1)
-        case PlacementRestated():  # the ledger has it already
+        case PlacementRestated():
+            # The ledger already holds this placement, so only the progress changes.
             state.compaction.cursor = event.placement
         case CompactionStarted():
             state.compaction.begin(sequence, state.now_ns, erases=bool(event.erased_by))
@@ -115,8 +120,10 @@ def _activate(state: Tables, event: PolicyActivated) -> None:
     state.rules = event.rules
     state.outdated = state.outdates(event.schema)
     state.schema = event.schema
-    if event.schema < DELAYS:
+    # After a rollback, drop the state that the older scheduler does not have, so that both versions
+    # compute the same digest.
+    if event.schema < SCHEMA_WITH_DELAYS:
         state.rests.known.clear()
         state.ledger.forget_delays()
-    if event.schema < GROWTH:
+    if event.schema < SCHEMA_WITH_AUTOSCALING:
         state.inventory.prospects.forget("")

@@ -1,8 +1,8 @@
-"""An incremental digest of a table: the sum of one hash for each entry, modulo 2^128.
+"""An incremental digest of a table: the sum of the hashes of its entries, modulo 2^128.
 
-``touch`` marks a changed entry. At the end of a cycle, ``settle`` subtracts the old hashes of the
-marked entries and adds the new ones. The sum does not depend on the order of changes, so a replay
-from a snapshot has the same digest as one of the whole log.
+A table marks each entry that changes. At the end of a cycle, the old hashes of the marked entries
+are subtracted and the new ones are added. The sum does not depend on the order of the changes, so a
+replay from a snapshot has the same digest as a replay of the whole log.
 """
 
 from __future__ import annotations
@@ -18,12 +18,13 @@ from mcs.projections.added_fields import has_added_fields, omit_added_defaults
 K = TypeVar("K")
 _MODULUS: Final = 1 << 128
 _encoder = msgspec.json.Encoder(order="sorted")
-_fresh = hashlib.blake2b(digest_size=16)
-_number = int.from_bytes  # each lookup of a class method makes an object
+_empty_hash = hashlib.blake2b(digest_size=16)
+# Each lookup of a class method creates an object, so this one is looked up only once.
+_int_from_bytes = int.from_bytes
 
 
 class Digest(Generic[K]):
-    """Digest of a table with keys ``K`` whose entries msgspec can encode."""
+    """The incremental digest of a table with keys of type `K` and JSON-encodable entries."""
 
     def __init__(self) -> None:
         self._hashes: dict[K, int] = {}
@@ -37,8 +38,9 @@ class Digest(Generic[K]):
     def remove(self, key: K) -> None:
         """Mark an entry that was removed.
 
-        Agents never settle their digests. A key that was never hashed is therefore dropped at
-        once, or its mark would stay in memory for ever.
+        Agents never compute their digests. A key that was never hashed is therefore dropped at
+        once, or its
+        mark would stay in memory forever.
         """
         if key in self._hashes:
             self._marked[key] = None
@@ -46,7 +48,11 @@ class Digest(Generic[K]):
             self._marked.pop(key, None)
 
     def settle(self, read: Callable[[K], object | None]) -> str:
-        """The digest now. ``read`` returns the entry of a key, None if it was removed."""
+        """Rehash the marked entries and return the digest of the table.
+
+        Args:
+            read: A function that returns the entry for a key, or None if it was removed.
+        """
         total, hashes, encoded = self._total, self._hashes, bytearray()
         # The entries of a table have one type. As long as it has no added fields, they are
         # encoded as they are.
@@ -63,9 +69,10 @@ class Digest(Generic[K]):
                     else:
                         plain_type = entry_type
                 _encoder.encode_into((key, entry), encoded)
-                hashed = _fresh.copy()  # faster than a new one
+                # Copying an empty hash object is faster than creating one.
+                hashed = _empty_hash.copy()
                 hashed.update(encoded)
-                hashes[key] = value = _number(hashed.digest())
+                hashes[key] = value = _int_from_bytes(hashed.digest())
                 total += value
         self._marked.clear()
         self._total = total % _MODULUS
@@ -73,5 +80,5 @@ class Digest(Generic[K]):
 
 
 def combine(*digests: str) -> str:
-    """One digest of several, in order."""
+    """Return a single digest of several digests, which depends on their order."""
     return hashlib.blake2b("\n".join(digests).encode(), digest_size=16).hexdigest()

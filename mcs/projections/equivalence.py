@@ -1,10 +1,11 @@
-"""Equivalence classes of waiting pods: those for which every scheduling decision is the same.
+"""Equivalence classes: sets of waiting pods for which every scheduling decision is the same.
 
-Pods of one class have the same source, namespace, pin, requests and constraints, the same clusters
-backed off, and need the same objects. If the first of them fits nowhere, neither do the others, for
-the same reasons.
-A class also indexes its pods by the reasons last decided for them, so that a hundred thousand
-waiting pods cost nothing while nothing changes.
+The pods of a class have the same source, namespace, pinned cluster, requests, constraints,
+back-offs and dependencies. If the first pod fits nowhere, neither do the others, for the same
+reasons.
+
+A class also indexes its pods by their last recorded reasons for waiting. A hundred thousand waiting
+pods therefore cost nothing while nothing changes.
 """
 
 from __future__ import annotations
@@ -18,25 +19,32 @@ from mcs.events.constraints import Constraints, Dependency
 from mcs.events.decisions import GroupVerdict, Verdict
 from mcs.quantities import Resources
 
-Reasons = dict[str, Verdict]
-Order = tuple[int, str, str]
-"""Sort key of the queue: (priority, highest first; creationTimestamp; uid)."""
+VerdictsByCluster = dict[str, Verdict]
+QueueOrder = tuple[int, str, str]
+"""The sort key of the queue: negated priority, creation timestamp and UID."""
 
 
 class WaitingReasons(NamedTuple):
-    """Why a pod waits: a verdict for each cluster, or one on its whole group."""
+    """The reasons why a pod waits: a verdict for each cluster, or one for its whole group."""
 
-    reasons: Reasons
+    reasons: VerdictsByCluster
     group: GroupVerdict | None = None
 
 
 class EquivalenceKey(NamedTuple):
-    """What the pods of a class have in common.
+    """The properties that all pods of an equivalence class share.
 
-    ``shape``: their requests and constraints, encoded; ``blocked``: clusters that are backed off,
-    each with the reason and ``Backoff.known_objects``; ``group``: the name of their group, if any;
-    ``led``: ``pin`` is the cluster where their group runs; ``needs``, ``missing`` and ``problem``:
-    see ``Proxy``.
+    Attributes:
+        source: The cluster in which the pods were created.
+        namespace: The namespace of the pods.
+        pin: The only cluster in which they may run, if any.
+        shape: Their requests and constraints, encoded as JSON.
+        blocked: The clusters that are backed off, each with the reason and `Backoff.known_objects`.
+        group: The name of their group, if any.
+        led: Whether `pin` is set because their group already runs in that cluster.
+        needs: The objects that their target must have.
+        missing: The objects that their source lacks.
+        problem: The reason why no cluster can run them, if there is one.
     """
 
     source: str
@@ -51,60 +59,65 @@ class EquivalenceKey(NamedTuple):
     problem: str = ""
 
     @property
-    def place(self) -> EquivalenceKey:
-        """The key without what no cluster depends on: the name of the group."""
+    def without_group(self) -> EquivalenceKey:
+        """The key without the group name, which affects no cluster's verdict."""
         return self._replace(group="")
 
 
 class _SameReasons:
-    """Pods with the same reasons."""
+    """The pods of a class that wait for the same reasons, with their sort keys by UID."""
 
     def __init__(self, reasons: WaitingReasons) -> None:
         self.reasons = reasons
-        self.orders: dict[str, Order] = {}  # by uid
+        self.orders: dict[str, QueueOrder] = {}
 
 
 class EquivalenceClass:
-    """The waiting pods with one key, in the order of the queue."""
+    """The waiting pods that share one key, in queue order."""
 
-    def __init__(self, kind: EquivalenceKey, requests: Resources, constraints: Constraints) -> None:
-        self.kind = kind
+    def __init__(self, key: EquivalenceKey, requests: Resources, constraints: Constraints) -> None:
+        self.key = key
         self.requests = requests
         self.constraints = constraints
-        self.orders: SortedList[Order] = SortedList()
+        self.orders: SortedList[QueueOrder] = SortedList()
         self._by_reasons: dict[object, _SameReasons] = {}
-        self._new: dict[str, Order] = {}  # by uid
+        # The pods that have no recorded reasons yet, by UID.
+        self._without_reasons: dict[str, QueueOrder] = {}
 
-    def add(self, order: Order, reasons: WaitingReasons | None) -> WaitingReasons | None:
-        """Add a pod with its last reasons; returns an equal object that all such pods share."""
+    def add(self, order: QueueOrder, reasons: WaitingReasons | None) -> WaitingReasons | None:
+        """Add a pod with its last recorded reasons.
+
+        Returns:
+            An equal reasons object that all such pods share, to save memory.
+        """
         self.orders.add(order)
         uid = order[2]
         if reasons is None:
-            self._new[uid] = order
+            self._without_reasons[uid] = order
             return None
-        same = self._by_reasons.setdefault(_key(reasons), _SameReasons(reasons))
+        same = self._by_reasons.setdefault(_make_hashable(reasons), _SameReasons(reasons))
         same.orders[uid] = order
         return same.reasons
 
-    def remove(self, order: Order, reasons: WaitingReasons | None) -> bool:
-        """Remove a pod that was added with these reasons; returns whether others are left."""
+    def remove(self, order: QueueOrder, reasons: WaitingReasons | None) -> bool:
+        """Remove a pod that was added with these reasons, and return whether any pods remain."""
         self.orders.remove(order)
         uid = order[2]
         if reasons is None:
-            del self._new[uid]
+            del self._without_reasons[uid]
         else:
-            same = self._by_reasons[_key(reasons)]
+            same = self._by_reasons[_make_hashable(reasons)]
             del same.orders[uid]
             if not same.orders:
-                del self._by_reasons[_key(reasons)]
-        return bool(self._new or self._by_reasons)
+                del self._by_reasons[_make_hashable(reasons)]
+        return bool(self._without_reasons or self._by_reasons)
 
     def outdated(self, reasons: WaitingReasons) -> list[str]:
-        """The pods whose last reasons are others, or none, in the order of the queue."""
+        """Return the UIDs of the pods whose recorded reasons differ from these, in queue order."""
         wrong = [each.orders for each in self._by_reasons.values() if each.reasons != reasons]
-        orders = chain.from_iterable(each.values() for each in (self._new, *wrong))
+        orders = chain.from_iterable(each.values() for each in (self._without_reasons, *wrong))
         return [uid for *_, uid in sorted(orders)]
 
 
-def _key(reasons: WaitingReasons) -> object:
+def _make_hashable(reasons: WaitingReasons) -> object:
     return tuple(reasons.reasons.items()), reasons.group

@@ -1,9 +1,10 @@
-"""Checks whether an agent can have written each observation frame, for audits.
+"""Checks for `mcs verify` whether an agent can have written each observation frame.
 
-Some irregularities are normal: a retry stores the same bytes twice, the last append of a dead agent
-arrives late, and an unreadable frame leaves a gap until the next resync. But no agent writes two
-different frames with one number, a next frame without the digest of the previous one, or a frame of
-an epoch without a join.
+Some irregularities are normal. A retry stores the same bytes twice, the last append of a dead agent
+arrives late, and an unreadable frame leaves a gap until the next resync.
+
+An agent never writes two different frames with the same number, a next frame without the digest of
+the previous one, or a frame for an epoch that has no join.
 """
 
 from __future__ import annotations
@@ -18,22 +19,30 @@ from mcs.events import subjects
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterJoined, ResyncStarted
 
-_REMEMBERED: Final = 64
-"""Frames of a channel whose digests are remembered: a retry comes soon, or not at all."""
+_RECENT_FRAMES: Final = 64
+"""The number of frame digests kept for each channel. A retry arrives soon or not at all."""
 
 
 class Origin(StrEnum):
-    """How a frame relates to the earlier ones of its channel."""
+    """The relation of a frame to the earlier frames of its channel.
+
+    Attributes:
+        NEXT: The frame continues its channel.
+        RETRIED: The frame was already stored.
+        LATE: The frame belongs to an earlier epoch.
+        GAP: An earlier frame is missing.
+        FOREIGN: No agent can have written the frame.
+    """
 
     NEXT = "next"
-    RETRIED = "retried"  # stored before
-    LATE = "late"  # of an earlier epoch
-    GAP = "gap"  # an earlier frame is missing
-    FOREIGN = "foreign"  # no agent can have written it
+    RETRIED = "retried"
+    LATE = "late"
+    GAP = "gap"
+    FOREIGN = "foreign"
 
 
 class _Channel:
-    """The frames of one channel in one epoch."""
+    """The most recent frames of one channel in one epoch."""
 
     __slots__ = ("digest", "number", "recent")
 
@@ -46,25 +55,28 @@ class _Channel:
         self.number = number
         self.digest = digest
         self.recent[number] = digest
-        if len(self.recent) > _REMEMBERED:
+        if len(self.recent) > _RECENT_FRAMES:
             self.recent.popitem(last=False)
 
 
-class Judgement(msgspec.Struct, frozen=True):
-    """The origin of a frame; ``problem`` is why it is foreign."""
+class OriginResult(msgspec.Struct, frozen=True):
+    """The origin of a frame, with the reason if no agent can have written it."""
 
     origin: Origin
     problem: str = ""
 
 
-_NEXT: Final = Judgement(Origin.NEXT)
-_RETRIED: Final = Judgement(Origin.RETRIED)
-_LATE: Final = Judgement(Origin.LATE)
-_GAP: Final = Judgement(Origin.GAP)
+_NEXT: Final = OriginResult(Origin.NEXT)
+_RETRIED: Final = OriginResult(Origin.RETRIED)
+_LATE: Final = OriginResult(Origin.LATE)
+_GAP: Final = OriginResult(Origin.GAP)
 
 
 class FrameOrigins:
-    """Judges the readable frames of clusters in log order; the log begins at ``head``."""
+    """A classifier of observation frames, which it must receive in log order.
+
+    `head` is the first sequence of the stream, which is greater than 1 in a trimmed log.
+    """
 
     def __init__(self, head: int = 1) -> None:
         self._head = head
@@ -73,27 +85,30 @@ class FrameOrigins:
         self._ids: dict[tuple[str, str], None] = {}
         self._channels: dict[tuple[str, int, str], _Channel] = {}
 
-    def judge(self, frame: ObservationFrame, sequence: int, digest: str) -> Judgement:
-        """Judge the frame with this ``sequence`` and message ``digest``."""
+    def judge(self, frame: ObservationFrame, sequence: int, digest: str) -> OriginResult:
+        """Classify the next frame, given the sequence and digest of its message."""
         first = frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:
             return self._join(frame.cluster, first.id, sequence, digest)
         key = (frame.cluster, frame.epoch, frame.channel)
         channel = self._channels.get(key)
         if channel is None:
-            made = (frame.cluster, frame.epoch) in self._joins
-            if not made and (frame.epoch == 0 or frame.epoch >= self._head):
-                return _foreign(f"is of epoch {frame.epoch}, which no join of {frame.cluster} made")
+            has_join = (frame.cluster, frame.epoch) in self._joins
+            if not has_join and (frame.epoch == 0 or frame.epoch >= self._head):
+                return _classify_as_foreign(
+                    f"belongs to epoch {frame.epoch}, for which {frame.cluster} has no join"
+                )
             channel = self._channels[key] = _Channel()
-            if not made:  # the log's beginning was trimmed
+            if not has_join:
+                # The join was trimmed from the log, so this frame has nothing to be compared with.
                 channel.follow(frame.number, digest)
                 return _NEXT
         return self._follow(channel, frame, digest, starts=isinstance(first, ResyncStarted))
 
-    def _join(self, source: str, id: str, sequence: int, digest: str) -> Judgement:
-        again = (source, id) in self._ids
+    def _join(self, source: str, id: str, sequence: int, digest: str) -> OriginResult:
+        is_retry = (source, id) in self._ids
         self._ids[source, id] = self._joins[source, sequence] = None
-        if again:
+        if is_retry:
             return _RETRIED
         self._newest[source] = sequence
         channel = self._channels[source, sequence, subjects.CLUSTER] = _Channel()
@@ -102,22 +117,24 @@ class FrameOrigins:
 
     def _follow(
         self, channel: _Channel, frame: ObservationFrame, digest: str, *, starts: bool
-    ) -> Judgement:
-        known = channel.recent.get(frame.number)
-        if known is not None and known != digest:
-            return _foreign(f"carries number {frame.number}, which another frame had")
+    ) -> OriginResult:
+        earlier_digest = channel.recent.get(frame.number)
+        if earlier_digest is not None and earlier_digest != digest:
+            return _classify_as_foreign(f"carries number {frame.number}, which another frame had")
         if frame.number <= channel.number:
             return _RETRIED
         follows = frame.number == channel.number + 1
         if follows and not starts and channel.number >= 0 and frame.previous != channel.digest:
             previous = frame.previous or "none"
-            return _foreign(f"names {previous} as the frame before it, which is {channel.digest}")
-        begun = starts or (follows and channel.number >= 0)
+            return _classify_as_foreign(
+                f"names {previous} as the previous frame, but that is {channel.digest}"
+            )
+        is_continuous = starts or (follows and channel.number >= 0)
         channel.follow(frame.number, digest)
         if frame.epoch < self._newest.get(frame.cluster, 0):
             return _LATE
-        return _NEXT if begun else _GAP
+        return _NEXT if is_continuous else _GAP
 
 
-def _foreign(problem: str) -> Judgement:
-    return Judgement(Origin.FOREIGN, problem)
+def _classify_as_foreign(problem: str) -> OriginResult:
+    return OriginResult(Origin.FOREIGN, problem)

@@ -1,41 +1,52 @@
-"""Groups of pods that are placed all or none (gangs): which members wait, and which are placed."""
+"""The waiting and placed members of pod groups (gangs), which are placed together or not at all."""
 
 from __future__ import annotations
 
 from sortedcontainers import SortedList
 
 from mcs.events.constraints import Group
-from mcs.projections.equivalence import Order
+from mcs.projections.equivalence import QueueOrder
 
-Gang = tuple[str, str, str]
-"""A group's source, namespace and name."""
+GroupKey = tuple[str, str, str]
+"""The source, namespace and name of a pod group."""
 
 
-class Members:
-    """The known members of one group. Its size is the largest that a member declares; it may be
-    spread over clusters if all members allow it.
+class GroupMembers:
+    """The known members of one pod group.
+
+    Attributes:
+        declared: The group settings that each member declares, by UID.
+        waiting: The sort keys of the members that wait for a placement.
+        served: The UIDs of the members that are placed or have ended.
     """
 
     def __init__(self) -> None:
-        self.stated: dict[str, Group] = {}
-        self.waiting: SortedList[Order] = SortedList()
-        self.served: dict[str, None] = {}  # placed or ended
-        self._orders: dict[str, Order] = {}
+        self.declared: dict[str, Group] = {}
+        self.waiting: SortedList[QueueOrder] = SortedList()
+        self.served: dict[str, None] = {}
+        self._orders: dict[str, QueueOrder] = {}
 
     @property
     def size(self) -> int:
-        """How many must be placed at once."""
-        return max(group.size for group in self.stated.values())
+        """The largest size that a member declares. That many pods must be placed at once."""
+        return max(group.size for group in self.declared.values())
 
     @property
     def spread(self) -> bool:
-        """Whether several clusters may share them."""
-        return all(group.spread for group in self.stated.values())
+        """Whether the group may span clusters, which all members must allow."""
+        return all(group.spread for group in self.declared.values())
 
-    def set(self, uid: str, group: Group, order: Order | None, *, served: bool) -> None:
-        """Add or update a member; ``order`` is its place in the queue, None if it does not wait."""
+    def set(self, uid: str, group: Group, order: QueueOrder | None, *, served: bool) -> None:
+        """Add or update a member.
+
+        Args:
+            uid: The UID of the member's proxy.
+            group: The group settings that the member declares.
+            order: Its sort key in the queue, or None if it does not wait.
+            served: Whether it is placed or has ended.
+        """
         self.remove(uid)
-        self.stated[uid] = group
+        self.declared[uid] = group
         if order is not None:
             self.waiting.add(order)
             self._orders[uid] = order
@@ -43,8 +54,8 @@ class Members:
             self.served[uid] = None
 
     def remove(self, uid: str) -> None:
-        """Remove a member."""
-        self.stated.pop(uid, None)
+        """Remove a member from the group, if it is present."""
+        self.declared.pop(uid, None)
         self.served.pop(uid, None)
         order = self._orders.pop(uid, None)
         if order is not None:

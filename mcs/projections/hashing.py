@@ -1,9 +1,11 @@
-"""Hashes many rows at once with numpy: 128 bits each, as two lanes of 64.
+"""Hashes many rows at once with numpy, into 128 bits each.
 
-They detect that two replays differ, which needs no protection against forgery: BLAKE2b protects the
-log itself. So the finalizer of SplitMix64 suffices (Steele, Lea and Flood, "Fast splittable
-pseudorandom number generators", 2014), at a hundredth of the cost. Hashes are unsigned arrays of
-shape (n, 2); all arithmetic is modulo 2**64.
+These hashes only detect that two replays differ. They need not resist forgery, because BLAKE2b
+protects the log itself. The finalizer of SplitMix64 is therefore enough, at a hundredth of the cost
+(Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
+
+A hash consists of two 64-bit lanes, and all arithmetic is modulo 2**64. Recorded digests depend on
+every detail of this module.
 """
 
 from __future__ import annotations
@@ -15,53 +17,55 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-Lanes = npt.NDArray[np.uint64]
-"""Hashes, one row of two lanes each."""
+HashArray = npt.NDArray[np.uint64]
+"""An array of hashes with shape (n, 2), in which each row holds the two lanes of one hash."""
 
-LONG: Final = 64
-"""Longest text in bytes that is hashed directly; longer ones are replaced by their digest."""
+MAX_DIRECT_BYTES: Final = 64
+"""The most bytes of a text that are hashed directly. A longer text is replaced by its digest."""
 
 _WORD: Final = 8
-_SEEDS: Final = np.array([0x9E3779B97F4A7C15, 0xC2B2AE3D27D4EB4F], np.uint64)  # odd: a bijection
+# The seeds are odd, so multiplying by them modulo 2**64 loses no information.
+_SEEDS: Final = np.array([0x9E3779B97F4A7C15, 0xC2B2AE3D27D4EB4F], np.uint64)
 _SHIFTS: Final = (np.uint64(30), np.uint64(27), np.uint64(31))
 _FACTORS: Final = (np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB))
 
 
-def hash_texts(texts: Sequence[str]) -> Lanes:
-    """A hash for each text."""
+def hash_texts(texts: Sequence[str]) -> HashArray:
+    """Return one hash for each text."""
     if not texts:
         return np.zeros((0, 2), np.uint64)
-    packed = np.array([_short(text) for text in texts], dtype=np.bytes_)
+    packed = np.array([_shorten(text) for text in texts], dtype=np.bytes_)
     width = -(-max(packed.dtype.itemsize, 1) // _WORD)
     words = packed.astype(f"S{width * _WORD}").view("<u8").reshape(len(texts), width).T.copy()
-    places = np.arange(width, dtype=np.uint64)[:, None]
-    mixed = _mixed(np.multiply.outer(_SEEDS, words) + places)
-    mixed *= words != 0  # padding adds nothing: a hash does not depend on the length of other texts
-    return _mixed(mixed.sum(1)).T
+    positions = np.arange(width, dtype=np.uint64)[:, None]
+    mixed = _mix(np.multiply.outer(_SEEDS, words) + positions)
+    # Padding must add nothing, or a hash would depend on the lengths of the other texts.
+    mixed *= words != 0
+    return _mix(mixed.sum(1)).T
 
 
-def hash_text(text: str) -> Lanes:
-    """The hash of one text, of shape (1, 2)."""
+def hash_text(text: str) -> HashArray:
+    """Return the hash of one text, as an array of shape (1, 2)."""
     return hash_texts([text])
 
 
-def combined(*parts: Lanes | npt.NDArray[np.int64]) -> Lanes:
-    """One hash of several parts of each row, in order: hashes, or columns of integers."""
+def combine_hashes(*parts: HashArray | npt.NDArray[np.int64]) -> HashArray:
+    """Return one hash for each row, combined in order from columns of hashes or integers."""
     lanes = np.empty((len(parts), len(parts[0]), 2), np.uint64)
-    for place, part in enumerate(parts):
-        lanes[place] = part.astype(np.uint64, copy=False).reshape(len(part), part.ndim)
-    total: Lanes = np.zeros(2, np.uint64)
-    for mixed in _mixed(lanes + _SEEDS):
-        total = _mixed(total * _SEEDS + mixed)
+    for index, part in enumerate(parts):
+        lanes[index] = part.astype(np.uint64, copy=False).reshape(len(part), part.ndim)
+    total: HashArray = np.zeros(2, np.uint64)
+    for mixed in _mix(lanes + _SEEDS):
+        total = _mix(total * _SEEDS + mixed)
     return total
 
 
-def _short(text: str) -> bytes:
+def _shorten(text: str) -> bytes:
     data = text.encode("utf-8", "surrogatepass")
-    return data if len(data) <= LONG else hashlib.blake2b(data).digest()
+    return data if len(data) <= MAX_DIRECT_BYTES else hashlib.blake2b(data).digest()
 
 
-def _mixed(lanes: Lanes) -> Lanes:
+def _mix(lanes: HashArray) -> HashArray:
     lanes = (lanes ^ (lanes >> _SHIFTS[0])) * _FACTORS[0]
     lanes = (lanes ^ (lanes >> _SHIFTS[1])) * _FACTORS[1]
     return np.asarray(lanes ^ (lanes >> _SHIFTS[2]), np.uint64)

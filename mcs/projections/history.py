@@ -1,6 +1,6 @@
-"""How long pods ran and when they were created, by kind: what forecasts learn from.
+"""The creation times and durations of past pods by workload, on which forecasts are based.
 
-No decision depends on it, so it is in snapshots, but in no digest.
+No decision depends on this history, so it is part of snapshots but not of the digest.
 """
 
 from __future__ import annotations
@@ -16,19 +16,22 @@ from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.quantities import Resources
 
-KINDS_MOST: Final = 1000
+MAX_WORKLOADS: Final = 1000
+"""The number of workloads whose runs are kept."""
 RUNS_MOST: Final = 64
-"""The last runs of each kind that are remembered."""
+"""The number of recent runs that are kept for each workload."""
 
 _RANDOM: Final = "[bcdfghjklmnpqrstvwxz2456789]"
 _GENERATED: Final = re.compile(rf"[0-9]+|{_RANDOM}{{5}}|{_RANDOM}{{8,10}}")
-"""What controllers append to their own name for their pods: numbers, and random characters without
-vowels (``rand.SafeEncodeString`` of k8s.io/apimachinery).
+"""The suffixes that controllers append to their own name to name a pod.
+
+These are numbers, and random characters without vowels (`rand.SafeEncodeString` in
+k8s.io/apimachinery).
 """
 
 
-class Kind(NamedTuple):
-    """Pods that are expected to run about as long as each other."""
+class WorkloadKey(NamedTuple):
+    """The identity of a workload, whose pods are expected to have similar durations."""
 
     source: str
     namespace: str
@@ -43,15 +46,16 @@ class _Pod(Protocol):
     requests: Resources
 
 
-def kind_of(pod: _Pod) -> Kind:
-    """The kind of a pod."""
+def kind_of(pod: _Pod) -> WorkloadKey:
+    """Return the key of the workload to which a pod belongs."""
     requests = tuple(sorted(pod.requests.items()))
-    return Kind(pod.source, pod.namespace, owner_of(pod.name), requests)
+    return WorkloadKey(pod.source, pod.namespace, guess_owner_name(pod.name), requests)
 
 
-def owner_of(pod: str) -> str:
-    """The name of what made a pod, as far as its own name shows it: ``train`` for ``train-x7k2p``,
-    ``train-3`` and ``train-28391820-x7k2p``.
+def guess_owner_name(pod: str) -> str:
+    """Guess the name of a pod's controller by removing generated suffixes from the pod's name.
+
+    For example, `train-x7k2p`, `train-3` and `train-28391820-x7k2p` all give `train`.
     """
     rest, _, last = pod.rpartition("-")
     while rest and _GENERATED.fullmatch(last):
@@ -61,11 +65,17 @@ def owner_of(pod: str) -> str:
 
 
 class PastRuns(msgspec.Struct):
-    """The last runs of a kind, in order of their end: when the pods were created (Unix seconds),
-    and how long they ran. ``constraints`` and ``priority`` are those of the last one.
+    """The most recent runs of one workload, in the order in which they ended.
+
+    Attributes:
+        kind: The workload.
+        constraints: The node constraints of the last run.
+        priority: The priority of the last run.
+        created_s: The creation time of each pod, in Unix seconds.
+        lengths_s: The duration of each run, in seconds.
     """
 
-    kind: Kind
+    kind: WorkloadKey
     constraints: Constraints
     priority: int = 0
     created_s: list[int] = []
@@ -80,38 +90,39 @@ _status = msgspec.json.Decoder(_Status)
 
 
 class History:
-    """The past runs of each kind, the kind that ended last at the end."""
+    """The past runs of each workload, with the workload that ran most recently last."""
 
     def __init__(self) -> None:
-        self.kinds: dict[Kind, PastRuns] = {}
+        self.kinds: dict[WorkloadKey, PastRuns] = {}
 
     def note(self, proxy: Proxy, placement: Placement, now_s: int) -> None:
-        """A delegate has ended by itself."""
+        """Record the run of a delegate that ended without being deleted."""
         created_s, started_s = unix_s(proxy.created), started(placement)
         if created_s is None or started_s is None:
             return
         kind = kind_of(proxy)
-        known = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
-        self.kinds[kind] = known
-        known.constraints, known.priority = proxy.constraints, proxy.priority
-        known.created_s.append(min(created_s, now_s))  # clocks differ
-        known.lengths_s.append(max(1, now_s - started_s))
-        if len(known.lengths_s) > RUNS_MOST:
-            del known.created_s[0], known.lengths_s[0]
-        if len(self.kinds) > KINDS_MOST:
+        runs = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
+        self.kinds[kind] = runs
+        runs.constraints, runs.priority = proxy.constraints, proxy.priority
+        # The source cluster's clock may be ahead of the log's clock.
+        runs.created_s.append(min(created_s, now_s))
+        runs.lengths_s.append(max(1, now_s - started_s))
+        if len(runs.lengths_s) > RUNS_MOST:
+            del runs.created_s[0], runs.lengths_s[0]
+        if len(self.kinds) > MAX_WORKLOADS:
             del self.kinds[next(iter(self.kinds))]
 
     def dump(self) -> list[PastRuns]:
-        """All there is, in order; not a copy."""
+        """Return the content for a snapshot. The result shares its objects with the history."""
         return list(self.kinds.values())
 
     def restore(self, dumped: list[PastRuns]) -> None:
-        """Load a dump."""
+        """Load the runs from a snapshot."""
         self.kinds = {each.kind: each for each in dumped}
 
 
 def started(placement: Placement) -> int | None:
-    """When a placement's delegate started (Unix seconds, by its cluster), if it has."""
+    """Return the start time of a delegate in Unix seconds by its cluster's clock, or None."""
     if placement.seen is None:
         return None
     try:
@@ -121,7 +132,7 @@ def started(placement: Placement) -> int | None:
 
 
 def unix_s(time: str) -> int | None:
-    """Unix seconds of a time as Kubernetes writes it (RFC 3339, UTC); None if it is no time."""
+    """Return an RFC 3339 timestamp in UTC as Unix seconds, or None if it is invalid."""
     try:
         fields = time[:4], time[5:7], time[8:10], time[11:13], time[14:16], time[17:19]
         return timegm(tuple(map(int, fields)))

@@ -1,4 +1,4 @@
-"""An inventory as plain data, for snapshots."""
+"""The form in which the inventory is stored in snapshots."""
 
 from __future__ import annotations
 
@@ -13,8 +13,11 @@ from mcs.quantities import Resources
 
 
 class PodsDump(msgspec.Struct):
-    """A cluster's pods in columns; ``node`` and ``request`` are indexes into ``nodes`` and
-    ``requests``, each of which has one of ``priorities`` if any pod has another one than 0.
+    """The unmanaged pods of one cluster, in columns.
+
+    `node` and `request` are indexes into `nodes` and `requests`. `priorities` has one entry for
+    each
+    entry of `requests`, or is empty if all pods have priority 0.
     """
 
     uid: list[str] = []
@@ -27,7 +30,7 @@ class PodsDump(msgspec.Struct):
 
 
 class InventoryDump(msgspec.Struct):
-    """Everything that an inventory holds; the usage of nodes is computed from it."""
+    """The content of an `Inventory`, without the node usage, which is recomputed from it."""
 
     nodes: dict[str, list[NodeState]] = {}
     placed: dict[str, Charge] = {}
@@ -36,15 +39,15 @@ class InventoryDump(msgspec.Struct):
 
 
 def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
-    """Pods, each given as (uid, node, requests, resync, priority), in columns."""
+    """Convert pods to columns, given the UID, node, requests, resync and priority of each."""
     dump = PodsDump()
     nodes: dict[str, int] = {}
     distinct: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
     for uid, node, requests, resync, priority in pods:
         dump.uid.append(uid)
         dump.node.append(nodes.setdefault(node, len(nodes)))
-        ask = priority, tuple(requests.items())
-        dump.request.append(distinct.setdefault(ask, len(distinct)))
+        request_key = priority, tuple(requests.items())
+        dump.request.append(distinct.setdefault(request_key, len(distinct)))
         dump.resync.append(resync)
     dump.nodes = list(nodes)
     dump.requests = [dict(items) for _, items in distinct]
@@ -53,8 +56,8 @@ def dump_pods(pods: Iterator[tuple[str, str, Resources, int, int]]) -> PodsDump:
     return dump
 
 
-def pods_observed(dump: PodsDump) -> Iterator[tuple[int, PodsObserved]]:
-    """The pods of a dump as events, each with the resync that listed them last."""
+def convert_to_events(dump: PodsDump) -> Iterator[tuple[int, PodsObserved]]:
+    """Yield the dumped pods as events, each with the resync that last listed its pods."""
     by_resync: dict[int, list[int]] = {}
     for index, resync in enumerate(dump.resync):
         by_resync.setdefault(resync, []).append(index)

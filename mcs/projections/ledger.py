@@ -1,9 +1,11 @@
 """The ledger: all placements, folded from decisions and from observations of their delegates.
 
-Schedulers fold every placement, an executor those of its target, feedback those of its source.
-Agents read the two streams independently, so the events of one may arrive before or after those of
-the other. All folds here therefore commute: stages and intents never go back, and an observation of
-an unknown placement creates a record that the decision completes.
+Schedulers fold every placement. An agent's executor folds the placements in its target cluster, and
+its feedback controller folds those from its source cluster.
+
+Agents read the two streams independently, so their events can interleave in any order. All folds
+here therefore commute. Stages and intents never go back, and an observation of an unknown placement
+creates a record that the decision completes later.
 """
 
 from __future__ import annotations
@@ -55,11 +57,14 @@ LedgerEvent = (
     | ProxyReleased
     | DelegateEvent
 )
-"""What the ledger folds."""
+"""The union of all events that the ledger folds."""
 
 
 class LedgerDump(msgspec.Struct):
-    """Everything a ledger holds, in its order; names: (target, namespace, delegate, placement)."""
+    """The content of a `Ledger`, as it is stored in a snapshot.
+
+    Each entry of `names` is a target, a namespace, a delegate name and a placement id.
+    """
 
     placements: list[Placement] = []
     names: list[tuple[str, str, str, str]] = []
@@ -67,38 +72,52 @@ class LedgerDump(msgspec.Struct):
 
 
 class Ledger:
-    """All placements, by id and by proxy.
+    """The table of all placements.
 
-    ``names`` maps the live delegates of each target (by namespace and name) to placements.
+    Attributes:
+        placements: The placements by id.
+        by_proxy: The placements by proxy UID and attempt number.
+        names: The id of each live placement, by the target, namespace and name of its delegate.
+        living: The ids of the live placements, by target.
+        attention: The ids of the placements that are stuck, evictable or releasable.
+        cache: The start sequence of a compaction, and the sorted ids of the placements before it.
     """
 
     def __init__(self) -> None:
         self.placements: dict[str, Placement] = {}
         self.by_proxy: dict[str, dict[int, Placement]] = {}
         self.names: dict[tuple[str, str, str], str] = {}
-        self.living: dict[str, dict[str, None]] = {}  # the live ones, by target
-        self.attention: dict[str, None] = {}  # stuck, evictable or releasable
+        self.living: dict[str, dict[str, None]] = {}
+        self.attention: dict[str, None] = {}
         self._digest: Digest[str] = Digest()
-        self.cache: tuple[int, list[str]] = (0, [])  # for ``decided_before``
+        self.cache: tuple[int, list[str]] = (0, [])
 
     def apply(
         self, event: LedgerEvent, *, sequence: int = 0, elapsed_ms: int = 0
     ) -> Placement | None:
-        """Fold one event; returns its placement, None if the event has no valid placement id.
+        """Fold one event into its placement.
 
-        ``sequence`` is the event's, ``elapsed_ms`` its log time.
+        Args:
+            event: A decision about a placement, or an observation of its delegate.
+            sequence: The sequence of the event's message.
+            elapsed_ms: The log time of the event.
+
+        Returns:
+            The placement, or None if the event has no valid placement id.
         """
         placement = self.placements.get(event.placement)
         if placement is None:
             try:
                 placement = self._record(event.placement)
             except BadName:
-                return None  # a proxy that was never placed, or a foreign label
+                # The event releases a proxy that was never placed, or describes a pod whose
+                # placement label mcs did not write.
+                return None
         match event:
             case DelegateObserved():
                 _observe(placement, event, elapsed_ms)
             case PodPlaced():
-                _name(placement, event)
+                _copy_names(placement, event)
                 placement.digest = event.digest
                 placement.node = event.node
                 placement.requests = event.requests
@@ -132,36 +151,36 @@ class Ledger:
         """Record that the proxy of this placement was evicted."""
         if placement := self.placements.get(id):
             placement.evicted = True
-            self._attend(placement)
+            self._update_attention(placement)
             self._digest.touch(id)
 
     def forget_delays(self) -> None:
-        """Drop why delegates could not be created: an older scheduler decides without it."""
+        """Clear the messages of delayed delegates, which a scheduler before schema 2 ignores."""
         for id in [id for id in self.attention if self.placements[id].stage is DECIDED]:
             self.placements[id].message = ""
-            self._attend(self.placements[id])
+            self._update_attention(self.placements[id])
             self._digest.touch(id)
 
     def orphan(self, target: str) -> None:
-        """Record that a cluster was removed: the placements that are live there can be released."""
+        """Mark the live placements in a removed target cluster as releasable."""
         for id in self.living.get(target, ()):
             placement = self.placements[id]
             placement.orphaned = True
-            self._attend(placement)
+            self._update_attention(placement)
             self._digest.touch(id)
 
     def of(self, uid: str) -> list[Placement]:
-        """The placements of a proxy, oldest attempt first."""
+        """Return the placements of a proxy, oldest attempt first."""
         attempts = self.by_proxy.get(uid, {})
         return [attempts[number] for number in sorted(attempts)]
 
     def latest(self, uid: str) -> Placement | None:
-        """The newest attempt for a proxy."""
+        """Return the newest placement of a proxy, or None if it has none."""
         attempts = self.by_proxy.get(uid)
         return attempts[max(attempts)] if attempts else None
 
     def live(self, uid: str) -> Placement | None:
-        """The proxy's live placement, if any. Only the newest can be."""
+        """Return the live placement of a proxy, if any. Only its newest placement can be live."""
         attempts = self.by_proxy.get(uid)
         if not attempts:
             return None
@@ -169,7 +188,13 @@ class Ledger:
         return latest if latest.live else None
 
     def decided_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
-        """The first placements by id, beyond ``after``, that were decided before ``sequence``."""
+        """Return a sorted page of the ids of placements that were decided before a sequence.
+
+        Args:
+            sequence: A sequence of DECISIONS.
+            after: The last id of the previous page.
+            limit: The most ids to return.
+        """
 
         def is_older(id: str) -> bool:
             placement = self.placements.get(id)
@@ -184,19 +209,19 @@ class Ledger:
     def forget(self, uid: str) -> None:
         """Remove every placement of a proxy that is gone."""
         for placement in self.by_proxy.pop(uid, {}).values():
-            self._unname(placement)
+            self._unindex(placement)
             self.attention.pop(placement.id, None)
             del self.placements[placement.id]
             self._digest.remove(placement.id)
 
     def dump(self) -> LedgerDump:
-        """Everything as data; not a copy."""
+        """Return the content for a snapshot. The result shares its objects with the ledger."""
         names = [(*key, placement) for key, placement in self.names.items()]
         placements, attention = list(self.placements.values()), list(self.attention)
         return LedgerDump(placements=placements, names=names, attention=attention)
 
     def restore(self, dump: LedgerDump) -> None:
-        """Load a dump into a new ledger."""
+        """Load a snapshot into an empty ledger."""
         for placement in dump.placements:
             self.placements[placement.id] = placement
             self.by_proxy.setdefault(placement.uid, {})[placement.attempt] = placement
@@ -207,11 +232,15 @@ class Ledger:
         self.attention = dict.fromkeys(dump.attention)
 
     def digest(self) -> str:
-        """Digest of all placements."""
+        """Return the digest of all placements."""
         return self._digest.settle(self.placements.get)
 
     def _record(self, id: str) -> Placement:
-        """Add an unknown placement. Raises BadName."""
+        """Add an empty record for a new placement id.
+
+        Raises:
+            BadName: The id is not valid.
+        """
         uid, attempt = split_placement(id)
         placement = Placement(id=id, uid=uid, attempt=attempt)
         self.placements[id] = placement
@@ -223,23 +252,23 @@ class Ledger:
             self.names[placement.target, placement.namespace, placement.delegate] = placement.id
             self.living.setdefault(placement.target, {})[placement.id] = None
         else:
-            self._unname(placement)
-        self._attend(placement)
+            self._unindex(placement)
+        self._update_attention(placement)
 
-    def _attend(self, placement: Placement) -> None:
+    def _update_attention(self, placement: Placement) -> None:
         if placement.evictable or placement.stuck or placement.releasable:
             self.attention[placement.id] = None
         else:
             self.attention.pop(placement.id, None)
 
-    def _unname(self, placement: Placement) -> None:
+    def _unindex(self, placement: Placement) -> None:
         self.living.get(placement.target, {}).pop(placement.id, None)
         key = (placement.target, placement.namespace, placement.delegate)
         if self.names.get(key) == placement.id:
             del self.names[key]
 
 
-def _name(placement: Placement, event: PlacementDecision) -> None:
+def _copy_names(placement: Placement, event: PlacementDecision) -> None:
     placement.source = event.source
     placement.target = event.target
     placement.namespace = event.namespace
@@ -255,14 +284,17 @@ def _withdraw(placement: Placement, event: PlacementWithdrawn) -> None:
         placement.grace_s = event.grace_s
     if event.node:
         placement.node = event.node
-    _name(placement, event)  # an executor that starts late may read only the withdrawal
+    # An executor that starts late may read the withdrawal without the original decision.
+    _copy_names(placement, event)
 
 
 def _restate(placement: Placement, event: PlacementRestated) -> None:
-    """Take over what events said that were trimmed. Of the delegate, more may be known already:
-    observations are read independently.
+    """Merge a compaction's summary of trimmed events into a placement.
+
+    Observations are read independently, so the placement may already have newer facts about its
+    delegate. Those facts are kept.
     """
-    _name(placement, event)
+    _copy_names(placement, event)
     placement.decided = event.decided
     placement.digest = event.digest
     if event.stage > placement.stage or event.intent > placement.intent:

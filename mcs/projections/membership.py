@@ -1,9 +1,10 @@
-"""Membership of the federation: clusters, their epochs and heartbeats, and accepted frames.
+"""The clusters of the federation, with their epochs, heartbeats and accepted frames.
 
-A frame is accepted only if its number is the next one of (cluster, epoch, channel) and it has the
-digest of the previous one. An older frame was folded already. After a gap, the channel accepts
-only the start of a resync, whose number is beyond the gap. If frames from within the gap come
-later, that number was wrong, and the channel has a gap again.
+A frame is accepted only if it has the next number of its channel and epoch, and the digest of the
+previous frame. A frame with a lower number was already folded.
+
+After a gap, a channel accepts only the start of a full resync with a number beyond the gap. If
+frames from within the gap arrive later, that number was wrong, and the channel has a gap again.
 """
 
 from __future__ import annotations
@@ -27,26 +28,42 @@ from mcs.projections.digest import Digest
 
 
 class Admission(StrEnum):
-    """Whether a frame is accepted, or why not."""
+    """The result of checking an observation frame against its channel.
+
+    Attributes:
+        ACCEPTED: The frame is folded.
+        OLD: The frame was already folded, or belongs to an earlier epoch.
+        GAP: An earlier frame is missing, so the channel needs a full resync.
+        NAME_CONFLICT: A cluster with a different UID already has this name.
+        FOREIGN: The frame's epoch has no join.
+    """
 
     ACCEPTED = "taken"
-    OLD = "old"  # folded before, or of an earlier epoch
-    GAP = "gap"  # an earlier frame is missing: request a resync
-    NAME_CONFLICT = "name conflict"  # the cluster of that name has another uid
-    FOREIGN = "foreign"  # its epoch has no join
+    OLD = "old"
+    GAP = "gap"
+    NAME_CONFLICT = "name conflict"
+    FOREIGN = "foreign"
 
 
 @always_hashed("number digest resync completed broken before_gap after_gap")
 class Channel(msgspec.Struct):
-    """The last frame accepted on one channel of an epoch, and the sequences of its resyncs. The
-    last gap lies between the numbers ``before_gap`` and ``after_gap``.
+    """The progress of one channel in the current epoch.
+
+    Attributes:
+        number: The number of the last accepted frame.
+        digest: The digest of that frame.
+        resync: The sequence of the newest resync that was started.
+        completed: The start sequence of the newest resync that was completed.
+        broken: Whether a frame is missing.
+        before_gap: The last frame number before the most recent gap.
+        after_gap: The first frame number after that gap.
     """
 
     number: int = -1
     digest: str = ""
-    resync: int = 0  # the newest that was started
-    completed: int = 0  # the newest that was completed
-    broken: bool = False  # a frame is missing
+    resync: int = 0
+    completed: int = 0
+    broken: bool = False
     before_gap: int = -1
     after_gap: int = -1
 
@@ -56,13 +73,25 @@ class Channel(msgspec.Struct):
     "cordons conflicting_uid heartbeat",
 )
 class Member(msgspec.Struct):
-    """One cluster. ``epoch`` is 0 after its removal, until it joins again."""
+    """A cluster that has joined the federation.
+
+    Attributes:
+        epoch: The current epoch. It is 0 from the cluster's removal until it joins again.
+        join: The id of the join that began the epoch.
+        key: The public key of the epoch's agent.
+        version: The Kubernetes version.
+        last_seen_ms: The log time of the agent's last frame.
+        left: Whether the agent shut down.
+        removing: Whether an operator requested the removal, and the scheduler has yet to decide it.
+        cordons: For each target, whether its virtual node in this cluster is cordoned.
+        conflicting_uid: The UID of another cluster that tried to join under this name.
+    """
 
     name: str
     uid: str
     epoch: int = 0
-    join: str = ""  # id of the join that made the epoch
-    key: str = ""  # public, of that epoch's agent
+    join: str = ""
+    key: str = ""
     roles: tuple[str, ...] = ()
     version: str = ""
     channels: dict[str, Channel] = {}
@@ -70,21 +99,21 @@ class Member(msgspec.Struct):
     left: bool = False
     lost: bool = False
     removed: bool = False
-    removing: bool = False  # an operator commanded its removal, which is not decided yet
+    removing: bool = False
     cordoned: bool = False
-    cordons: dict[str, bool] = {}  # by target, whether its virtual node is cordoned
-    conflicting_uid: str = ""  # of another cluster that tried to join under this name
+    cordons: dict[str, bool] = {}
+    conflicting_uid: str = ""
     heartbeat: ClusterHeartbeat = ClusterHeartbeat()
 
     @property
     def current(self) -> bool:
-        """Whether all of its capacity is known."""
+        """Whether the cluster's capacity is known from a full resync, without later gaps."""
         channel = self.channels.get(subjects.CAPACITY)
         return channel is not None and channel.completed > 0 and not channel.broken
 
 
 class Membership:
-    """All clusters ever known, by name."""
+    """All clusters that have ever joined, by name."""
 
     def __init__(self) -> None:
         self.members: dict[str, Member] = {}
@@ -93,9 +122,16 @@ class Membership:
     def admit(
         self, frame: ObservationFrame, sequence: int, digest: str, elapsed_ms: int
     ) -> Admission:
-        """Check and record a frame of a cluster; fold its events only if it is ACCEPTED.
+        """Check a frame against its channel and record it.
 
-        ``digest`` is the message's, ``elapsed_ms`` the log time.
+        Args:
+            frame: A frame from a cluster.
+            sequence: The sequence of its message.
+            digest: The digest of its message.
+            elapsed_ms: The current log time.
+
+        Returns:
+            The result of the check. The caller folds the events only if it is `ACCEPTED`.
         """
         first = frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:
@@ -114,7 +150,8 @@ class Membership:
             return Admission.OLD
         follows = frame.number == channel.number + 1 and frame.previous == channel.digest
         if isinstance(first, ResyncStarted):
-            # Only after a gap: a wrong number would make later frames look old.
+            # A resync may skip numbers only after a gap. Otherwise, a forged high number would
+            # make the agent's later frames look old.
             counts = follows or channel.broken
         else:
             counts = follows and not channel.broken and channel.number >= 0
@@ -130,13 +167,15 @@ class Membership:
         return Admission.ACCEPTED
 
     def start_resync(self, source: str, channel: str, sequence: int) -> None:
-        """Record that a resync of a channel started at ``sequence``."""
+        """Record that a full resync of a channel started at the given sequence."""
         self.members[source].channels[channel].resync = sequence
         self._digest.touch(source)
 
     def complete_resync(self, source: str, channel: str, started: int) -> bool:
-        """Record that a resync is complete; False if a newer one started. ``started`` may be the
-        sequence of a second copy of its first frame.
+        """Record the end of a full resync, and return False if a newer one has started since.
+
+        If the first frame of the resync was stored twice, `started` can be the sequence of either
+        copy.
         """
         state = self.members[source].channels[channel]
         if started < state.resync:
@@ -146,17 +185,17 @@ class Membership:
         return True
 
     def record_heartbeat(self, source: str, heartbeat: ClusterHeartbeat) -> None:
-        """Record a heartbeat."""
+        """Store the latest heartbeat of a cluster."""
         self.members[source].heartbeat = heartbeat
         self._digest.touch(source)
 
     def leave(self, source: str) -> None:
-        """Record that the agent shut down."""
+        """Record that a cluster's agent shut down."""
         self.members[source].left = True
         self._digest.touch(source)
 
     def cordon_virtual_node(self, source: str, target: str, *, cordoned: bool) -> None:
-        """Record whether the virtual node for ``target`` in ``source`` is cordoned."""
+        """Record whether the virtual node for a target is cordoned in a source."""
         self.members[source].cordons[target] = cordoned
         self._digest.touch(source)
 
@@ -171,7 +210,8 @@ class Membership:
             case Verb.REMOVE:
                 member.removing = not member.removed
             case Verb.RELEASE | Verb.ERASE:
-                pass  # concerns no cluster
+                # These commands do not change a cluster.
+                pass
         self._digest.touch(event.cluster)
 
     def decide(self, event: ClusterLost | ClusterRecovered | ClusterRemoved) -> None:
@@ -191,7 +231,7 @@ class Membership:
         self._digest.touch(event.cluster)
 
     def broken(self) -> list[tuple[str, str]]:
-        """Channels (cluster, channel) that need a resync."""
+        """Return the cluster and name of each channel that needs a full resync."""
         return [
             (name, channel)
             for name in sorted(self.members)
@@ -200,17 +240,17 @@ class Membership:
         ]
 
     def dump(self) -> list[Member]:
-        """All clusters; not a copy."""
+        """Return the clusters for a snapshot, without copying them."""
         return list(self.members.values())
 
     def restore(self, members: list[Member]) -> None:
-        """Load a dump into a new object."""
+        """Load the clusters from a snapshot into an empty table."""
         for member in members:
             self.members[member.name] = member
             self._digest.touch(member.name)
 
     def digest(self) -> str:
-        """Digest of all clusters."""
+        """Return the digest of all clusters."""
         return self._digest.settle(self.members.get)
 
     def _join(

@@ -1,10 +1,10 @@
-"""Usage of the nodes of one cluster: a column for each resource, a row for each node.
+"""The resource usage of one cluster's nodes, with a column per resource and a row per node.
 
-A row belongs to a node's name, even before the node itself is observed, and is reused once neither
-the node nor any charge is left. No decision may depend on which row a node has.
+A row belongs to a node name, even before the node itself is observed. It is reused once the node
+and all of its charges are gone. No decision may depend on which row a node has.
 
-Readers that derive something from the rows (``decisions.capacity``) read only what changed since
-their last visit: ``changes`` lists rows, ``since`` is the number of the first one listed.
+Readers such as `mcs.decisions.capacity` use a list of changed rows to process only the changes
+since their last read.
 """
 
 from __future__ import annotations
@@ -15,31 +15,37 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from mcs.projections.hashing import Lanes, hash_texts
+from mcs.projections.hashing import HashArray, hash_texts
 from mcs.quantities import PODS, Resources
 
 Column = npt.NDArray[np.int64]
 Rows = npt.NDArray[np.intp]
 
-_FIRST: Final = 8
-_LISTED: Final = 4096
-"""Changes that are listed at least, in addition to one for each row; older ones are dropped."""
+_INITIAL_ROWS: Final = 8
+_MIN_CHANGES: Final = 4096
+"""The least number of changes that are retained, in addition to one for each row."""
 _WORD: Final = 1 << 64
 _HALF: Final = 1 << 63
 
 
 class NodeRegistry:
-    """Numbers the nodes of all clusters and hashes their names; unused numbers are reused."""
+    """A numbering of the nodes of all clusters, with the hashes of their names.
+
+    The numbers of removed nodes are reused.
+
+    Attributes:
+        rows: For each node number, the node's row in the table of its cluster.
+    """
 
     def __init__(self) -> None:
-        self.rows: list[int] = []  # each one's row in its cluster
+        self.rows: list[int] = []
         self._names: list[str] = []
         self._free: list[int] = []
-        self._lanes: Lanes = np.zeros((0, 2), np.uint64)
+        self._lanes: HashArray = np.zeros((0, 2), np.uint64)
         self._pending: list[int] = []
 
     def take(self, name: str, row: int) -> int:
-        """A number for the node with this row in its cluster."""
+        """Allocate a number for the node that has the given row in its cluster."""
         if self._free:
             number = self._free.pop()
             self._names[number], self.rows[number] = name, row
@@ -51,11 +57,11 @@ class NodeRegistry:
         return number
 
     def give(self, number: int) -> None:
-        """Free a number."""
+        """Release a node number for reuse."""
         self._free.append(number)
 
-    def lanes(self) -> Lanes:
-        """The hashes, by number; computes those of new names together."""
+    def lanes(self) -> HashArray:
+        """Return the hashes of the node names by number, after hashing new names in one batch."""
         if len(self._lanes) < len(self._names):
             more = np.zeros((2 * len(self._names) - len(self._lanes), 2), np.uint64)
             self._lanes = np.concatenate((self._lanes, more))
@@ -66,32 +72,44 @@ class NodeRegistry:
 
 
 class NodeUsage:
-    """What is used on each node of one cluster."""
+    """The resources in use on each node of one cluster.
+
+    Attributes:
+        cluster: The name of the cluster.
+        rows: The row of each node, by name.
+        names: The node name of each row.
+        places: The `NodeRegistry` number of each row's node.
+        used: One column of amounts for each resource.
+        changes: The rows that changed recently, oldest first.
+        since: The number of earlier changes that were dropped from `changes`.
+    """
 
     def __init__(self, cluster: str, places: NodeRegistry) -> None:
         self.cluster = cluster
         self.rows: dict[str, int] = {}
         self.names: list[str] = []
-        self.places: list[int] = []  # number of each row's node
+        self.places: list[int] = []
         self._registry = places
         self.used: dict[str, Column] = {}
         self.changes: list[int] = []
         self.since = 0
-        self._counts: list[int] = []  # charges of each row
+        # The number of charges on each row.
+        self._counts: list[int] = []
         self._observed: list[bool] = []
         self._free: list[int] = []
-        self._views: dict[str, memoryview] = {}  # ten times faster than the array for single values
-        self._room = 0
-        self._listed = 2 * _LISTED
+        # A memoryview reads and writes single values ten times faster than its array.
+        self._views: dict[str, memoryview] = {}
+        self._capacity = 0
+        self._max_changes = 2 * _MIN_CHANGES
         self._add_column(PODS)
 
     @property
     def position(self) -> int:
-        """Number of all changes so far."""
+        """The total number of changes so far."""
         return self.since + len(self.changes)
 
     def row(self, name: str) -> int:
-        """The row of a node; adds one if it has none."""
+        """Return the row of a node, and add a row if the node has none."""
         row = self.rows.get(name)
         if row is None:
             row = self._free.pop() if self._free else self._append()
@@ -101,85 +119,91 @@ class NodeUsage:
         return row
 
     def place(self, name: str) -> int:
-        """The number of a node, -1 if it has no row."""
+        """Return the `NodeRegistry` number of a node, or -1 if the node has no row."""
         row = self.rows.get(name)
         return self.places[row] if row is not None else -1
 
-    def observe(self, name: str, *, there: bool) -> None:
-        """Record that a node exists, or does not any more."""
+    def observe(self, name: str, *, exists: bool) -> None:
+        """Record whether a node exists."""
         row = self.row(name)
-        self._observed[row] = there
+        self._observed[row] = exists
         self.touch(row)
-        if not there:
-            self._give_back(row)
+        if not exists:
+            self._free_row_if_unused(row)
 
     def add(self, row: int, requests: Resources, sign: int = 1) -> None:
-        """Add one pod's usage; with ``sign`` -1, subtract it (see ``take``)."""
+        """Add the requests of one pod to a row, or subtract them if `sign` is -1."""
         self._counts[row] += sign
         views = self._views
         try:
             views[PODS][row] += sign
         except ValueError:
-            self._wrap(PODS, row, sign)
+            self._add_wrapping(PODS, row, sign)
         for name, amount in requests.items():
             try:
                 views[name][row] += sign * amount
-            except (KeyError, ValueError):  # a new column, or more than 64 bits
-                self._wrap(name, row, sign * amount)
+            except (KeyError, ValueError):
+                # The resource has no column yet, or the sum exceeds 64 bits.
+                self._add_wrapping(name, row, sign * amount)
         self.changes.append(row)
-        if len(self.changes) > self._listed:
+        if len(self.changes) > self._max_changes:
             self._trim()
 
     def take(self, row: int, requests: Resources) -> None:
-        """Subtract one pod's usage."""
+        """Subtract the requests of one pod, and free the row if nothing else needs it."""
         self.add(row, requests, -1)
         if not self._counts[row]:
-            self._give_back(row)
+            self._free_row_if_unused(row)
 
-    def add_many(self, rows: Rows, asks: npt.NDArray[np.intp], table: Sequence[Resources]) -> None:
-        """Add many pods' usage: the requests of pod i are ``table[asks[i]]``."""
+    def add_many(
+        self, rows: Rows, request_indexes: npt.NDArray[np.intp], table: Sequence[Resources]
+    ) -> None:
+        """Add the requests of many pods, where pod `i` requests `table[request_indexes[i]]`."""
         values, counts = np.unique(rows, return_counts=True)
         for row, count in zip(values.tolist(), counts.tolist(), strict=True):
             self._counts[row] += count
             self.touch(row)
         for name in dict.fromkeys([PODS, *(name for each in table for name in each)]):
-            amounts = [wrapped(each.get(name, 0) + (name == PODS)) for each in table]
-            np.add.at(self._column(name), rows, np.array(amounts, np.int64)[asks])
+            amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in table]
+            np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
 
     def of(self, name: str) -> Resources:
-        """What is used on a node, with the number of pods under ``pods``; zeros left out."""
+        """Return the non-zero amounts in use on a node, with the pod count under `pods`."""
         row = self.rows.get(name)
         if row is None:
             return {}
         return {name: view[row] for name, view in self._views.items() if view[row]}
 
     def lacking(self, node: str, part: Resources, allocatable: Resources) -> Resources:
-        """What a node lacks for a ``part`` of its usage. Pods count only if it limits them."""
-        found: Resources = {}
+        """Return the amounts by which a node's usage exceeds its capacity, up to `part`.
+
+        The pod count is considered only if the node declares a limit for it.
+        """
+        shortfall: Resources = {}
         row, views = self.rows.get(node), self._views
         if row is not None:
             for name in part:
                 over = views[name][row] - allocatable.get(name, 0)
                 if over > 0 and (name != PODS or PODS in allocatable):
-                    found[name] = min(part[name], over)
-        return found
+                    shortfall[name] = min(part[name], over)
+        return shortfall
 
     def touch(self, row: int) -> None:
-        """List a row as changed."""
+        """Append a row to the list of changes."""
         self.changes.append(row)
-        if len(self.changes) > self._listed:
+        if len(self.changes) > self._max_changes:
             self._trim()
 
-    def _wrap(self, name: str, row: int, amount: int) -> None:
-        column = self._column(name)
-        column[row] = wrapped(int(column[row]) + amount)
+    def _add_wrapping(self, name: str, row: int, amount: int) -> None:
+        column = self._ensure_column(name)
+        column[row] = wrap_int64(int(column[row]) + amount)
 
     def _trim(self) -> None:
-        keep = self._listed // 2
+        keep = self._max_changes // 2
         self.since += len(self.changes) - keep
         del self.changes[: len(self.changes) - keep]
 
-    def _give_back(self, row: int) -> None:
+    def _free_row_if_unused(self, row: int) -> None:
         if not self._observed[row] and not self._counts[row]:
             del self.rows[self.names[row]]
             self.names[row] = ""
@@ -192,26 +216,26 @@ class NodeUsage:
         self.places.append(0)
         self._counts.append(0)
         self._observed.append(False)
-        if row >= self._room:
-            self._room = max(_FIRST, 2 * self._room)
-            self._listed = 2 * (_LISTED + self._room)
+        if row >= self._capacity:
+            self._capacity = max(_INITIAL_ROWS, 2 * self._capacity)
+            self._max_changes = 2 * (_MIN_CHANGES + self._capacity)
             for resource, column in self.used.items():
                 self.used[resource] = np.concatenate(
-                    (column, np.zeros(self._room - len(column), np.int64))
+                    (column, np.zeros(self._capacity - len(column), np.int64))
                 )
                 self._views[resource] = self.used[resource].data
         return row
 
-    def _column(self, name: str) -> Column:
+    def _ensure_column(self, name: str) -> Column:
         if name not in self.used:
             self._add_column(name)
         return self.used[name]
 
     def _add_column(self, name: str) -> None:
-        self.used[name] = np.zeros(self._room, np.int64)
+        self.used[name] = np.zeros(self._capacity, np.int64)
         self._views[name] = self.used[name].data
 
 
-def wrapped(amount: int) -> int:
-    """``amount`` modulo 2^64, signed: an overflow is undone exactly when the pod is subtracted."""
+def wrap_int64(amount: int) -> int:
+    """Wrap an amount to a signed 64-bit integer, so that subtraction undoes an overflow exactly."""
     return amount if -_HALF <= amount < _HALF else (amount + _HALF) % _WORD - _HALF

@@ -1,4 +1,4 @@
-"""Nodes, and charges against their capacity: the entries of the inventory."""
+"""The entries of the inventory: nodes, and the charges against their capacity."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from mcs.quantities import Resources
 
 @always_hashed("resync")
 class NodeState(msgspec.Struct, gc=False):
-    """A node as last observed; ``resync`` is the last one that listed it."""
+    """A node as last observed, with the sequence of the last `resync` that listed it."""
 
     cluster: str
     name: str
@@ -30,10 +30,13 @@ class NodeState(msgspec.Struct, gc=False):
 
 
 class NodeTable(Protocol):
-    """Nodes by cluster and name, and what is used on them, as placement reads them.
+    """The interface through which placement reads real or prospective nodes and their usage.
 
-    ``packs``: it fills one after the other. ``cache`` is for values that readers derive; it may be
-    cleared.
+    Attributes:
+        packs: Whether placement fills one node before it uses the next.
+        nodes: The nodes, by cluster and name.
+        usage: The usage of the nodes, by cluster.
+        cache: A slot for data that readers derive from the table. It can be cleared at any time.
     """
 
     packs: bool
@@ -42,17 +45,20 @@ class NodeTable(Protocol):
     cache: object | None
 
     def used(self, cluster: str, node: str) -> Resources:
-        """What is charged to a node, with the number of pods under ``pods``; zeros left out."""
+        """Return the non-zero amounts charged to a node, with the pod count under `pods`."""
         ...
 
     def overcommitted(self, cluster: str) -> list[Resources]:
-        """What earlier bookings lack on their nodes, and will take of others."""
+        """Return the reserved amounts that do not fit on their nodes and will use other nodes."""
         ...
 
 
 @always_hashed("resync booking")
 class Charge(msgspec.Struct, gc=False):
-    """What one pod, delegate or booking uses of a node."""
+    """The resources that one pod, delegate or reservation uses on a node.
+
+    `booking` is true for a reservation. Its name is stored in snapshots and digests.
+    """
 
     cluster: str
     node: str
@@ -61,8 +67,11 @@ class Charge(msgspec.Struct, gc=False):
     booking: bool = False
 
 
-class Charges(Mapping[str, Charge]):
-    """All charges by key: a placement's id, or ``<cluster>/<pod uid>``. For views: slow."""
+class ChargesView(Mapping[str, Charge]):
+    """A read-only view of all charges, by placement id or by `<cluster>/<pod uid>`.
+
+    It is meant for queries, and is too slow for scheduling.
+    """
 
     def __init__(
         self, placed: Mapping[str, Charge], pods: UnmanagedPods, usage: Mapping[str, NodeUsage]
@@ -76,10 +85,10 @@ class Charges(Mapping[str, Charge]):
             return self._placed[key]
         cluster, _, uid = key.partition("/")
         usage = self._usage.get(cluster)
-        found = self._pods.get(usage, uid) if usage is not None else None
-        if found is None:
+        pod = self._pods.get(usage, uid) if usage is not None else None
+        if pod is None:
             raise KeyError(key)
-        node, requests, resync, _ = found
+        node, requests, resync, _ = pod
         return Charge(cluster, node, requests, resync)
 
     def __iter__(self) -> Iterator[str]:

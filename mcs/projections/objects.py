@@ -1,4 +1,4 @@
-"""The objects of each target that delegates may refer to by name, as last observed."""
+"""The objects in each target that delegates can refer to by name, as last observed."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ from mcs.projections.added_fields import always_hashed
 from mcs.projections.digest import Digest
 
 NAMESPACE: Final = "Namespace"
-_NOWHERE: Final = ""  # the namespace of what has none
+_CLUSTER_SCOPE: Final = ""
+"""The namespace under which cluster-scoped objects are stored."""
 
 
 class ObjectState(msgspec.Struct, gc=False):
-    """One object; ``resync`` is the last one that listed it."""
+    """The reported value of one object, with the sequence of the last `resync` that listed it."""
 
     value: str
     resync: int
@@ -30,8 +31,11 @@ class ObjectState(msgspec.Struct, gc=False):
 
 @always_hashed("objects changed")
 class NamespaceObjects(msgspec.Struct, gc=False):
-    """The objects in one namespace of a cluster, by ``<kind>/<name>``. ``changed`` is the sequence
-    of the last observation that added or changed one.
+    """The objects in one namespace of a cluster.
+
+    Attributes:
+        objects: The objects by `<kind>/<name>`.
+        changed: The sequence of the last observation that added or changed an object.
     """
 
     objects: dict[str, ObjectState] = {}
@@ -39,25 +43,30 @@ class NamespaceObjects(msgspec.Struct, gc=False):
 
 
 class ObjectsDump(msgspec.Struct):
-    """Everything that ``Objects`` holds."""
+    """The table of referenced objects, as it is stored in a snapshot."""
 
     clusters: dict[str, dict[str, NamespaceObjects]]
     version: int
 
 
 class Objects:
-    """All such objects, by cluster and namespace. ``version`` counts their changes."""
+    """The objects that delegates can refer to, by cluster and namespace.
+
+    `version` increases whenever an object is added, changed or removed.
+    """
 
     def __init__(self) -> None:
         self.clusters: dict[str, dict[str, NamespaceObjects]] = {}
         self.version = 0
         self._digest: Digest[tuple[str, str]] = Digest()
 
-    def get(self, cluster: str, kind: str, name: str, namespace: str = _NOWHERE) -> str | None:
-        """The value of an object; None: the cluster has none of that name."""
-        place = self.clusters.get(cluster, {}).get(namespace)
-        found = place.objects.get(_format_key(kind, name)) if place is not None else None
-        return found.value if found is not None else None
+    def get(
+        self, cluster: str, kind: str, name: str, namespace: str = _CLUSTER_SCOPE
+    ) -> str | None:
+        """Return the undecoded value of an object, or None if the cluster has no such object."""
+        scope = self.clusters.get(cluster, {}).get(namespace)
+        item = scope.objects.get(_format_key(kind, name)) if scope is not None else None
+        return item.value if item is not None else None
 
     def get_allowed_sources(
         self, cluster: str, kind: str, name: str, namespace: str
@@ -73,74 +82,77 @@ class Objects:
 
     def list_priority_classes(self, cluster: str) -> dict[str, ReportedPriorityClass]:
         """Return the PriorityClasses of a cluster by name, in the order of their first report."""
-        place = self.clusters.get(cluster, {}).get(_NOWHERE)
+        scope = self.clusters.get(cluster, {}).get(_CLUSTER_SCOPE)
         prefix = _format_key(PRIORITY_CLASS, "")
         return {
             key.removeprefix(prefix): parse_priority_class(item.value)
-            for key, item in (place.objects.items() if place is not None else ())
+            for key, item in (scope.objects.items() if scope is not None else ())
             if key.startswith(prefix)
         }
 
     def changed(self, cluster: str, namespace: str) -> int:
-        """When an object that pods of a namespace may refer to last came or changed."""
-        places = self.clusters.get(cluster, {})
-        found = (places.get(name) for name in (namespace, _NOWHERE))
-        return max((place.changed for place in found if place is not None), default=0)
+        """Return the sequence at which an object that a namespace can use was added or changed.
+
+        This is the latest such sequence for the namespace and for cluster-scoped objects.
+        """
+        scopes = self.clusters.get(cluster, {})
+        relevant = (scopes.get(name) for name in (namespace, _CLUSTER_SCOPE))
+        return max((scope.changed for scope in relevant if scope is not None), default=0)
 
     def observe(self, cluster: str, event: ObjectObserved, resync: int, sequence: int) -> None:
-        """Add or update an object, observed at ``sequence``."""
-        places = self.clusters.setdefault(cluster, {})
-        place = places.setdefault(event.namespace, NamespaceObjects())
+        """Add or update an object that was observed at the given sequence."""
+        scopes = self.clusters.setdefault(cluster, {})
+        scope = scopes.setdefault(event.namespace, NamespaceObjects())
         key = _format_key(event.kind, event.name)
-        known = place.objects.get(key)
-        if known is None or known.value != event.value:
-            place.changed = sequence
+        previous = scope.objects.get(key)
+        if previous is None or previous.value != event.value:
+            scope.changed = sequence
             self.version += 1
-        place.objects[key] = ObjectState(event.value, resync)
+        scope.objects[key] = ObjectState(event.value, resync)
         self._digest.touch((cluster, event.namespace))
 
     def drop(self, cluster: str, event: ObjectGone) -> None:
-        """Remove an object; with a Namespace, all that is in it."""
-        place = self.clusters.get(cluster, {}).get(event.namespace)
-        if place is None:
+        """Remove an object. Removing a Namespace also removes all objects in it."""
+        scope = self.clusters.get(cluster, {}).get(event.namespace)
+        if scope is None:
             return
         if event.kind == NAMESPACE:
-            place.objects.clear()
-        place.objects.pop(_format_key(event.kind, event.name), None)
-        self._settle(cluster, event.namespace)
+            scope.objects.clear()
+        scope.objects.pop(_format_key(event.kind, event.name), None)
+        self._record_removal(cluster, event.namespace)
 
     def sweep(self, cluster: str, resync: int) -> None:
-        """Remove the objects that a resync did not list."""
-        for namespace, place in list(self.clusters.get(cluster, {}).items()):
-            old = [key for key, item in place.objects.items() if item.resync < resync]
+        """Remove the objects of a cluster that a full resync did not list."""
+        for namespace, scope in list(self.clusters.get(cluster, {}).items()):
+            old = [key for key, item in scope.objects.items() if item.resync < resync]
             for key in old:
-                del place.objects[key]
+                del scope.objects[key]
             if old:
-                self._settle(cluster, namespace)
+                self._record_removal(cluster, namespace)
 
     def forget(self, cluster: str) -> None:
-        """Remove everything of a cluster."""
+        """Remove all objects of a cluster."""
         for namespace in self.clusters.pop(cluster, {}):
             self._digest.touch((cluster, namespace))
         self.version += 1
 
     def dump(self) -> ObjectsDump:
-        """Everything as data; not a copy."""
+        """Return the content for a snapshot. The result shares its objects with the table."""
         return ObjectsDump(self.clusters, self.version)
 
     def restore(self, dump: ObjectsDump) -> None:
-        """Load a dump into a new object."""
+        """Load a snapshot into an empty table."""
         self.clusters, self.version = dump.clusters, dump.version
-        for cluster, places in dump.clusters.items():
-            for namespace in places:
+        for cluster, scopes in dump.clusters.items():
+            for namespace in scopes:
                 self._digest.touch((cluster, namespace))
 
     def digest(self) -> str:
-        """Digest of all objects."""
+        """Return the digest of all objects."""
         return self._digest.settle(lambda key: self.clusters.get(key[0], {}).get(key[1]))
 
-    def _settle(self, cluster: str, namespace: str) -> None:
-        """Note that objects were removed; a namespace without any is forgotten."""
+    def _record_removal(self, cluster: str, namespace: str) -> None:
+        """Record that objects were removed from a namespace, and drop it if it is empty."""
         if not self.clusters[cluster][namespace].objects:
             del self.clusters[cluster][namespace]
         self._digest.touch((cluster, namespace))

@@ -1,4 +1,8 @@
-"""Folds observations of clusters into the projections."""
+"""Folds the observations of clusters into the projections.
+
+A fold returns a text if it skips its event. These texts enter the state digest, so their wording
+must not change.
+"""
 
 from __future__ import annotations
 
@@ -39,58 +43,64 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.names import split_placement
-from mcs.projections.backoff import DELAYS, PoolKey, TargetKey
+from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey, TargetKey
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
-from mcs.projections.tables import GROWTH, HOMES, Tables
+from mcs.projections.tables import HOMES, SCHEMA_WITH_AUTOSCALING, Tables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
 Fold = Callable[[Tables, ObservationFrame, int, Any], str | None]
 
 
-def _node(state: Tables, frame: ObservationFrame, resync: int, event: NodeObserved) -> None:
+def _fold_node(state: Tables, frame: ObservationFrame, resync: int, event: NodeObserved) -> None:
     state.inventory.observe_node(frame.cluster, event, resync)
 
 
-def _node_gone(state: Tables, frame: ObservationFrame, _: int, event: NodeGone) -> None:
+def _fold_node_gone(state: Tables, frame: ObservationFrame, _: int, event: NodeGone) -> None:
     state.inventory.drop_node(frame.cluster, event.name)
 
 
-def _pool(state: Tables, frame: ObservationFrame, resync: int, event: NodePoolObserved) -> None:
-    if state.schema >= GROWTH:
+def _fold_pool(
+    state: Tables, frame: ObservationFrame, resync: int, event: NodePoolObserved
+) -> None:
+    if state.schema >= SCHEMA_WITH_AUTOSCALING:
         state.inventory.prospects.observe(frame.cluster, event, resync)
 
 
-def _pool_gone(state: Tables, frame: ObservationFrame, _: int, event: NodePoolGone) -> None:
+def _fold_pool_gone(state: Tables, frame: ObservationFrame, _: int, event: NodePoolGone) -> None:
     state.inventory.prospects.drop(frame.cluster, event.name)
 
 
-def _pod(state: Tables, frame: ObservationFrame, resync: int, event: PodObserved) -> None:
+def _fold_pod(state: Tables, frame: ObservationFrame, resync: int, event: PodObserved) -> None:
     state.inventory.observe_pod(
         frame.cluster, event.uid, event.node, event.requests, resync, priority=event.priority
     )
 
 
-def _pods(state: Tables, frame: ObservationFrame, resync: int, event: PodsObserved) -> str | None:
+def _fold_pods(
+    state: Tables, frame: ObservationFrame, resync: int, event: PodsObserved
+) -> str | None:
     if not event.fits:
         return "columns of different lengths"
     state.inventory.observe_pods(frame.cluster, event, resync)
     return None
 
 
-def _pod_gone(state: Tables, frame: ObservationFrame, _: int, event: PodGone) -> None:
+def _fold_pod_gone(state: Tables, frame: ObservationFrame, _: int, event: PodGone) -> None:
     state.inventory.drop_pod(frame.cluster, event.uid)
 
 
-def _object(state: Tables, frame: ObservationFrame, resync: int, event: ObjectObserved) -> None:
+def _fold_object(
+    state: Tables, frame: ObservationFrame, resync: int, event: ObjectObserved
+) -> None:
     state.objects.observe(frame.cluster, event, resync, state.observed.sequence)
 
 
-def _object_gone(state: Tables, frame: ObservationFrame, _: int, event: ObjectGone) -> None:
+def _fold_object_gone(state: Tables, frame: ObservationFrame, _: int, event: ObjectGone) -> None:
     state.objects.drop(frame.cluster, event)
 
 
-def _heartbeat(
+def _fold_heartbeat(
     state: Tables, frame: ObservationFrame, _: int, event: ClusterHeartbeat
 ) -> str | None:
     if event.decision.sequence > state.decided.sequence:
@@ -99,17 +109,17 @@ def _heartbeat(
     return None
 
 
-def _left(state: Tables, frame: ObservationFrame, _: int, __: ClusterLeft) -> None:
+def _fold_cluster_left(state: Tables, frame: ObservationFrame, _: int, __: ClusterLeft) -> None:
     state.membership.leave(frame.cluster)
 
 
-def _virtual_node(
+def _fold_virtual_node(
     state: Tables, frame: ObservationFrame, _: int, event: VirtualNodeObserved
 ) -> None:
     state.membership.cordon_virtual_node(frame.cluster, event.target, cordoned=event.cordoned)
 
 
-def _start(state: Tables, frame: ObservationFrame, _: int, __: ResyncStarted) -> None:
+def _fold_resync_started(state: Tables, frame: ObservationFrame, _: int, __: ResyncStarted) -> None:
     state.membership.start_resync(frame.cluster, frame.channel, state.observed.sequence)
 
 
@@ -124,19 +134,27 @@ def _complete(state: Tables, frame: ObservationFrame, resync: int, event: Resync
         state.backlog.complete_resync(source, resync, outdated=frame.schema < HOMES <= state.schema)
 
 
-def _nothing(*_: object) -> None:
-    """``Membership`` folds joins, ``State`` ticks and commands; Events are for people."""
+def _ignore(*_: object) -> None:
+    """Ignore an event that is folded elsewhere or only displayed.
+
+    `Membership` folds joins, and `State` folds ticks and commands.
+    """
 
 
-def _proxy(state: Tables, frame: ObservationFrame, resync: int, event: ProxyEvent) -> str | None:
-    known = state.backlog.proxies.get(event.uid)
-    if known is not None and known.source != frame.cluster:
+def _fold_proxy(
+    state: Tables, frame: ObservationFrame, resync: int, event: ProxyEvent
+) -> str | None:
+    proxy = state.backlog.proxies.get(event.uid)
+    if proxy is not None and proxy.source != frame.cluster:
         return "another cluster's proxy"
     match event:
         case ProxyObserved():
-            plain = not (event.digest or event.problem or event.ended)  # it runs in its own cluster
-            if known is None and plain and state.schema >= HOMES:
-                return None  # it was forgotten while an older agent led, which does not know it
+            # A pod that already runs locally is reported without a digest.
+            runs_locally = not (event.digest or event.problem or event.ended)
+            if proxy is None and runs_locally and state.schema >= HOMES:
+                # The pod was dropped while an older agent, which does not report such pods, was
+                # the leader. It must not be placed again.
+                return None
             state.backlog.observe(frame.cluster, event, resync)
         case ProxyDeleting():
             state.backlog.delete(event.uid, event.grace_s)
@@ -151,10 +169,10 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
     target = frame.cluster
     known = state.ledger.placements.get(event.placement)
     if known is None or not known.decided:
-        return _unknown_delegate(state, target, event)
+        return _fold_unknown_delegate(state, target, event)
     if target != known.target or frame.channel != subjects.delegate_channel(known.source):
         return "delegate of another cluster, or on another channel"
-    if state.schema < DELAYS and isinstance(event, DelegateDelayed):
+    if state.schema < SCHEMA_WITH_DELAYS and isinstance(event, DelegateDelayed):
         return None
     if state.rests.known and known.seen is None and isinstance(event, DelegateObserved):
         state.rests.end(TargetKey(target, known.source, known.namespace))
@@ -165,12 +183,14 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
             state.rest(TargetKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
-                if placement.id in state.inventory.placed:  # else it has ended before
+                # A placement without a charge has ended before, and its run is already recorded.
+                if placement.id in state.inventory.placed:
                     _remember(state, placement)
                 state.inventory.discharge(placement.id)
                 state.backlog.end(placement.uid)
                 return None
-            if event.phase.ended:  # before it started
+            # The delegate ended before any container started.
+            if event.phase.ended:
                 state.inventory.discharge(placement.id)
             elif event.node:
                 if state.rests.known and (pool := state.inventory.pool_for(placement.id)):
@@ -180,10 +200,15 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
         case DelegateRejected() | DelegateGone():
             state.inventory.discharge(placement.id)
             if _may_run_again(placement):
+                # This text enters decisions and the state digest, so it must not change.
                 reason = placement.problem or placement.reason or "never created"
                 objects = state.objects.changed(target, event.namespace)
                 state.backlog.back_off(
-                    placement.uid, target, reason, *_backoff_ms(state), known_objects=objects
+                    placement.uid,
+                    target,
+                    reason,
+                    *_get_backoff_range_ms(state),
+                    known_objects=objects,
                 )
             else:
                 state.backlog.end(placement.uid)
@@ -193,20 +218,23 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
 
 
 def _remember(state: Tables, placement: Placement) -> None:
-    """Note how long a pod ran, if it ended by itself."""
+    """Record the duration of a pod for forecasts, unless it ended because it was deleted."""
     proxy = state.backlog.proxies.get(placement.uid)
     if proxy is not None and not (placement.deleting or proxy.deleting):
         state.history.note(proxy, placement, state.now_ns // 1_000_000_000)
 
 
-def _backoff_ms(state: Tables) -> tuple[int, int]:
-    """The first wait before a cluster that failed is tried again, and the longest."""
+def _get_backoff_range_ms(state: Tables) -> tuple[int, int]:
+    """Return the first and the longest back-off for a cluster that failed a pod."""
     return state.policy.backoff_s * 1000, state.policy.backoff_max_s * 1000
 
 
-def _unknown_delegate(state: Tables, target: str, event: DelegateEvent) -> str | None:
-    """Fold what a cluster reports about a placement that was never decided, or was forgotten with
-    its proxy: it uses a node there, and means nothing for any pod. The latter is no mistake.
+def _fold_unknown_delegate(state: Tables, target: str, event: DelegateEvent) -> str | None:
+    """Fold a report about a placement that was never decided, or was dropped with its proxy.
+
+    Such a delegate uses a node, but affects no proxy. A report about a dropped placement is normal,
+    so
+    it does not count as skipped.
     """
     charge = state.inventory.placed.get(event.placement)
     if charge is not None and charge.cluster != target:
@@ -227,9 +255,7 @@ def _unknown_delegate(state: Tables, target: str, event: DelegateEvent) -> str |
 
 
 def _may_run_again(placement: Placement) -> bool:
-    """Whether the delegate that is gone never ran: then the proxy is placed again, at first in
-    another cluster. One that ran has ended its proxy.
-    """
+    """Return whether a delegate that is gone never ran, so that its proxy can be placed again."""
     if placement.stage is REJECTED or placement.end is End.NEVER_CREATED:
         return True
     withdrawn = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and not placement.started
@@ -237,33 +263,35 @@ def _may_run_again(placement: Placement) -> bool:
 
 
 OBSERVED: Final[Mapping[type[Observation], Fold]] = {
-    NodeObserved: _node,
-    NodeGone: _node_gone,
-    NodePoolObserved: _pool,
-    NodePoolGone: _pool_gone,
-    PodObserved: _pod,
-    PodsObserved: _pods,
-    PodGone: _pod_gone,
-    ObjectObserved: _object,
-    ObjectGone: _object_gone,
-    ProxyObserved: _proxy,
-    ProxyDeleting: _proxy,
-    ProxyGone: _proxy,
+    NodeObserved: _fold_node,
+    NodeGone: _fold_node_gone,
+    NodePoolObserved: _fold_pool,
+    NodePoolGone: _fold_pool_gone,
+    PodObserved: _fold_pod,
+    PodsObserved: _fold_pods,
+    PodGone: _fold_pod_gone,
+    ObjectObserved: _fold_object,
+    ObjectGone: _fold_object_gone,
+    ProxyObserved: _fold_proxy,
+    ProxyDeleting: _fold_proxy,
+    ProxyGone: _fold_proxy,
     DelegateObserved: _delegate,
     DelegateDelayed: _delegate,
     DelegateRejected: _delegate,
-    DelegateReported: _nothing,
-    DelegateConnected: _nothing,
+    DelegateReported: _ignore,
+    DelegateConnected: _ignore,
     DelegateGone: _delegate,
-    ClusterHeartbeat: _heartbeat,
-    ClusterJoined: _nothing,
-    ClusterLeft: _left,
-    ResyncStarted: _start,
+    ClusterHeartbeat: _fold_heartbeat,
+    ClusterJoined: _ignore,
+    ClusterLeft: _fold_cluster_left,
+    ResyncStarted: _fold_resync_started,
     ResyncCompleted: _complete,
-    VirtualNodeObserved: _virtual_node,
-    Ticked: _nothing,
-    OperatorCommanded: _nothing,
+    VirtualNodeObserved: _fold_virtual_node,
+    Ticked: _ignore,
+    OperatorCommanded: _ignore,
 }
-"""How to fold each event: called with the frame, the sequence of the channel's last resync and the
-event. Returns why the event was skipped (one of few texts), or None.
+"""The fold for each type of observation.
+
+A fold receives the tables, the frame, the sequence of the channel's last resync, and the event. It
+returns the reason for skipping the event, or None.
 """

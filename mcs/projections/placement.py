@@ -15,32 +15,48 @@ from mcs.projections.added_fields import always_hashed
 
 
 class Stage(IntEnum):
-    """What is known of a placement's delegate; never goes back."""
+    """The observed progress of a placement's delegate, which never goes back.
 
-    DECIDED = 0  # nothing yet
-    PENDING = 1  # it exists, and no container of it has started
-    STARTED = 2  # a container of it runs, or ran
-    ENDED = 3  # its phase is terminal
-    REJECTED = 4  # the target did not accept it: it never existed
-    GONE = 5  # it does not exist any more
+    Attributes:
+        DECIDED: The delegate has not been observed yet.
+        PENDING: The delegate exists, but none of its containers has started.
+        STARTED: A container is running or has run.
+        ENDED: The delegate's phase is terminal.
+        REJECTED: The target did not accept the delegate, so it never existed.
+        GONE: The delegate no longer exists.
+    """
+
+    DECIDED = 0
+    PENDING = 1
+    STARTED = 2
+    ENDED = 3
+    REJECTED = 4
+    GONE = 5
 
     @property
     def over(self) -> bool:
-        """Whether no delegate exists, nor will."""
+        """Whether the delegate does not exist and never will again."""
         return self >= REJECTED
 
 
+# A module constant is several times faster to look up than a member of an enum class.
 DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = Stage
-"""The members by themselves: a lookup in their class costs several times as much."""
 
 
 class Intent(IntEnum):
-    """What the scheduler wants of a placement; never goes back."""
+    """The scheduler's latest decision about a placement, which never goes back.
+
+    Attributes:
+        WANTED: The delegate should run.
+        WITHDRAWN_IF_UNSTARTED: The delegate should be deleted, unless it has started.
+        WITHDRAWN: The delegate should be deleted.
+        RELEASED: The proxy was released, whether or not the delegate still exists.
+    """
 
     WANTED = 0
     WITHDRAWN_IF_UNSTARTED = 1
     WITHDRAWN = 2
-    RELEASED = 3  # given up: the proxy is released, whether the delegate still exists or not
+    RELEASED = 3
 
 
 WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = Intent
@@ -51,12 +67,20 @@ WANTED, WITHDRAWN_IF_UNSTARTED, WITHDRAWN, RELEASED = Intent
     "reason message grace_s seen started deleting end evicted orphaned",
 )
 class Placement(msgspec.Struct, kw_only=True, gc=False):
-    """What was decided and observed of one placement.
+    """The decisions and observations about one placement.
 
-    ``digest`` is that of the user's pod which the delegate should equal; ``decided`` is the
-    sequence of the decision, 0 until that is read; ``since_ms`` is the log time since which the
-    delegate cannot start. Only schedulers know the log time. ``seen`` is the delegate as last
-    observed, ``started`` whether any observation of it said so.
+    Attributes:
+        digest: The digest of the user's pod, which the delegate should match.
+        decided: The sequence of the decision, or 0 until that decision is read.
+        since_ms: The log time since which the delegate cannot start. Only schedulers know it.
+        reason: The reason of a withdrawal, a rejection or a release.
+        message: The API server's message for a rejection or a delay.
+        seen: The last observation of the delegate.
+        started: Whether any observation showed that the delegate has started.
+        deleting: Whether the delegate had a deletion timestamp.
+        end: The way in which the delegate ended, once the stage is `GONE`.
+        evicted: Whether the proxy was evicted.
+        orphaned: Whether the target cluster was removed. Only schedulers know this.
     """
 
     id: str
@@ -74,25 +98,26 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     since_ms: int = 0
     stage: Stage = Stage.DECIDED
     intent: Intent = Intent.WANTED
-    reason: str = ""  # of a withdrawal, a rejection or a release
-    message: str = ""  # the API server's, with a rejection or a delay
+    reason: str = ""
+    message: str = ""
     grace_s: int | None = None
     seen: DelegateObserved | None = None
     started: bool = False
-    deleting: bool = False  # the delegate had a deletionTimestamp
-    end: End | None = None  # with stage GONE
-    evicted: bool = False  # its proxy was evicted
-    orphaned: bool = False  # its target was removed (schedulers only)
+    deleting: bool = False
+    end: End | None = None
+    evicted: bool = False
+    orphaned: bool = False
 
     @property
     def in_place(self) -> bool:
-        """Whether the pod itself runs, in its own cluster: it is its own delegate."""
+        """Whether the pod runs locally as its own delegate, so that no second pod is created."""
         return bool(self.name) and (self.source, self.name) == (self.target, self.delegate)
 
     @property
     def wanted(self) -> bool:
-        """Whether the delegate should run. A withdrawal only if it has not started has no effect
-        on a delegate that has.
+        """Whether the delegate should run.
+
+        A conditional withdrawal has no effect on a delegate that has already started.
         """
         if self.intent is WITHDRAWN_IF_UNSTARTED:
             return self.started
@@ -100,38 +125,38 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def live(self) -> bool:
-        """Whether a delegate may exist or be created (invariant I1 counts these)."""
+        """Whether the delegate may exist or be created (at most one per proxy, by invariant I1)."""
         return self.stage < REJECTED and self.intent is not RELEASED
 
     @property
     def holds(self) -> bool:
-        """Whether it has capacity, or will."""
+        """Whether the placement uses or reserves capacity in its target."""
         return self.decided > 0 and self.live and self.stage < ENDED
 
     @property
     def evictable(self) -> bool:
-        """Whether something else deleted the delegate before its end, so its proxy must go too."""
+        """Whether the proxy must be evicted, because its delegate was deleted from outside mcs."""
         deleted = self.end is End.DELETED if self.end else self.deleting and self.stage < ENDED
         return deleted and self.wanted and not (self.evicted or self.in_place)
 
     @property
     def releasable(self) -> bool:
-        """Whether it must be released because its target was removed, even if that joined again."""
+        """Whether the proxy must be released, because its target was removed at some point."""
         return self.orphaned and self.live
 
     @property
     def stuck(self) -> bool:
-        """Whether the delegate cannot be created or start, at least for now."""
+        """Whether the delegate currently cannot be created or started."""
         return self.stage <= PENDING and self.intent is not RELEASED and bool(self.problem)
 
     @property
     def refused(self) -> bool:
-        """Whether a kubelet ended the delegate before any container ran (``OutOfcpu``)."""
+        """Whether a kubelet ended the delegate before any container ran, as with `OutOfcpu`."""
         return self.phase.ended and not self.started and not self.deleting
 
     @property
     def problem(self) -> str:
-        """Why the delegate cannot be created or start, as last observed."""
+        """The last observed reason why the delegate cannot be created or started."""
         if self.seen is not None:
             return self.seen.problem
         return "" if self.stage is REJECTED else self.message

@@ -1,8 +1,8 @@
-"""Pods that mcs does not manage, in columns: millions of them fit into memory.
+"""The pods that mcs does not manage, stored in columns so that millions fit into memory.
 
-Each has a row with its node (a number of ``NodeRegistry``), its requests and priority (a number of
-``RequestTable``) and the resync that listed it last. The digest is the sum of one hash for each pod
-and is updated at the end of a cycle, for the rows that changed; see ``hashing``.
+The row of a pod holds its node (a `NodeRegistry` number), its requests and priority (a
+`RequestTable` number), and the resync that last listed it. The digest is the sum of one hash for
+each pod. It is updated at the end of a cycle, for the rows that changed.
 """
 
 from __future__ import annotations
@@ -14,32 +14,36 @@ from typing import Final
 import numpy as np
 
 from mcs.events.observations import PodsObserved
-from mcs.projections.hashing import Lanes, combined, hash_texts
+from mcs.projections.hashing import HashArray, combine_hashes, hash_texts
 from mcs.projections.node_usage import NodeRegistry, NodeUsage, Rows
 from mcs.projections.request_table import RequestTable
 from mcs.quantities import Resources
 
-_FIRST: Final = 64
+_MIN_GROWTH_ROWS: Final = 64
 _NO_NODE: Final = -1
-_SETTLED_AT_ONCE: Final = 10_000
-"""Rows that are hashed together: more would not fit into the processor's caches."""
+_HASH_BATCH_ROWS: Final = 10_000
+"""The number of rows that are hashed together. More would not fit into the processor's caches."""
 
 
 class UnmanagedPods:
-    """Pods by cluster and uid, and what they use of nodes."""
+    """The pods that mcs does not manage, by cluster and UID.
+
+    Methods take the usage table of the pod's cluster, and keep it up to date.
+    """
 
     def __init__(self, places: NodeRegistry) -> None:
         self.rows: dict[str, dict[str, int]] = {}
-        self._places = places
-        self._asks = RequestTable()
+        self._registry = places
+        self._request_table = RequestTable()
         self._uids: list[str] = []
         self._free: list[int] = []
-        self._place = np.zeros(0, np.int32)
-        self._ask = np.zeros(0, np.int32)
+        self._node_column = np.zeros(0, np.int32)
+        self._request_column = np.zeros(0, np.int32)
         self._resync = np.zeros(0, np.int64)
-        self._views: tuple[memoryview, ...] = ()  # of the columns, as in ``NodeUsage``
-        self._hashes: Lanes = np.zeros((0, 2), np.uint64)
-        self._total: Lanes = np.zeros(2, np.uint64)
+        # A memoryview reads and writes single values ten times faster than its column.
+        self._views: tuple[memoryview, ...] = ()
+        self._hashes: HashArray = np.zeros((0, 2), np.uint64)
+        self._total: HashArray = np.zeros(2, np.uint64)
         self._marked: list[int] = []
 
     def __len__(self) -> int:
@@ -47,25 +51,30 @@ class UnmanagedPods:
 
     @property
     def least(self) -> int:
-        """The lowest priority of a pod, or 0 if none is negative."""
-        return min((0, *self._asks.priorities))
+        """The lowest priority of any pod, or 0 if no priority is negative."""
+        return min((0, *self._request_table.priorities))
 
     def get(self, usage: NodeUsage, uid: str) -> tuple[str, Resources, int, int] | None:
-        """Node, requests, resync and priority of a pod in the cluster of ``usage``."""
+        """Return the node, requests, resync and priority of a pod, or None if it is unknown."""
         row = self.rows.get(usage.cluster, {}).get(uid)
         if row is None:
             return None
-        place, ask, resyncs = self._views
-        node = usage.names[self._places.rows[place[row]]]
-        number = ask[row]
-        return node, self._asks.requests[number], resyncs[row], self._asks.priorities[number]
+        place, request, resyncs = self._views
+        node = usage.names[self._registry.rows[place[row]]]
+        number = request[row]
+        return (
+            node,
+            self._request_table.requests[number],
+            resyncs[row],
+            self._request_table.priorities[number],
+        )
 
     def each(self, usage: NodeUsage) -> Iterator[tuple[str, str, Resources, int, int]]:
-        """Uid, node, requests, resync and priority of every pod in the cluster of ``usage``."""
+        """Yield the UID, node, requests, resync and priority of every pod in a cluster."""
         for uid in self.rows.get(usage.cluster, {}):
-            found = self.get(usage, uid)
-            assert found is not None, "its row was just read"
-            yield (uid, *found)
+            pod = self.get(usage, uid)
+            assert pod is not None, "a listed pod must have a row"
+            yield (uid, *pod)
 
     def observe(
         self,
@@ -77,51 +86,58 @@ class UnmanagedPods:
         *,
         priority: int = 0,
     ) -> str | None:
-        """Add or update a pod; returns the node it was on before."""
-        known = self.rows.get(usage.cluster)
-        if known is None:
-            known = self.rows[usage.cluster] = {}
-        row, before = known.get(uid), None
+        """Add or update a pod, and return the name of its previous node, if any."""
+        rows_by_uid = self.rows.get(usage.cluster)
+        if rows_by_uid is None:
+            rows_by_uid = self.rows[usage.cluster] = {}
+        row, before = rows_by_uid.get(uid), None
         if row is None:
-            row = known[uid] = self._new(uid)
+            row = rows_by_uid[uid] = self._allocate_row(uid)
         else:
             before = self._discharge(usage, row)
-        there = usage.rows[node] if node in usage.rows else usage.row(node)
-        usage.add(there, requests)
-        place, ask, resyncs = self._views
-        place[row], ask[row] = usage.places[there], self._asks.take(requests, priority=priority)
+        node_row = usage.rows[node] if node in usage.rows else usage.row(node)
+        usage.add(node_row, requests)
+        place, request, resyncs = self._views
+        place[row], request[row] = (
+            usage.places[node_row],
+            self._request_table.take(requests, priority=priority),
+        )
         resyncs[row] = resync
         self._marked.append(row)
         return before
 
     def observe_many(self, usage: NodeUsage, event: PodsObserved, resync: int) -> None:
-        """``observe`` many pods at once; check ``event.fits`` first."""
+        """Add or update many pods at once. The caller must check `event.fits` first."""
+        # The vectorized update cannot handle a pod that is listed twice. One by one, its last entry
+        # wins.
         if len(set(event.uid)) < len(event.uid):
-            for pod in event.each():  # the last entry of a pod counts
+            for pod in event.each():
                 self.observe(usage, pod.uid, pod.node, pod.requests, resync, priority=pod.priority)
             return
-        known = self.rows.setdefault(usage.cluster, {})
-        rows: Rows = np.array([known.get(uid, _NO_NODE) for uid in event.uid], np.intp)
-        ask, node = np.array(event.request, np.intp), np.array(event.node, np.intp)
-        there = np.array([usage.place(name) for name in event.nodes], np.int32)
-        found = np.array(
-            list(map(self._asks.find, event.requests, event.priorities or repeat(0))), np.int32
+        rows_by_uid = self.rows.setdefault(usage.cluster, {})
+        rows: Rows = np.array([rows_by_uid.get(uid, _NO_NODE) for uid in event.uid], np.intp)
+        request, node = np.array(event.request, np.intp), np.array(event.node, np.intp)
+        node_numbers = np.array([usage.place(name) for name in event.nodes], np.int32)
+        request_numbers = np.array(
+            list(map(self._request_table.find, event.requests, event.priorities or repeat(0))),
+            np.int32,
         )
+        # Most pods of a resync keep their node and requests, and only need their resync updated.
         same = rows != _NO_NODE
-        same[same] = (self._place[rows[same]] == there[node[same]]) & (
-            self._ask[rows[same]] == found[ask[same]]
+        same[same] = (self._node_column[rows[same]] == node_numbers[node[same]]) & (
+            self._request_column[rows[same]] == request_numbers[request[same]]
         )
         self._resync[rows[same]] = resync
         moved = np.flatnonzero(~same)
         for index in moved.tolist():
             if rows[index] == _NO_NODE:
-                rows[index] = known[event.uid[index]] = self._new(event.uid[index])
-        self._charge(usage, event, rows[moved], node[moved], ask[moved])
+                rows[index] = rows_by_uid[event.uid[index]] = self._allocate_row(event.uid[index])
+        self._charge(usage, event, rows[moved], node[moved], request[moved])
         self._resync[rows[moved]] = resync
         self._marked += rows.tolist()
 
     def drop(self, usage: NodeUsage, uid: str) -> str | None:
-        """Remove a pod; returns the node it was on."""
+        """Remove a pod, and return the name of its node, or None if the pod is unknown."""
         row = self.rows.get(usage.cluster, {}).pop(uid, None)
         if row is None:
             return None
@@ -133,75 +149,83 @@ class UnmanagedPods:
         return before
 
     def sweep(self, usage: NodeUsage, resync: int) -> None:
-        """Remove the pods of a cluster that a resync did not list."""
-        known = self.rows.get(usage.cluster, {})
-        rows = np.fromiter(known.values(), np.intp, len(known))
+        """Remove the pods of a cluster that a full resync did not list."""
+        rows_by_uid = self.rows.get(usage.cluster, {})
+        rows = np.fromiter(rows_by_uid.values(), np.intp, len(rows_by_uid))
         for row in rows[self._resync[rows] < resync].tolist():
             self.drop(usage, self._uids[row])
 
     def digest(self) -> str:
-        """Digest of all pods."""
+        """Return the digest of all unmanaged pods."""
         marked, self._marked = list(dict.fromkeys(self._marked)), []
-        for begin in range(0, len(marked), _SETTLED_AT_ONCE):
-            self._settle(np.array(marked[begin : begin + _SETTLED_AT_ONCE], np.intp))
+        for begin in range(0, len(marked), _HASH_BATCH_ROWS):
+            self._rehash(np.array(marked[begin : begin + _HASH_BATCH_ROWS], np.intp))
         return "".join(f"{int(lane):016x}" for lane in self._total)
 
-    def _settle(self, rows: Rows) -> None:
-        place = self._place[rows]
+    def _rehash(self, rows: Rows) -> None:
+        place = self._node_column[rows]
         uids = hash_texts([self._uids[row] for row in rows.tolist()])
-        places, asks = self._places.lanes()[place], self._asks.lanes[self._ask[rows]]
-        hashes = combined(uids, places, asks, self._resync[rows])
-        hashes *= (place != _NO_NODE)[:, None]  # that of a pod which is gone is 0
+        places, request_ids = (
+            self._registry.lanes()[place],
+            self._request_table.lanes[self._request_column[rows]],
+        )
+        hashes = combine_hashes(uids, places, request_ids, self._resync[rows])
+        # A pod that is gone must contribute nothing to the sum.
+        hashes *= (place != _NO_NODE)[:, None]
         self._total += (hashes - self._hashes[rows]).sum(0)
         self._hashes[rows] = hashes
 
     def _charge(
-        self, usage: NodeUsage, event: PodsObserved, rows: Rows, node: Rows, ask: Rows
+        self, usage: NodeUsage, event: PodsObserved, rows: Rows, node: Rows, request: Rows
     ) -> None:
-        """Move pods to other nodes or other requests."""
-        before = rows[self._place[rows] != _NO_NODE]
-        given_back = zip(self._place[before].tolist(), self._ask[before].tolist(), strict=True)
-        asks = np.zeros(len(event.requests), np.int32)
-        counts = np.bincount(ask, minlength=len(event.requests)).tolist()
+        """Charge pods to their new nodes and requests, and free their previous charges."""
+        before = rows[self._node_column[rows] != _NO_NODE]
+        previous = zip(
+            self._node_column[before].tolist(), self._request_column[before].tolist(), strict=True
+        )
+        request_ids = np.zeros(len(event.requests), np.int32)
+        counts = np.bincount(request, minlength=len(event.requests)).tolist()
         for number, count in enumerate(counts):
             if count:
                 priority = event.priorities[number] if event.priorities else 0
-                asks[number] = self._asks.take(event.requests[number], count, priority)
+                request_ids[number] = self._request_table.take(
+                    event.requests[number], count, priority
+                )
         nodes, places = np.zeros((2, len(event.nodes)), np.intp)
         for number in np.unique(node).tolist():
             nodes[number] = usage.row(event.nodes[number])
             places[number] = usage.places[nodes[number]]
-        usage.add_many(nodes[node], ask, event.requests)
-        for place, number in given_back:
-            usage.take(self._places.rows[place], self._asks.give(number))
-        self._place[rows], self._ask[rows] = places[node], asks[ask]
+        usage.add_many(nodes[node], request, event.requests)
+        for place, number in previous:
+            usage.take(self._registry.rows[place], self._request_table.give(number))
+        self._node_column[rows], self._request_column[rows] = places[node], request_ids[request]
 
     def _discharge(self, usage: NodeUsage, row: int) -> str:
-        """Give back what a pod uses; returns the name of its node."""
-        place, ask, _ = self._views
-        there = self._places.rows[place[row]]
-        name = usage.names[there]
-        usage.take(there, self._asks.give(ask[row]))
+        """Free the resources of a pod, and return the name of its node."""
+        place, request, _ = self._views
+        node_row = self._registry.rows[place[row]]
+        name = usage.names[node_row]
+        usage.take(node_row, self._request_table.give(request[row]))
         return name
 
-    def _new(self, uid: str) -> int:
+    def _allocate_row(self, uid: str) -> int:
         if self._free:
             row = self._free.pop()
             self._uids[row] = uid
             return row
         row = len(self._uids)
         self._uids.append(uid)
-        if row >= len(self._place):
-            self._grow(row + max(_FIRST, row // 8))
+        if row >= len(self._node_column):
+            self._grow(row + max(_MIN_GROWTH_ROWS, row // 8))
         return row
 
     def _grow(self, rows: int) -> None:
-        """Enlarge the columns in place: a copy of millions of rows would be a pause."""
-        before = len(self._place)
+        """Enlarge the columns in place, because copying millions of rows would stall the cycle."""
+        before = len(self._node_column)
         self._views = ()
-        self._place.resize(rows, refcheck=False)
-        self._ask.resize(rows, refcheck=False)
+        self._node_column.resize(rows, refcheck=False)
+        self._request_column.resize(rows, refcheck=False)
         self._resync.resize(rows, refcheck=False)
         self._hashes.resize((rows, 2), refcheck=False)
-        self._place[before:] = _NO_NODE
-        self._views = (self._place.data, self._ask.data, self._resync.data)
+        self._node_column[before:] = _NO_NODE
+        self._views = (self._node_column.data, self._request_column.data, self._resync.data)

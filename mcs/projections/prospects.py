@@ -1,7 +1,7 @@
-"""Prospective nodes: those that autoscalers can still add to the node pools of their clusters.
+"""Prospective nodes, which autoscalers can still add to the node pools of their clusters.
 
-Placement reads them as it reads the inventory's, after that had no room. What is booked on them
-stands in the inventory's usage, under their names.
+Placement considers these nodes after it found no free capacity on real nodes. Reservations on them
+are kept in the inventory's usage tables, under the names of the prospective nodes.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ from mcs.projections.nodes import NodeState
 from mcs.quantities import EPHEMERAL_STORAGE, Resources
 
 MAX_NODES: Final = 100
-"""Prospective nodes of one pool; more follow as these become real."""
+"""The most prospective nodes per pool. More are offered as these become real nodes."""
 
 _LINUX: Final = {"kubernetes.io/os": "linux"}
 _DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
-"""What a pool has that does not say so: its operator need not know what pods ask for."""
+"""The disk size assumed for a pool that declares none, so that any pod's request fits."""
 
 
 @always_hashed("resync")
 class PoolState(msgspec.Struct, gc=False):
-    """A pool that can grow, as last observed; ``resync`` is the last one that listed it."""
+    """A scalable node pool as last observed, with the last `resync` that listed it."""
 
     cluster: str
     seen: NodePoolObserved
@@ -43,7 +43,7 @@ def is_prospective(node: str) -> bool:
 
 
 def new_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
-    """A node as its pool will get it."""
+    """Return the node that a pool would get if it scaled up."""
     return NodeState(
         cluster=cluster,
         name=name,
@@ -57,8 +57,13 @@ def new_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
 
 
 class Prospects:
-    """``pools`` that can grow, by cluster and name, and the ``nodes`` that may come; see
-    ``NodeTable`` for the rest. ``usage_of`` makes a cluster's usage if it has none.
+    """The nodes that autoscalers can still add. It implements `NodeTable`.
+
+    The constructor takes the inventory's usage tables, and a function that creates a missing one.
+
+    Attributes:
+        pools: The node pools that can scale up, by cluster and name.
+        nodes: The prospective nodes, by cluster and name.
     """
 
     packs = True
@@ -69,11 +74,11 @@ class Prospects:
         self.usage = usage
         self.cache: object | None = None
         self._usage_of = usage_of
-        self._resting: AbstractSet[tuple[str, str]] = frozenset()
+        self._backed_off: AbstractSet[tuple[str, str]] = frozenset()
         self._digest: Digest[tuple[str, str]] = Digest()
 
     def observe(self, cluster: str, event: NodePoolObserved, resync: int) -> None:
-        """Add, update or drop a pool."""
+        """Add or update a node pool, or drop it if it cannot scale up."""
         if not event.allocatable:
             self.drop(cluster, event.name)
             return
@@ -81,62 +86,64 @@ class Prospects:
         self.settle(cluster, event.name)
 
     def drop(self, cluster: str, name: str) -> None:
-        """Forget a pool; what is booked on its nodes stays until the delegates are bound."""
+        """Remove a node pool. Reservations on its nodes remain until their delegates are bound."""
         if self.pools.pop((cluster, name), None) is not None:
             self.settle(cluster, name)
 
     def forget(self, cluster: str) -> None:
-        """Drop all pools of a cluster; without a name, of every one."""
+        """Remove all node pools of a cluster, or of every cluster if the name is empty."""
         for key in list(self.pools):
             if cluster in {"", key[0]}:
                 self.drop(*key)
 
     def sweep(self, cluster: str, resync: int) -> None:
-        """Drop the cluster's pools that a resync did not list."""
+        """Remove the node pools of a cluster that a full resync did not list."""
         for key, pool in list(self.pools.items()):
             if key[0] == cluster and pool.resync < resync:
                 self.drop(*key)
 
     def rest(self, pools: AbstractSet[tuple[str, str]]) -> None:
-        """Offer the nodes of all but these pools (cluster, name)."""
-        changed, self._resting = pools ^ self._resting, pools
+        """Set the pools that are backed off, as (cluster, name) pairs, and hide their nodes."""
+        changed, self._backed_off = pools ^ self._backed_off, pools
         for key in sorted(changed):
             self.settle(*key)
 
     def used(self, cluster: str, node: str) -> Resources:
-        """See ``Inventory.used``."""
+        """Return the non-zero amounts reserved on a node, with the pod count under `pods`."""
         return self.usage[cluster].of(node)
 
     def overcommitted(self, _cluster: str) -> list[Resources]:
-        """None: bookings never exceed a node that does not exist."""
+        """Return an empty list, because only real nodes can be overcommitted."""
         return []
 
     def digest(self) -> tuple[str, ...]:
-        """Digest of the pools; none if there never was one."""
+        """Return the digest of the node pools as a tuple, which is empty if there are no pools."""
         digest = self._digest.settle(self.pools.get)
+        # Versions before schema 4 have no such digest, and their state digests must stay valid.
         return (digest,) if self.pools else ()
 
     def settle(self, cluster: str, name: str) -> None:
-        """Bring the nodes of a pool in line with it, and with what is booked on them."""
+        """Recompute a pool's prospective nodes from its limit and its reservations."""
         self._digest.touch((cluster, name))
         nodes, usage = self.nodes.setdefault(cluster, {}), self._usage_of(cluster)
-        offered = self._offered(cluster, name, usage)
+        offered = self._build_nodes(cluster, name, usage)
         for old in [old for old, node in nodes.items() if node.pool == name]:
             if old not in offered:
                 del nodes[old]
-                usage.observe(old, there=False)
-        for each, node in offered.items():
-            if nodes.get(each) != node:
-                nodes[each] = node
-                usage.observe(each, there=True)
+                usage.observe(old, exists=False)
+        for node_name, node in offered.items():
+            if nodes.get(node_name) != node:
+                nodes[node_name] = node
+                usage.observe(node_name, exists=True)
 
-    def _offered(self, cluster: str, name: str, usage: NodeUsage) -> dict[str, NodeState]:
-        """The nodes that a pool may get now."""
+    def _build_nodes(self, cluster: str, name: str, usage: NodeUsage) -> dict[str, NodeState]:
+        """Return the nodes that a pool can currently add, by name."""
         pool = self.pools.get((cluster, name))
-        if pool is None or (cluster, name) in self._resting:
+        if pool is None or (cluster, name) in self._backed_off:
             return {}
         seen = pool.seen
         names = [prospective_node(name, number) for number in range(1, MAX_NODES + 1)]
-        names.sort(key=lambda each: not usage.of(each))  # a booked one is on its way
+        # Nodes with reservations come first, because the autoscaler is already adding them.
+        names.sort(key=lambda node_name: not usage.of(node_name))
         count = max(0, seen.limit - seen.nodes) if seen.limit else 1
-        return {each: new_node(cluster, seen, each) for each in names[:count]}
+        return {node_name: new_node(cluster, seen, node_name) for node_name in names[:count]}

@@ -1,9 +1,14 @@
-"""A proxy: the pod in its source cluster that a delegate in some target stands in for.
+"""The scheduler's record of a proxy, the pod that represents a delegate in the source cluster.
 
-What is known of it are four independent facts, as Kubernetes keeps a pod's phase apart from its
-deletion: how far its run has come (``phase``), whether its object is there (``presence``), whether
-its deletion was requested (``deleting``), and whether mcs released it (``release``). ``Backlog``
-changes them, and keeps its indexes in line.
+Kubernetes keeps a pod's phase separate from its deletion, and so does this record. It has four
+independent facts:
+
+- `phase`: the progress of the pod's run.
+- `presence`: whether the pod object exists.
+- `deleting`: whether its deletion was requested.
+- `release`: whether mcs has released it.
+
+Only `Backlog` changes them, because it must update its indexes too.
 """
 
 from __future__ import annotations
@@ -17,44 +22,63 @@ from mcs.events.constraints import Constraints, Dependency, Group
 from mcs.events.decisions import GroupVerdict
 from mcs.names import GATE
 from mcs.projections.added_fields import always_hashed
-from mcs.projections.equivalence import Order, Reasons, WaitingReasons
-from mcs.projections.groups import Gang
+from mcs.projections.equivalence import QueueOrder, VerdictsByCluster, WaitingReasons
+from mcs.projections.groups import GroupKey
 from mcs.quantities import Resources
 
 
 class ProxyPhase(IntEnum):
-    """How far the run of a proxy has come."""
+    """The progress of a proxy's run.
 
-    WAITING = 0  # it has no live placement
-    PLACED = 1  # it has one
-    ENDED = 2  # it will not run again
+    Attributes:
+        WAITING: The proxy has no live placement.
+        PLACED: The proxy has a live placement.
+        ENDED: The proxy will not run again.
+    """
+
+    WAITING = 0
+    PLACED = 1
+    ENDED = 2
 
 
 class Presence(IntEnum):
-    """Whether the proxy's object is in its source cluster."""
+    """The existence of a proxy's pod object in its source cluster.
+
+    Attributes:
+        PRESENT: The pod exists.
+        GONE: The pod no longer exists.
+        REMOVED: An operator removed the source after the proxy had been placed.
+        RETURNED: That source joined again with the proxy, which must not be placed again.
+    """
 
     PRESENT = 0
     GONE = 1
-    REMOVED = 2  # an operator removed the source after the proxy had been placed
-    RETURNED = 3  # that source joined again with the proxy, which must not be placed again
+    REMOVED = 2
+    RETURNED = 3
 
 
-class Release(IntEnum):
-    """Whether mcs gives the proxy up: removes its finalizer, so that Kubernetes can delete it."""
+class ReleaseState(IntEnum):
+    """The progress toward removing a proxy's finalizer, so that Kubernetes can delete the pod.
+
+    Attributes:
+        NONE: No release was requested or decided.
+        REQUESTED: An operator requested the release. It is decided once the proxy is being deleted.
+        DECIDED: The scheduler released the proxy.
+    """
 
     NONE = 0
-    REQUESTED = 1  # by an operator; decided once the proxy is being deleted
+    REQUESTED = 1
     DECIDED = 2
 
 
+# A module constant is several times faster to look up than a member of an enum class.
 WAITING, PLACED, ENDED = ProxyPhase
 PRESENT, GONE, REMOVED, RETURNED = Presence
-NONE, REQUESTED, DECIDED = Release
-"""The members by themselves: a lookup in their class costs several times as much."""
+NONE, REQUESTED, DECIDED = ReleaseState
 
 
-_OPEN: Final = ((), (GATE,))
-"""The gates of a pod that can be placed: at most that of mcs."""
+_OPEN_GATES: Final = ((), (GATE,))
+"""The values of `Proxy.gates` that allow a placement: no gate, or only the gate of mcs."""
 
 
 def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str, ...]:
@@ -68,9 +92,16 @@ def encode_gates(closed_gates: tuple[str, ...], *, may_stay: bool) -> tuple[str,
 
 @always_hashed("known_objects")
 class Backoff(msgspec.Struct, gc=False):
-    """A cluster that failed this proxy is not tried again before ``until_ms`` of log time, unless
-    an object that the pod may refer to comes or changes there. ``known_objects``: the sequence of
-    the last such change before the failure.
+    """A period during which a cluster or node pool is not tried again after a failure.
+
+    A proxy's back-off ends early if an object that the pod can refer to is added or changed in that
+    cluster.
+
+    Attributes:
+        until_ms: The log time at which the back-off expires.
+        wait_ms: The duration of the back-off.
+        reason: The failure that caused it.
+        known_objects: The sequence of the last change to such an object before the failure.
     """
 
     until_ms: int
@@ -87,7 +118,10 @@ class Backoff(msgspec.Struct, gc=False):
         waits_ms: tuple[int, int],
         known_objects: int = 0,
     ) -> Backoff:
-        """The one that follows ``before``: twice as long. ``waits_ms``: the first, the longest."""
+        """Return the back-off that follows `before` and lasts twice as long.
+
+        `waits_ms` holds the duration of the first back-off and the longest duration.
+        """
         first_ms, max_ms = waits_ms
         wait_ms = min(before.wait_ms * 2 if before else first_ms, max_ms)
         return cls(now_ms + wait_ms, wait_ms, reason, known_objects)
@@ -98,60 +132,75 @@ class Backoff(msgspec.Struct, gc=False):
     "backoff deferred deferred_group",
 )
 class Proxy(msgspec.Struct, gc=False):
-    """A proxy as last observed, and what was decided about it."""
+    """A proxy as last observed, and the decisions made about it.
+
+    Attributes:
+        digest: The digest of the user's pod.
+        gates: The stored form of `closed_gates` and `may_stay` (see `encode_gates`).
+        needs: The objects that its target must have.
+        missing: The objects that its source lacks.
+        group: The group with which it is placed, if any.
+        problem: The reason why no cluster can run it, if there is one.
+        resync: The sequence of the last full resync that listed it.
+        grace_s: The grace period of its deletion, or None for the pod's own.
+        attempts: The number of its placements so far.
+        backoff: The back-off of each cluster that failed to run it.
+        deferred: The verdicts of its last deferral, by cluster.
+        deferred_group: The group verdict of its last deferral.
+    """
 
     uid: str
     source: str
     namespace: str
     name: str
     created: str
-    digest: str  # of the user's pod
+    digest: str
     requests: Resources
     constraints: Constraints
     priority: int
-    gates: tuple[str, ...]  # with that of mcs, by which it can stay in its own cluster
+    gates: tuple[str, ...]
     pinned_to: str
-    needs: tuple[Dependency, ...] = ()  # what its target must have
-    missing: tuple[Dependency, ...] = ()  # what its own cluster lacks
-    group: Group | None = None  # the pods it is placed with, all or none
-    problem: str = ""  # why no cluster can run it
-    resync: int = 0  # the last one that listed it
+    needs: tuple[Dependency, ...] = ()
+    missing: tuple[Dependency, ...] = ()
+    group: Group | None = None
+    problem: str = ""
+    resync: int = 0
     phase: ProxyPhase = WAITING
     presence: Presence = PRESENT
-    release: Release = NONE
+    release: ReleaseState = NONE
     deleting: bool = False
-    grace_s: int | None = None  # of its deletion; None: the pod's own
+    grace_s: int | None = None
     attempts: int = 0
     backoff: dict[str, Backoff] = {}
-    deferred: Reasons | None = None  # reasons of the last deferral
-    deferred_group: GroupVerdict | None = None  # of the last deferral
+    deferred: VerdictsByCluster | None = None
+    deferred_group: GroupVerdict | None = None
 
     @property
     def ended(self) -> bool:
-        """Whether it will not run again."""
+        """Whether the pod will not run again."""
         return self.phase is ENDED
 
     @property
     def gone(self) -> bool:
-        """Whether its object is no longer there, as far as anyone can know."""
+        """Whether the pod no longer exists, or its source cluster was removed."""
         return self.presence is GONE or self.presence is REMOVED
 
     @property
     def orphaned(self) -> bool:
-        """Whether its source was removed after it had been placed."""
+        """Whether the source cluster was removed after the pod had been placed."""
         return self.presence >= REMOVED
 
     @property
     def released(self) -> bool:
-        """Whether mcs gave it up."""
+        """Whether the scheduler decided to remove the proxy's finalizer."""
         return self.release is DECIDED
 
     @property
     def waits(self) -> bool:
-        """Whether it can be placed now."""
+        """Whether the pod is ready to be placed."""
         return (
             self.phase is WAITING
-            and self.gates in _OPEN
+            and self.gates in _OPEN_GATES
             and self.presence is PRESENT
             and not self.deleting
             and self.release is not DECIDED
@@ -159,10 +208,10 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def gated(self) -> bool:
-        """Whether only its scheduling gates keep it from being placed."""
+        """Whether only scheduling gates keep the pod from being placed."""
         return (
             self.phase is WAITING
-            and self.gates not in _OPEN
+            and self.gates not in _OPEN_GATES
             and self.presence is PRESENT
             and not self.deleting
             and self.release is not DECIDED
@@ -170,39 +219,39 @@ class Proxy(msgspec.Struct, gc=False):
 
     @property
     def may_stay(self) -> bool:
-        """Whether it can run in its own cluster as it is."""
+        """Whether the pod can run locally as it is, without a delegate."""
         return GATE in self.gates
 
     @property
     def closed_gates(self) -> tuple[str, ...]:
-        """The gates of others that keep it from being placed."""
+        """The scheduling gates of other controllers that keep the pod from being placed."""
         return tuple(gate for gate in self.gates if gate != GATE)
 
     @property
     def leaving(self) -> bool:
-        """Whether a withdrawal or a release may be due."""
+        """Whether a withdrawal or a release may be due for this proxy."""
         return self.deleting or self.presence is not PRESENT or self.release is REQUESTED
 
     @property
     def counts(self) -> bool:
-        """Whether it is a member of its group. One that ended stays a member until its deletion."""
+        """Whether the pod counts as a group member. An ended pod counts until it is deleted."""
         if self.deleting or self.gone:
             return False
         return self.presence is PRESENT or self.phase is ENDED
 
     @property
     def waiting_reasons(self) -> WaitingReasons | None:
-        """Why it waits, as last decided."""
+        """The last recorded reasons why the pod waits, if any."""
         if self.deferred is None:
             return None
         return WaitingReasons(self.deferred, self.deferred_group)
 
     @property
-    def gang(self) -> Gang:
-        """Which group it belongs to."""
+    def gang(self) -> GroupKey:
+        """The source, namespace and name of the pod's group."""
         return (self.source, self.namespace, self.group.name if self.group else "")
 
     @property
-    def order(self) -> Order:
-        """Sort key among those that wait."""
+    def order(self) -> QueueOrder:
+        """The pod's sort key in the scheduling queue."""
         return (-self.priority, self.created, self.uid)

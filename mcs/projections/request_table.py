@@ -1,42 +1,45 @@
-"""Deduplicates resource requests, with the priority: thousands of pods share a handful of them."""
+"""Deduplicates resource requests and priorities, of which thousands of pods share a few."""
 
 from __future__ import annotations
 
 import msgspec
 import numpy as np
 
-from mcs.projections.hashing import Lanes, hash_text
+from mcs.projections.hashing import HashArray, hash_text
 from mcs.quantities import Resources
 
 _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class RequestTable:
-    """Requests and priorities by number, with a count of their pods; unused numbers are reused."""
+    """A numbered, reference-counted table of the distinct pairs of requests and priority.
+
+    A number is reused once no pod refers to it.
+    """
 
     def __init__(self) -> None:
         self.requests: list[Resources] = []
         self.priorities: list[int] = []
-        self.lanes: Lanes = np.zeros((0, 2), np.uint64)
+        self.lanes: HashArray = np.zeros((0, 2), np.uint64)
         self._numbers: dict[tuple[int, tuple[tuple[str, int], ...]], int] = {}
         self._counts: list[int] = []
         self._free: list[int] = []
 
     def find(self, requests: Resources, priority: int = 0) -> int:
-        """The number of these requests, -1 if no pod has them."""
+        """Return the number of these requests and priority, or -1 if no pod has them."""
         return self._numbers.get((priority, tuple(requests.items())), -1)
 
     def take(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
-        """The number of these requests; counts ``count`` more pods."""
+        """Add `count` references to these requests and priority, and return their number."""
         key = priority, tuple(requests.items())
         number = self._numbers.get(key)
         if number is None:
-            number = self._numbers[key] = self._new(requests, priority)
+            number = self._numbers[key] = self._add_entry(requests, priority)
         self._counts[number] += count
         return number
 
     def give(self, number: int) -> Resources:
-        """Count one pod less; returns its requests."""
+        """Remove one reference to an entry, and return its requests."""
         requests = self.requests[number]
         self._counts[number] -= 1
         if not self._counts[number]:
@@ -45,7 +48,7 @@ class RequestTable:
             self._free.append(number)
         return requests
 
-    def _new(self, requests: Resources, priority: int) -> int:
+    def _add_entry(self, requests: Resources, priority: int) -> int:
         if self._free:
             number = self._free.pop()
             self.requests[number], self.priorities[number] = requests, priority
@@ -58,5 +61,6 @@ class RequestTable:
                 more = np.zeros((max(8, number), 2), np.uint64)
                 self.lanes = np.concatenate((self.lanes, more))
         text = _encoder.encode(requests).decode()
+        # Priority 0 is left out, so that digests from before schema 5 stay valid.
         self.lanes[number : number + 1] = hash_text(f"{text}{priority}" if priority else text)
         return number

@@ -1,6 +1,6 @@
-"""The scheduling queue: proxies that wait for a placement, by equivalence class and by group.
+"""The scheduling queue: the proxies that wait for a placement, by equivalence class and group.
 
-Its order is (priority, highest first; creationTimestamp; uid).
+Pods are ordered by descending priority, then by creation timestamp, then by UID.
 """
 
 from __future__ import annotations
@@ -13,98 +13,103 @@ import msgspec
 from mcs.projections.equivalence import (
     EquivalenceClass,
     EquivalenceKey,
-    Order,
+    QueueOrder,
     WaitingReasons,
 )
-from mcs.projections.groups import Gang, Members
+from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.proxy import WAITING, Proxy
 
 _encoder = msgspec.json.Encoder(order="sorted")
 
 
 class SchedulingQueue:
-    """Indexes of ``proxies``: ``lines`` are the equivalence classes of those that wait, ``groups``
-    the members of each group.
+    """The indexes of the waiting proxies.
 
-    ``now_ms`` is log time, by which a cluster that failed a pod is tried again.
+    Attributes:
+        classes: The equivalence classes of the waiting proxies, by key.
+        groups: The members of each pod group.
+        now_ms: The current log time, against which back-offs expire.
+        version: A counter that increases whenever a class or group may have changed.
     """
 
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
         self.lines: dict[EquivalenceKey, EquivalenceClass] = {}
-        self.groups: dict[Gang, Members] = {}
+        self.groups: dict[GroupKey, GroupMembers] = {}
         self.now_ms = 0
-        self.version = 0  # counts changes of lines and groups
+        self.version = 0
         self._proxies = proxies
-        self._queued: dict[str, tuple[EquivalenceClass, Order, WaitingReasons | None]] = {}
-        self._ganged: dict[str, Gang] = {}
-        self._backoffs: list[tuple[int, str]] = []  # a heap: when a back-off ends, and whose
+        self._queued: dict[str, tuple[EquivalenceClass, QueueOrder, WaitingReasons | None]] = {}
+        self._group_by_uid: dict[str, GroupKey] = {}
+        # A heap with the expiry time and proxy UID of each back-off.
+        self._backoffs: list[tuple[int, str]] = []
 
     @property
-    def waiting(self) -> list[Order]:
-        """All that wait, the first one first."""
+    def waiting(self) -> list[QueueOrder]:
+        """The sort keys of all waiting proxies, in queue order."""
         return sorted(order for _, order, _ in self._queued.values())
 
     @property
     def count(self) -> int:
-        """How many wait."""
+        """The number of waiting proxies."""
         return len(self._queued)
 
     def line_of(self, uid: str) -> EquivalenceClass | None:
-        """The equivalence class of a proxy that waits; None if it does not wait."""
+        """Return the equivalence class of a waiting proxy, or None if the proxy does not wait."""
         queued = self._queued.get(uid)
         return queued[0] if queued is not None else None
 
     def class_of(self, proxy: Proxy) -> EquivalenceClass:
-        """The equivalence class in which a proxy would wait."""
-        kind = self._key(proxy)
-        return self.lines.get(kind) or EquivalenceClass(kind, proxy.requests, proxy.constraints)
+        """Return the equivalence class in which a proxy waits or would wait."""
+        key = self._build_key(proxy)
+        return self.lines.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
 
     def advance(self, elapsed_ms: int) -> None:
-        """Advance log time; back-offs end."""
+        """Advance log time, and reclassify the proxies whose back-offs have expired."""
         self.now_ms = elapsed_ms
         while self._backoffs and self._backoffs[0][0] <= elapsed_ms:
             _, uid = heapq.heappop(self._backoffs)
             self._requeue(uid, self._proxies.get(uid))
 
     def update(self, uid: str) -> None:
-        """Index a proxy after a change of it."""
+        """Update the indexes after a proxy was added, changed or removed."""
         proxy = self._proxies.get(uid)
         self._requeue(uid, proxy)
         self._regroup(uid, proxy)
 
     def _requeue(self, uid: str, proxy: Proxy | None) -> None:
-        """Move a proxy to the equivalence class where it waits, if it does."""
+        """Move a proxy to its current equivalence class, or dequeue it if it does not wait."""
         self.version += 1
         queued = self._queued.pop(uid, None)
         if queued is not None:
-            line, order, reasons = queued
-            if not line.remove(order, reasons):
-                del self.lines[line.kind]
+            pods, order, reasons = queued
+            if not pods.remove(order, reasons):
+                del self.lines[pods.key]
         if proxy is not None and proxy.waits:
-            line = self.class_of(proxy)
-            self.lines[line.kind] = line
-            for cluster, *_ in line.kind.blocked:
+            pods = self.class_of(proxy)
+            self.lines[pods.key] = pods
+            for cluster, *_ in pods.key.blocked:
                 heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
-            reasons = line.add(proxy.order, proxy.waiting_reasons)
+            reasons = pods.add(proxy.order, proxy.waiting_reasons)
             if reasons is not None:
+                # Use the shared copy of the reasons, which saves memory with many waiting pods.
                 proxy.deferred = reasons.reasons
-            self._queued[uid] = (line, proxy.order, reasons)
+            self._queued[uid] = (pods, proxy.order, reasons)
 
     def _regroup(self, uid: str, proxy: Proxy | None) -> None:
         """Update a proxy's membership of its group."""
-        before = self._ganged.pop(uid, None)
+        before = self._group_by_uid.pop(uid, None)
         if before is not None:
             self.groups[before].remove(uid)
         if proxy is not None and proxy.group is not None and proxy.counts:
-            members = self.groups.setdefault(proxy.gang, Members())
+            members = self.groups.setdefault(proxy.gang, GroupMembers())
             queued = self._queued.get(uid)
             order = proxy.order if queued is not None and not proxy.problem else None
             members.set(uid, proxy.group, order, served=proxy.phase is not WAITING)
-            self._ganged[uid] = proxy.gang
-        if before is not None and not self.groups[before].stated:
+            self._group_by_uid[uid] = proxy.gang
+        if before is not None and not self.groups[before].declared:
             del self.groups[before]
 
-    def _key(self, proxy: Proxy) -> EquivalenceKey:
+    def _build_key(self, proxy: Proxy) -> EquivalenceKey:
         blocked = []
         for cluster, backoff in sorted(proxy.backoff.items()) if proxy.backoff else ():
             if backoff.until_ms > self.now_ms:

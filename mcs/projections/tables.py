@@ -1,4 +1,4 @@
-"""The projections side by side, as one event may change several of them."""
+"""The container of all projections, because one event can change several of them."""
 
 from __future__ import annotations
 
@@ -16,17 +16,29 @@ from mcs.projections.membership import Membership
 from mcs.projections.objects import Objects
 
 HOMES: Final = 3
-"""The schema that added pods which run in their own cluster themselves."""
+"""The schema version that added local pods, which run in their source without a delegate."""
 
-GROWTH: Final = 4
-"""The schema that added nodes which may still come."""
+SCHEMA_WITH_AUTOSCALING: Final = 4
+"""The schema version that added prospective nodes."""
 
-PRIORITIES: Final = 5
-"""The schema that added what pods and their classes are worth."""
+SCHEMA_WITH_PRIORITIES: Final = 5
+"""The schema version that added the priorities of running pods and of PriorityClasses."""
 
 
 class Tables:
-    """What the folds of events read and change."""
+    """The projections and scalar values that the folds read and change.
+
+    Attributes:
+        rests: The back-offs of targets and node pools. Snapshots store them under this name.
+        rules: The activated version of the rules.
+        schema: The activated schema version, which agents may write.
+        outdated: Whether the active scheduler is too old to understand all events before its claim.
+        claim: The id of the active scheduler's claim.
+        now_ns: The time of the last observation, rounded down to milliseconds.
+        elapsed_ms: The current log time.
+        observed: The last sequence of OBSERVATIONS, and the running digest of that stream.
+        decided: The last message of DECISIONS.
+    """
 
     def __init__(self) -> None:
         self.membership = Membership()
@@ -38,25 +50,30 @@ class Tables:
         self.history = History()
         self.policy = Policy()
         self.rules = 0
-        self.schema = 0  # what agents may write, as activated
-        self.outdated = False  # the active scheduler does not know all events before its claim
+        self.schema = 0
+        self.outdated = False
         self.term = 0
-        self.claim = ""  # id of the active scheduler's claim
-        self.now_ns = 0  # time of the last observation, in whole milliseconds
-        self.elapsed_ms = 0  # log time
+        self.claim = ""
+        self.now_ns = 0
+        self.elapsed_ms = 0
         self.compaction = Compaction()
-        self.observed = LogPosition()  # sequence, and running digest, of OBSERVATIONS
-        self.decided = LogPosition()  # the last message of DECISIONS
+        self.observed = LogPosition()
+        self.decided = LogPosition()
 
     def rest(self, key: TargetKey | PoolKey, reason: str) -> None:
-        """Let a place rest that did not take a pod, by which time that one has left itself."""
+        """Back off a target or node pool that failed to start a pod."""
+        # The back-off must outlast the time after which the failed pod is moved, or that pod could
+        # be placed there again at once.
         first_ms = (self.policy.stuck_after_s + self.policy.backoff_s) * 1000
         longest_ms = max(first_ms, self.policy.backoff_max_s * 1000)
         self.rests.begin(key, reason, self.elapsed_ms, (first_ms, longest_ms))
 
     def outdates(self, schema: int) -> bool:
-        """Whether a scheduler of this schema does not know all events so far."""
+        """Return whether the log has events that a scheduler of this schema cannot understand."""
         if schema < HOMES:
             return self.outdated or self.schema >= HOMES
-        lacks = any(schema < each <= self.schema for each in (GROWTH, PRIORITIES))
+        lacks = any(
+            schema < each <= self.schema
+            for each in (SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_PRIORITIES)
+        )
         return lacks or (self.outdated and schema == self.schema)

@@ -1,4 +1,4 @@
-"""The kernel in C and in Python, for tests of both."""
+"""Lets tests run with both the C kernel and the numpy kernel."""
 
 import os
 import shlex
@@ -24,7 +24,7 @@ def seeds_with_kernels(seeds):
 
 
 def use(monkeypatch, name):
-    """Let nodes be counted by this kernel."""
+    """Select the kernel implementation for the current test."""
     monkeypatch.setattr(kernel, "library", compiled() if name == "c" else None)
 
 

@@ -1,4 +1,4 @@
-"""Events about one placement."""
+"""Builds the events of a single placement for tests."""
 
 import msgspec
 
@@ -32,7 +32,7 @@ def placed(attempt=1, target="c2"):
 
 
 def updated(digest):
-    """The proxy was changed."""
+    """Return the decision to update the delegate after its proxy changed."""
     return DelegateUpdated(
         placement=ID, uid=UID, source="c1", target="c2", delegate=DELEGATE, digest=digest, **_NAMES
     )

@@ -22,7 +22,7 @@ HOMEBOUND = ("PersistentVolumeClaim",)
 
 
 def only(term):
-    """The constraints of a pod that requires this term and tolerates everything."""
+    """Return the constraints of a pod that requires this term and tolerates every taint."""
     return Constraints(affinity=(term,), tolerations=(Toleration(operator="Exists"),))
 
 
@@ -31,8 +31,12 @@ def most_common(words):
 
 
 class ReferencePlacement:
-    """One cycle. ``placed``: uid → (cluster, node); ``victims``: uid → who makes room, if anyone;
-    ``reasons``: uid → verdicts.
+    """One cycle of the reference implementation.
+
+    Attributes:
+        placed: The cluster and node of each placed pod, by UID.
+        victims: The pods that each placed pod preempts, by UID.
+        reasons: The verdicts for each waiting pod, by UID.
     """
 
     def __init__(self, state):
@@ -42,14 +46,14 @@ class ReferencePlacement:
         members = state.membership.members
         targets = [members[name] for name in sorted(members)]
         self.targets = [m for m in targets if not m.removed and "target" in m.roles]
-        self.tenants = {each.name: [*self.tenants_of(each.name)] for each in self.targets}
+        self.tenants = {each.name: [*self.list_pods(each.name)] for each in self.targets}
         waiting = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
         eligible = [proxy for proxy in waiting if self.source_is_available(proxy)]
         growing = self.prospects()
         for proxy in eligible:
             self.place(proxy)
             if proxy.uid not in self.placed:
-                self.make_room(proxy)
+                self.preempt(proxy)
             if proxy.uid not in self.placed and self.has_waited(proxy):
                 self.nodes = growing
                 self.place(proxy)
@@ -63,7 +67,7 @@ class ReferencePlacement:
         return home is not None and not (home.lost or home.removed or home.removing)
 
     def prospects(self):
-        """The nodes that pools may still get, if these do not rest."""
+        """Return the nodes that can still be added to the pools that are not backed off."""
         found = {}
         for (cluster, name), pool in self.state.inventory.prospects.pools.items():
             rest = self.state.rests.known.get(f"{cluster}/+{name}/")
@@ -76,8 +80,8 @@ class ReferencePlacement:
                 found.setdefault(cluster, {})[each] = self.new_node(cluster, pool, each)
         return found
 
-    def resting_pools(self, cluster, proxy):
-        """The pools that would grow for a pod, if they did not rest."""
+    def find_backed_off_pools(self, cluster, proxy):
+        """Return the pools that would scale up for a pod if they were not backed off."""
         state = self.state
         for key, rest in state.rests.known.items():
             where, name, _ = key.split("/")
@@ -128,21 +132,19 @@ class ReferencePlacement:
         before = self.booked.get((cluster, node), {})
         self.booked[cluster, node] = add(add(before, proxy.requests), {PODS: 1})
 
-    def make_room(self, proxy):
-        """Book the node whose most important victim is the least important, of these that with the
-        fewest.
-        """
+    def preempt(self, proxy):
+        """Reserve the node with the lowest-priority victims, and then the fewest victims."""
         offers = []
         for member in self.targets:
-            priority, *rules = self.worth(proxy.needs, member.name)
-            rules += self.worth(proxy.needs, proxy.source)
+            priority, *rules = self.resolve_priority(proxy.needs, member.name)
+            rules += self.resolve_priority(proxy.needs, proxy.source)
             if "Never" in rules or member.removing or self.cluster_verdict(proxy, member):
                 continue
             lower = [pod for pod in self.tenants[member.name] if pod[0] < priority]
             for name, node in self.nodes.get(member.name, {}).items():
                 if lower and not filter_reason(proxy.constraints, node):
                     there = [pod for pod in lower if pod[3] == name]
-                    for gone, more in self.victims_on(node, member.name, there, proxy.requests):
+                    for gone, more in self.find_victims(node, member.name, there, proxy.requests):
                         highest = max((each[0] for each in more), default=-math.inf)
                         ids = tuple(each[1] for each in gone + more)
                         offers.append((highest, len(more), member.name, name, ids))
@@ -152,9 +154,10 @@ class ReferencePlacement:
             if ids:
                 self.victims[proxy.uid] = ids
 
-    def victims_on(self, node, cluster, lower, requests):
-        """Those that leave for earlier pods, and those that leave for this one, too; nothing if it
-        does not even fit without any of them.
+    def find_victims(self, node, cluster, lower, requests):
+        """Return the victims of earlier pods on a node, and the additional victims of this pod.
+
+        There is no result if the pod does not fit even after preemption.
         """
         others = self.used(cluster, node.name)
         for _, _, theirs, _ in lower:
@@ -184,8 +187,8 @@ class ReferencePlacement:
                 [each for each in before if each not in after],
             )
 
-    def tenants_of(self, cluster):
-        """(priority, id, requests, node) of the pods of a cluster."""
+    def list_pods(self, cluster):
+        """Return the priority, id, requests and node of each pod in a cluster."""
         state = self.state
         for key, charge in state.inventory.charges.items():
             if charge.cluster != cluster:
@@ -193,14 +196,19 @@ class ReferencePlacement:
             placement = state.ledger.placements.get(key)
             proxy = state.backlog.proxies.get(placement.uid) if placement else None
             if proxy is not None and placement.live:
-                yield self.worth(proxy.needs, cluster)[0], key, charge.requests, charge.node
+                yield (
+                    self.resolve_priority(proxy.needs, cluster)[0],
+                    key,
+                    charge.requests,
+                    charge.node,
+                )
             elif "/" in key:
                 uid = key.removeprefix(f"{cluster}/")
                 *_, priority = state.inventory.pods.get(state.inventory.usage[cluster], uid)
                 yield priority, uid, charge.requests, charge.node
 
-    def worth(self, needs, cluster):
-        """The priority of pods with these needs in a cluster, and what else their class says."""
+    def resolve_priority(self, needs, cluster):
+        """Return the priority and the flags of the pods' PriorityClass in a cluster."""
         for need in needs:
             if need.kind == "PriorityClass":
                 known = self.objects(cluster, "").get(f"PriorityClass/{need.name}")
@@ -209,7 +217,7 @@ class ReferencePlacement:
         return (0,)
 
     def preference(self, proxy, cluster):
-        """The weights of the terms that a node matches which the pod may use."""
+        """Return the total weight of the preferred terms that match a usable node."""
         nodes = self.nodes.get(cluster, {}).values()
         usable = [node for node in nodes if not filter_reason(proxy.constraints, node)]
         return sum(
@@ -225,7 +233,7 @@ class ReferencePlacement:
             found[proxy.source] = excluded("not-a-target-cluster")
         for member in self.targets:
             if found[member.name] != Fits() and not self.cluster_verdict(proxy, member):
-                for name, rest in self.resting_pools(member.name, proxy):
+                for name, rest in self.find_backed_off_pools(member.name, proxy):
                     found[member.name] = excluded("backing-off", f"pool {name}: {rest.reason}")
         if proxy.pinned_to and proxy.pinned_to not in found:
             found[proxy.pinned_to] = excluded("no-such-target-cluster")
@@ -385,7 +393,7 @@ class ReferencePlacement:
         )
 
     def price(self, cluster):
-        """In thousandths, for the prices that the tests use."""
+        """Return a cluster's price in thousandths, for the price formats that the tests use."""
         thousandths = {"0.5": 500, "3": 3000, "much": DEAREST}
         nodes = self.nodes.get(cluster, {}).values()
         return min((thousandths.get(node.labels.get("price"), 0) for node in nodes), default=0)

@@ -1,4 +1,4 @@
-"""Which clusters the filters exclude for a pod, and why."""
+"""The cluster filters exclude the right clusters for a pod, with the right reasons."""
 
 from mcs.decisions.cluster_filter import ClusterFilter
 from mcs.events.decisions import Fits, Insufficient

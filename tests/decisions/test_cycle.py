@@ -31,7 +31,7 @@ from tests.log_builder import World, delegate, deleted, excluded, node, pod, pro
 
 
 def two_clusters(**policy):
-    """The published example: three nodes of 940m each; room for 3 and for 4 steps of 200m."""
+    """Return two clusters of three 940m nodes, in which 3 and 4 pods of 200m fit."""
     world = World(Policy(**policy))
     for cluster, used in (("c1", (600, 600, 640)), ("c2", (480, 620, 640))):
         nodes = [node(f"n{i}", cpu=940) for i in (1, 2, 3)]
@@ -55,7 +55,7 @@ def rejected(placement):
 
 
 def running(world, uid="u1"):
-    """A proxy that was placed on c2 and runs there."""
+    """Return a world in which a proxy was placed on c2 and runs there."""
     world.proxies("c1", proxy(uid))
     world.cycle()
     world.delegates("c2", "c1", delegate(f"{uid}.1", node="n1", phase=Phase.RUNNING))
@@ -135,7 +135,7 @@ def test_a_gated_proxy_is_not_queued(gates):
     assert len(world.cycle()) == (0 if gates else 1)
 
 
-def test_a_cluster_that_is_cordoned_lost_left_or_not_current_gets_no_pods():
+def test_a_cordoned_lost_stopped_or_unsynced_cluster_gets_no_pods():
     world = World()
     world.join("c1", node())
     world.join("c2", node())

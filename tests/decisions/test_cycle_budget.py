@@ -43,7 +43,7 @@ def test_a_gang_needs_frames_for_all_its_clusters():
     assert Budget(Policy(cycle_frames=3)).take_all(gang)
 
 
-def test_holds_is_whether_decisions_fit_into_an_empty_cycle():
+def test_a_budget_reports_whether_decisions_fit_into_an_empty_cycle():
     budget = Budget(Policy(cycle_bytes=3 * SIZE))
     budget.take(placed())
 

@@ -50,7 +50,7 @@ def test_a_wanted_delegate_that_was_never_seen_is_created():
     assert step == Create()
 
 
-def test_a_create_without_an_answer_is_awaited_even_when_the_placement_is_withdrawn():
+def test_a_create_with_an_unknown_outcome_is_awaited_even_after_a_withdrawal():
     sight = DelegateView(creation=Creation.OPEN)
 
     assert isinstance(reconcile(folded(placed()), sight), Wait)
@@ -93,7 +93,7 @@ def test_a_created_delegate_that_vanished_unseen_is_reported_gone():
     assert step.event.end is End.UNKNOWN
 
 
-def test_what_was_placed_before_the_cluster_was_removed_is_not_created():
+def test_a_delegate_placed_before_the_cluster_was_removed_is_not_created():
     record = folded(placed())
 
     assert isinstance(reconcile(record, UNSEEN, removed=5), Wait)
@@ -121,7 +121,7 @@ def test_a_late_delegate_of_an_ended_placement_is_deleted():
         assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), Delete)
 
 
-def test_a_conditional_withdrawal_deletes_only_what_has_not_started_and_as_read():
+def test_a_conditional_withdrawal_deletes_only_an_unstarted_and_unchanged_delegate():
     record = folded(placed(), observed(), withdrawn(unstarted_only=True))
 
     assert isinstance(reconcile(record, DelegateView(pod=delegate("n1", phase="Running"))), Wait)

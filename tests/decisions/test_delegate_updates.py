@@ -34,7 +34,7 @@ def test_a_delegate_is_updated_once_for_each_change_of_its_proxy():
     assert updates(world.cycle()) == [("u1.1", "d4")]
 
 
-def test_a_proxy_that_waits_is_placed_as_it_is():
+def test_a_waiting_proxy_is_placed_with_its_latest_changes():
     world = World()
     world.join("c1")
     world.proxies("c1", proxy())

@@ -1,4 +1,4 @@
-"""Cycles are derived again, claims checked, and cycles by other rules skipped."""
+"""Cycles are recomputed, claims are checked, and cycles under other rules are skipped."""
 
 import msgspec
 import pytest
@@ -39,7 +39,7 @@ def activated(**fields):
 @pytest.mark.parametrize(
     ("score", "target"), [("most-replicas", "c2"), ("prefer-home", "c1"), ("prefer:c2", "c2")]
 )
-def test_a_cycle_is_derived_byte_for_byte(score, target):
+def test_a_cycle_is_recomputed_byte_for_byte(score, target):
     made = world(score)
     before = made.replay()
     made.cycle()
@@ -50,7 +50,7 @@ def test_a_cycle_is_derived_byte_for_byte(score, target):
     assert derive(before, frame).messages == ((subject, data),)
 
 
-def test_a_scheduler_that_replaced_a_newer_one_is_not_derived():
+def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
     made = world()
     made.mark()
     _, _, _, frame = made.decisions[-1]
@@ -62,7 +62,7 @@ def test_a_scheduler_that_replaced_a_newer_one_is_not_derived():
     assert derivation(made.state, frame) is Derivation.DECIDED
 
 
-def test_a_heartbeat_is_derived_when_there_is_nothing_to_decide():
+def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
     made = World()
     before = made.replay()
     made.mark()
@@ -72,7 +72,7 @@ def test_a_heartbeat_is_derived_when_there_is_nothing_to_decide():
     assert message == made.decisions[-1][1:3]
 
 
-def test_the_frame_of_a_claim_is_derived_except_for_the_claim():
+def test_the_frame_of_a_claim_is_recomputed_except_for_the_claim():
     _, subject, data, frame = World().decisions[0]
 
     assert derivation(State(), frame) is Derivation.CLAIMED
@@ -80,7 +80,7 @@ def test_the_frame_of_a_claim_is_derived_except_for_the_claim():
 
 
 @pytest.mark.parametrize("newer", [{"rules": RULES + 1}, {"schema": SCHEMA + 1}])
-def test_decisions_by_newer_rules_cannot_be_derived(newer):
+def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
     state = world().state
     frame = claim(activated(**newer))
     assert derivation(state, frame) is Derivation.FOREIGN_RULES
@@ -90,7 +90,7 @@ def test_decisions_by_newer_rules_cannot_be_derived(newer):
     assert derivation(state, mark) is Derivation.FOREIGN_RULES
 
 
-def test_decisions_under_a_newer_versions_policy_cannot_be_derived():
+def test_decisions_under_a_newer_versions_policy_cannot_be_recomputed():
     state, greenest = world().state, Policy(score="greenest")
     frame = claim(activated(policy=greenest))
     assert derivation(state, frame) is Derivation.FOREIGN_RULES
@@ -101,7 +101,7 @@ def test_decisions_under_a_newer_versions_policy_cannot_be_derived():
     assert derivation(state, claim(activated())) is Derivation.CLAIMED
 
 
-def test_a_claim_that_activates_our_rules_again_is_derived():
+def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
     state = world().state
     state.rules = RULES + 1
 
@@ -117,7 +117,7 @@ def test_a_claim_that_activates_our_rules_again_is_derived():
         (claim(activated()), "a claim activates the policy that is active already"),
         (
             claim(SchedulerHeartbeat()),
-            "a claim's cycle has other decisions than one that activates a policy",
+            "the cycle of a claim has decisions other than a single policy activation",
         ),
         (
             msgspec.structs.replace(

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.decisions.gang_placement import Member, Place, anchor, needed, place_gang
+from mcs.decisions.gang_placement import GangMember, MemberPlacement, anchor, needed, place_gang
 
 
 class Nodes:
@@ -37,7 +37,7 @@ class Nodes:
 
 
 def fits_somehow(clusters, members, *, spread):
-    """Whether any way to place all members exists: the oracle."""
+    """Return whether any assignment places all members, by exhaustive search."""
     choices = [
         [(name, node) for name in member.clusters for node in clusters[name]] for member in members
     ]
@@ -67,7 +67,7 @@ def gangs(shapes):
 
     def members(clusters):
         some = st.sets(st.sampled_from(sorted(clusters))).map(lambda names: tuple(sorted(names)))
-        member = st.builds(Member, shapes, st.just(tuple(sorted(clusters))) | some)
+        member = st.builds(GangMember, shapes, st.just(tuple(sorted(clusters))) | some)
         return st.tuples(st.just(clusters), st.lists(member, min_size=1, max_size=5))
 
     return federations().flatmap(members)
@@ -96,7 +96,7 @@ def test_a_gang_is_placed_completely_or_not_and_within_free_capacity(case, sprea
 
 @given(federations(), st.integers(1, 3), st.integers(1, 5), st.booleans())
 def test_a_gang_of_equal_pods_is_placed_whenever_possible(clusters, cpu, count, spread):
-    members = [Member(cpu, tuple(clusters))] * count
+    members = [GangMember(cpu, tuple(clusters))] * count
 
     found = place_gang(members, Nodes(clusters), spread=spread) is not None
 
@@ -111,22 +111,22 @@ def test_gang_placement_is_deterministic(case, spread):
     assert again[0] == again[1]
 
 
-def test_the_policy_chooses_among_clusters_with_room_for_the_gang():
-    members = [Member(2, ("c1", "c2", "c3"))] * 3
+def test_the_policy_chooses_among_the_clusters_in_which_the_gang_fits():
+    members = [GangMember(2, ("c1", "c2", "c3"))] * 3
     room = Nodes({"c1": {"a": 6}, "c2": {"a": 5, "b": 5, "c": 1}, "c3": {"a": 4, "b": 3}})
 
     assert [place.cluster for place in place_gang(members, room, spread=False)] == ["c2"] * 3
-    assert place_gang(members, room, spread=False) == (Place("c1", "a"),) * 3
+    assert place_gang(members, room, spread=False) == (MemberPlacement("c1", "a"),) * 3
     assert place_gang(members, room, spread=False) == (
-        Place("c3", "a"),
-        Place("c3", "b"),
-        Place("c3", "a"),
+        MemberPlacement("c3", "a"),
+        MemberPlacement("c3", "b"),
+        MemberPlacement("c3", "a"),
     )
     assert place_gang(members, room, spread=False) is None
 
 
-def test_a_gang_without_room_in_one_cluster_may_be_spread():
-    members = [Member(3, ("c1", "c2"))] * 3
+def test_a_gang_that_fits_in_no_single_cluster_may_be_spread():
+    members = [GangMember(3, ("c1", "c2"))] * 3
     clusters = {"c1": {"a": 6}, "c2": {"a": 4}}
 
     assert place_gang(members, Nodes(clusters), spread=False) is None
@@ -138,14 +138,17 @@ def test_a_gang_without_room_in_one_cluster_may_be_spread():
 
 
 def test_members_with_the_fewest_possible_nodes_are_placed_first():
-    small, large = Member(1, ("c1",)), Member(4, ("c1",))
+    small, large = GangMember(1, ("c1",)), GangMember(4, ("c1",))
     room = Nodes({"c1": {"a": 4, "b": 1}})
 
-    assert place_gang([small, large], room, spread=False) == (Place("c1", "b"), Place("c1", "a"))
+    assert place_gang([small, large], room, spread=False) == (
+        MemberPlacement("c1", "b"),
+        MemberPlacement("c1", "a"),
+    )
 
 
 def test_in_a_spread_gang_members_with_fewer_possible_clusters_are_placed_first():
-    anywhere, pinned = Member(1, ("c1", "c2")), Member(1, ("c1",))
+    anywhere, pinned = GangMember(1, ("c1", "c2")), GangMember(1, ("c1",))
     room = Nodes({"c1": {"a": 1}, "c2": {"a": 1}})
 
     places = place_gang([anywhere, pinned], room, spread=True)
@@ -154,7 +157,7 @@ def test_in_a_spread_gang_members_with_fewer_possible_clusters_are_placed_first(
 
 
 def test_a_gangs_cluster_passes_the_filters_for_all_members():
-    members = [Member(1, ("c1", "c2")), Member(1, ("c2", "c3"))]
+    members = [GangMember(1, ("c1", "c2")), GangMember(1, ("c2", "c3"))]
     room = Nodes({"c1": {"a": 9}, "c2": {"a": 2}, "c3": {"a": 9}})
 
     assert [place.cluster for place in place_gang(members, room, spread=False)] == ["c2", "c2"]
@@ -178,7 +181,9 @@ def test_an_empty_gang_fits():
         (1, 0, 1, 1),
     ],
 )
-def test_the_number_of_members_that_must_be_placed_together(size, placed, waiting, expected):
+def test_only_the_members_missing_from_the_group_size_are_placed_together(
+    size, placed, waiting, expected
+):
     assert needed(size, placed=placed, waiting=waiting) == expected
 
 
@@ -188,7 +193,7 @@ def test_later_members_follow_the_majority():
 
 
 def test_a_cluster_is_counted_for_each_shape_not_for_each_member():
-    """Where less important pods make room, that looks at every node and pod there."""
+    """With preemption, each count examines every node and pod of the cluster."""
 
     class Counted(Nodes):
         asked = 0
@@ -201,6 +206,6 @@ def test_a_cluster_is_counted_for_each_shape_not_for_each_member():
             return next(iter(clusters), "")
 
     room = Counted({"c1": {"n1": 100}})
-    members = [Member(shape, ("c1",)) for shape in [1] * 30 + [2] * 30]
-    assert place_gang(members, room, spread=False) == (Place("c1", "n1"),) * 60
+    members = [GangMember(shape, ("c1",)) for shape in [1] * 30 + [2] * 30]
+    assert place_gang(members, room, spread=False) == (MemberPlacement("c1", "n1"),) * 60
     assert room.asked == 4

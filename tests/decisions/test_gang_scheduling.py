@@ -1,4 +1,4 @@
-"""Groups in cycles: all or none in one append; reasons; late members follow."""
+"""A pod group is placed in one append or not at all, and late members follow it."""
 
 import pytest
 
@@ -57,7 +57,7 @@ def test_members_wait_until_the_group_is_complete():
     assert len(targets(world.cycle())) == 3
 
 
-def test_a_group_that_does_not_fit_books_nothing():
+def test_a_group_that_does_not_fit_reserves_nothing():
     world = two_clusters(first=400, second=500)
     world.proxies("c1", *[member(number) for number in range(3)], proxy("u9"))
     events = world.cycle()
@@ -227,7 +227,7 @@ def test_members_created_after_all_others_ended_run_in_one_cluster():
 
 
 def test_finished_members_count_after_their_removed_cluster_returns():
-    """Found by simulator seed 1381."""
+    """This is a regression test for simulator seed 1381."""
     world = two_clusters()
     world.proxies("c1", member(0, size=2), member(1, size=2), member(2, size=2, cpu=9000))
     assert len(targets(world.cycle())) == 2

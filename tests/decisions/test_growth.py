@@ -17,7 +17,7 @@ from mcs.projections.backoff import PoolKey
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import RULES
-from mcs.projections.tables import GROWTH
+from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING
 from tests.log_builder import World, delegate, node, pod, proxy
 
 GPU = "nvidia.com/gpu"
@@ -26,7 +26,7 @@ UNSCHEDULABLE = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 
 
 def pool(name="a100", nodes=0, limit=2, gpus=8, **fields):
-    """A pool of machines with eight GPUs."""
+    """Return a node pool whose nodes have eight GPUs."""
     return NodePoolObserved(
         name=name, nodes=nodes, limit=limit, allocatable={"cpu": 96_000, GPU: gpus}, **fields
     )
@@ -37,7 +37,7 @@ def gpus(uid, count=1, **fields):
 
 
 def federation(policy=POLICY, **pools):
-    """Clusters of one node without a GPU, with these pools."""
+    """Return clusters that have one node without a GPU, and these node pools."""
     world = World(policy)
     for name in ("c1", "c2", "c3"):
         world.join(name, node(cpu=4000), *pools.get(name, ()))
@@ -45,7 +45,7 @@ def federation(policy=POLICY, **pools):
 
 
 def places(events):
-    """Where pods were placed: (cluster, node) by uid."""
+    """Return the cluster and node of each placed pod, by UID."""
     return {each.uid: (each.target, each.node) for each in events if isinstance(each, PodPlaced)}
 
 
@@ -55,24 +55,24 @@ def placed(world, *pods):
 
 
 def waiting(id, **fields):
-    """A delegate that waits for a node."""
+    """Return the observation of a delegate that waits for a node."""
     return delegate(id, problem=UNSCHEDULABLE, **fields)
 
 
-def test_a_pod_that_fits_nowhere_goes_to_a_cluster_that_can_grow():
+def test_a_pod_that_fits_nowhere_goes_to_a_cluster_that_can_scale_up():
     world = federation(c2=[pool()])
 
     assert placed(world, gpus("u1")) == {"u1": ("c2", "+a100/1")}
     assert world.cycle() == ()
 
 
-def test_real_room_comes_first():
+def test_existing_nodes_are_preferred_to_scaling_up():
     world = federation(c2=[pool(gpus=0)])
 
     assert placed(world, proxy("u1", cpu=3000)) == {"u1": ("c1", "n1")}
 
 
-def test_eight_pods_of_one_gpu_ask_for_one_machine_of_eight():
+def test_eight_pods_of_one_gpu_share_one_new_node_with_eight_gpus():
     world = federation(c2=[pool()])
     first = placed(world, *[gpus(f"u{number}") for number in range(8)])
 
@@ -81,7 +81,7 @@ def test_eight_pods_of_one_gpu_ask_for_one_machine_of_eight():
     assert placed(world, gpus("more")) == {}
 
 
-def test_a_pool_grows_to_its_limit():
+def test_a_pool_scales_up_only_to_its_limit():
     world = federation(c2=[pool(nodes=1)])
 
     assert placed(world, gpus("u1", 8), gpus("u2", 8)) == {"u1": ("c2", "+a100/1")}
@@ -104,7 +104,7 @@ def test_a_pod_must_tolerate_the_taints_of_a_new_node():
     assert placed(world, gpus("u1"), gpus("u2", constraints=tolerant)).keys() == {"u2"}
 
 
-def test_a_pool_is_of_linux_machines_with_a_disk_unless_it_says_so():
+def test_new_nodes_default_to_linux_and_enough_disk():
     linux = Constraints(selector={"kubernetes.io/os": "linux"})
     asks = {"cpu": 1000, GPU: 1, "ephemeral-storage": 10 << 30}
     wants = proxy("u1", requests=asks, constraints=linux)
@@ -116,7 +116,7 @@ def test_a_pool_is_of_linux_machines_with_a_disk_unless_it_says_so():
 @pytest.mark.parametrize(
     "gone", [NodePoolGone(name="a100"), NodePoolObserved(name="a100", nodes=1)]
 )
-def test_a_pool_that_grows_no_more_takes_no_pod(gone):
+def test_a_pool_that_can_no_longer_scale_up_gets_no_pod(gone):
     world = federation(c2=[pool()])
     world.capacity("c2", gone)
 
@@ -133,7 +133,7 @@ def test_a_group_takes_real_nodes_and_new_ones_together():
     assert sorted(found.values()) == [("c2", "+a100/1")] * 2 + [("c2", "gpu")] * 2
 
 
-def test_a_delegate_that_waits_for_a_new_node_takes_no_room_of_others():
+def test_a_delegate_that_waits_for_a_new_node_uses_no_existing_capacity():
     world = federation(c2=[pool()])
     placed(world, proxy("u1", requests={"cpu": 90_000, GPU: 8}))
     world.delegates("c2", "c1", waiting("u1.1"))
@@ -165,7 +165,7 @@ def test_a_delegate_on_its_new_node_changes_no_other_prospective_one():
     assert usage.position - before < 10
 
 
-def test_a_delegate_has_time_until_its_node_has_booted():
+def test_a_delegate_is_not_moved_while_its_new_node_boots():
     world = federation(c2=[pool()], c3=[pool()])
     placed(world, gpus("u1"))
     world.delegates("c2", "c1", waiting("u1.1"))
@@ -179,7 +179,7 @@ def test_a_delegate_has_time_until_its_node_has_booted():
 
 
 def refused(world):
-    """An autoscaler refuses to add a node for u1, which leaves c2."""
+    """Make the autoscaler of c2 refuse a node for u1, so that the pod is withdrawn."""
     placed(world, gpus("u1"))
     world.delegates("c2", "c1", waiting("u1.1", refused=True))
     world.tick(31)
@@ -202,11 +202,11 @@ def test_a_refused_pod_stays_where_no_other_cluster_takes_it():
     assert refused(world) == ()
 
 
-def test_a_pool_that_refused_rests_and_longer_each_time():
+def test_a_pool_that_refuses_a_node_backs_off_for_longer_each_time():
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     refused(world)
     world.cycle()
-    assert placed(world, gpus("u2", 8)) == {}, "c3 has no other machine, and c2 rests"
+    assert placed(world, gpus("u2", 8)) == {}, "c3 cannot add a node, and c2 is backed off"
 
     world.tick(50)
     assert places(world.cycle()) == {"u2": ("c2", "+a100/1")}
@@ -214,7 +214,7 @@ def test_a_pool_that_refused_rests_and_longer_each_time():
     assert world.state.rests.known["c2/+a100/"].wait_ms == 80_000
 
 
-def test_a_rest_ends_with_the_first_pod_on_a_new_node():
+def test_a_pool_back_off_ends_with_the_first_pod_on_a_new_node():
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     placed(world, gpus("early", 8))
     refused(world)
@@ -224,7 +224,7 @@ def test_a_rest_ends_with_the_first_pod_on_a_new_node():
     assert not world.state.rests.known
 
 
-def test_a_pod_that_cannot_start_on_a_node_buys_none_elsewhere():
+def test_a_pod_that_cannot_start_on_its_node_causes_no_scale_up_elsewhere():
     world = federation(c2=[pool()])
     placed(world, proxy("u1", cpu=3000))
     broken = delegate("u1.1", node="n1", problem="ErrImagePull", started=False)
@@ -236,7 +236,7 @@ def test_a_pod_that_cannot_start_on_a_node_buys_none_elsewhere():
     assert world.cycle() == ()
 
 
-def test_a_pod_that_waits_for_a_node_moves_though_an_equal_one_on_a_node_cannot():
+def test_an_unbound_pod_moves_even_if_an_identical_bound_pod_cannot():
     world = federation(c2=[node("gpu", cpu=9000, more={GPU: 1}), pool()])
     assert placed(world, gpus("u1"), gpus("u2")) == {"u1": ("c2", "gpu"), "u2": ("c2", "+a100/1")}
     broken = delegate("u1.1", node="gpu", problem="ErrImagePull", started=False)
@@ -248,13 +248,13 @@ def test_a_pod_that_waits_for_a_node_moves_though_an_equal_one_on_a_node_cannot(
 
 
 @pytest.mark.parametrize("created", ["", "now", "today", "yesterday"])
-def test_a_time_that_is_none_delays_no_pod(created):
+def test_an_invalid_creation_time_does_not_delay_a_scale_up(created):
     world = federation(Policy(grow_after_s=60), c2=[pool()])
 
     assert placed(world, gpus("u1", created=created)) == {"u1": ("c2", "+a100/1")}
 
 
-def test_running_pods_may_end_before_a_cluster_grows():
+def test_the_scale_up_delay_gives_running_pods_time_to_end():
     world = federation(Policy(grow_after_s=60, max_gap_s=1000, lost_after_s=10_000), c2=[pool()])
     created = "2023-11-14T22:13:21Z"  # when the log begins
     world.proxies("c1", gpus("u1", created=created))
@@ -287,9 +287,11 @@ def test_a_snapshot_has_the_pools():
     assert again.inventory.prospects.nodes == world.state.inventory.prospects.nodes
 
 
-def test_an_older_scheduler_sees_no_pool_that_grows():
+def test_an_older_scheduler_sees_no_scalable_pool():
     world = federation(c2=[pool()])
-    older = PolicyActivated(rules=RULES, schema=GROWTH - 1, version="old", policy=POLICY)
+    older = PolicyActivated(
+        rules=RULES, schema=SCHEMA_WITH_AUTOSCALING - 1, version="old", policy=POLICY
+    )
     fold_decision(world.state, older, 9)
     world.capacity("c2", pool(name="late"))
 

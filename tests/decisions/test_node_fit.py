@@ -86,7 +86,7 @@ def test_readiness_cordon_and_selector_exclude_a_node(fields, reason):
         ("Newer", ("x",), "disk", False),
     ],
 )
-def test_affinity_requirements(operator, values, key, holds):
+def test_each_affinity_operator_matches_the_right_nodes(operator, values, key, holds):
     requirement = Requirement(key=key, operator=operator, values=values)
     constraints = Constraints(affinity=(Term(labels=(requirement,)),))
 

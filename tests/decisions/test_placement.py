@@ -201,7 +201,7 @@ def test_a_decision_that_was_not_folded_has_no_effect():
     assert [type(event) for event in twice[0].taken] == [PodPlaced, PodPlaced, PodDeferred]
 
 
-def test_under_prefer_home_pods_run_in_their_own_cluster_while_it_has_room():
+def test_under_prefer_home_pods_run_locally_while_they_fit():
     world = World(Policy(score="prefer-home"))
     for name, nodes in (("c1", 1), ("c2", 1), ("c3", 5)):
         world.join(name, *[node(f"n{number}", cpu=200) for number in range(nodes)])
@@ -307,7 +307,7 @@ def test_a_thousand_kinds_of_pods_delay_no_pod_of_another_namespace(monkeypatch)
 
 
 def prefers(uid, weight, **labels):
-    """A pod that prefers nodes with these labels."""
+    """Return a pod that prefers nodes with these labels."""
     terms = [
         Term(labels=(Requirement(key=key, operator="In", values=(value,)),))
         for key, value in labels.items()
@@ -328,7 +328,7 @@ def test_a_preference_is_weighed_against_the_policy_and_excludes_no_cluster():
     assert [event.target for event in world.cycle()] == ["large"]
 
 
-def test_only_nodes_that_the_pod_may_use_count():
+def test_preferences_consider_only_nodes_that_the_pod_may_use():
     taint = Taint(key="gpu", effect="NoSchedule")
     world = World()
     world.join("a", node("n1"), node("n2", labels={"disk": "ssd"}, taints=(taint,)))

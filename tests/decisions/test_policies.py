@@ -68,7 +68,7 @@ def replaced(old, **new):
 
 
 def row(old, number):
-    """One cluster alone."""
+    """Return the candidates reduced to a single cluster."""
     return Candidates(
         names=old.names[number : number + 1],
         source=old.source,
@@ -123,13 +123,13 @@ def test_every_policy_is_among_the_tested_ones():
 
 
 def order(text, seen, asked):
-    """Names, best first."""
+    """Return the cluster names, with the highest score first."""
     scores = scoring(text).score(seen, asked)
     return sorted(seen.names, key=lambda name: (-int(scores[seen.names.index(name)]), name))
 
 
 def federation(**clusters):
-    """Clusters as (replicas, cpu in all, cpu free)."""
+    """Return candidates from the replicas, total CPU and free CPU of each cluster."""
     replicas, totals, free = zip(*clusters.values(), strict=True)
     return Candidates(
         names=tuple(clusters),
@@ -198,7 +198,7 @@ def test_a_pod_without_requests_counts_in_the_number_of_pods():
     assert Spread().score(seen, {}).tolist() == [800, 73]
 
 
-def test_thousandths_are_exact_as_long_as_they_can_be():
+def test_utilization_is_exact_until_amounts_would_overflow():
     parts = column(0, 1, 2, 3, 0, 2**53 - 1, 2**53, MAX_AMOUNT - 1, MAX_AMOUNT)
     wholes = column(3, 3, 3, 3, 0, 2**53, 2**53, MAX_AMOUNT, MAX_AMOUNT)
 
@@ -238,23 +238,29 @@ def test_a_text_names_a_policy_or_a_blend():
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("", "'' is no policy: there are binpack, cheapest, most-replicas, prefer-home, spread"),
+        (
+            "",
+            "'' is not a valid policy: use one of binpack, cheapest, most-replicas, prefer-home, spread",
+        ),
         (
             "bin-pack",
-            "there is no policy 'bin-pack': there are binpack, cheapest, most-replicas",
+            "there is no policy 'bin-pack': use one of binpack, cheapest, most-replicas",
         ),
-        ("spread+", "'' is no policy"),
+        ("spread+", "'' is not a valid policy"),
         ("spread+best", "there is no policy 'best'"),
-        ("2 spread", "'2 spread' is no policy"),
-        ("0*spread", "a weight is a whole number from 1 to 1000"),
-        ("1001*spread", "a weight is a whole number from 1 to 1000"),
-        ("1.5*spread", "'1.5*spread' is no policy"),
-        ("spread:c1", "policy 'spread' takes nothing behind a colon, not 'c1'"),
+        ("2 spread", "'2 spread' is not a valid policy"),
+        ("0*spread", "a weight must be an integer from 1 to 1000"),
+        ("1001*spread", "a weight must be an integer from 1 to 1000"),
+        ("1.5*spread", "'1.5*spread' is not a valid policy"),
+        ("spread:c1", "policy 'spread' takes no argument, but got 'c1'"),
         ("prefer", "'' cannot name a cluster"),
         ("prefer:c1,C2", "'C2' cannot name a cluster"),
         ("prefer:c1,c2,c1", "c1 is named twice"),
-        ("prefer:" + ",".join(f"c{n}" for n in range(501)), "501 clusters, of at most 500"),
-        ("+".join(["spread"] * 17), "a blend of 17 policies, of at most 16"),
+        (
+            "prefer:" + ",".join(f"c{n}" for n in range(501)),
+            "501 clusters are listed, but the limit is 500",
+        ),
+        ("+".join(["spread"] * 17), "blends 17 policies, but the limit is 16"),
     ],
 )
 def test_an_invalid_policy_is_rejected_with_its_invalid_part(text, message):

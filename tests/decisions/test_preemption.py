@@ -1,4 +1,4 @@
-"""A pod that fits nowhere goes where less important ones make room for it."""
+"""A pod that fits nowhere goes to a cluster where it can preempt lower-priority pods."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from mcs.decisions.derivation import derive
 from mcs.events.constraints import Dependency, Group
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
 from mcs.events.observations import DelegateGone, End, NodePoolObserved, ObjectObserved
-from mcs.projections.tables import PRIORITIES
+from mcs.projections.tables import SCHEMA_WITH_PRIORITIES
 from tests.log_builder import World, delegate, node, pod, proxy
 
 POLICY = Policy(max_gap_s=1000, lost_after_s=10_000)
@@ -24,7 +24,7 @@ def classes(**values):
 
 
 def federation(*clusters):
-    """Clusters with these objects of nodes, pods and classes; each has one node of 4 cpu."""
+    """Return clusters with the given pods and classes, each with one node of 4 CPUs."""
     world = World(POLICY)
     for number, there in enumerate(clusters, 1):
         world.join(f"c{number}", node(cpu=4000), *classes(), *there)
@@ -32,7 +32,7 @@ def federation(*clusters):
 
 
 def placed(world, *asked):
-    """Where pods were placed, and who makes room: by uid."""
+    """Return the target and the victims of each placed pod, by UID."""
     world.proxies("c1", *asked)
     events = world.cycle()
     return {e.uid: (e.target, e.victims) for e in events if isinstance(e, PodPlaced)}
@@ -43,7 +43,7 @@ def urgent(uid="u", cpu=2000, name="urgent", **fields):
 
 
 def full(*priorities):
-    """Pods that fill a node, each with one cpu."""
+    """Return pods of one CPU each that fill a node."""
     return [pod(f"p{n}", "n1", 1000, priority=each) for n, each in enumerate(priorities)]
 
 
@@ -57,15 +57,15 @@ def cycle_to_event(world, kind):
 
 
 def hopeless():
-    """Urgent pods of many classes that no node could hold."""
+    """Return high-priority pods of many classes that are too large for any node."""
     return [urgent(f"a{n}", 5000 + n) for n in range(9)]
 
 
-def test_free_room_comes_first():
+def test_free_capacity_is_preferred_to_preemption():
     assert placed(federation(full(0, 0, 0, 0), ()), urgent()) == {"u": ("c2", ())}
 
 
-def test_the_least_important_pods_make_room_and_then_the_fewest():
+def test_preemption_prefers_the_lowest_priority_and_then_the_fewest_victims():
     low = federation(full(5, 5, 5, 5), full(7, 1, 2, 9), full(0, 3, 3, 3))
     assert placed(low, urgent()) == {"u": ("c2", ("p2", "p1"))}
 
@@ -73,7 +73,7 @@ def test_the_least_important_pods_make_room_and_then_the_fewest():
     assert placed(few, urgent()) == {"u": ("c2", ("big",))}
 
 
-def test_elected_pods_make_room_too_by_what_their_class_is_worth_there():
+def test_delegates_are_preempted_by_their_priority_in_the_target():
     world = federation((), ())
     first = placed(world, *[urgent(f"b{n}", cpu=4000, name="batch") for n in range(2)])
     assert [target for target, _ in first.values()] == ["c1", "c2"]
@@ -83,12 +83,12 @@ def test_elected_pods_make_room_too_by_what_their_class_is_worth_there():
 
 
 @pytest.mark.parametrize("name", ["", "polite", "batch"])
-def test_a_pod_preempts_none_that_is_as_important_nor_any_if_its_class_never_does(name):
+def test_a_pod_preempts_only_lower_priorities_and_only_if_its_class_allows_it(name):
     world = federation(full(0, 0, 0, 0))
     assert placed(world, urgent(name=name)) == {}
 
 
-def test_a_class_that_never_preempts_at_home_does_not_elsewhere():
+def test_a_class_that_never_preempts_in_the_source_does_not_preempt_remotely():
     world = federation((), full(0, 0, 0, 0))
     world.capacity("c1", *classes(urgent="1000;Never"), pod("p", "n1", 4000))
     assert placed(world, urgent()) == {}
@@ -101,13 +101,13 @@ def test_a_pod_without_a_class_has_the_default_of_each_cluster():
 
 
 @pytest.mark.parametrize("value", ["", "much", "9" * 30])
-def test_where_it_is_not_known_what_a_class_is_worth_no_pod_makes_room(value):
+def test_nothing_is_preempted_where_the_priority_of_a_class_is_unknown(value):
     world = federation(full(0, 0, 0, 0))
     world.capacity("c1", *classes(urgent=value))
     assert placed(world, urgent()) == {}
 
 
-def test_pods_of_one_cycle_and_of_later_ones_share_the_room_that_victims_leave():
+def test_pods_of_the_same_and_later_cycles_share_the_capacity_of_victims():
     world = federation([pod("big", "n1", 4000)], [pod("other", "n1", 4000, priority=1)])
     assert placed(world, urgent("a", 1000), urgent("b", 1000)) == {
         "a": ("c1", ("big",)),
@@ -117,7 +117,7 @@ def test_pods_of_one_cycle_and_of_later_ones_share_the_room_that_victims_leave()
     assert placed(world, urgent("d", 1000)) == {"d": ("c2", ("other",))}
 
 
-def test_victims_make_room_before_a_new_node_is_bought():
+def test_preemption_is_preferred_to_scaling_up():
     pool = NodePoolObserved(name="more", nodes=0, limit=2, allocatable={"cpu": 4000})
     world = federation([*full(0, 0, 0, 0), pool])
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}
@@ -125,7 +125,7 @@ def test_victims_make_room_before_a_new_node_is_bought():
     assert world.state.inventory.pool_for("v.1") == "more"
 
 
-def test_room_is_made_for_a_whole_group_or_for_none_of_it():
+def test_a_group_preempts_for_all_members_or_for_none():
     group = {"group": Group(name="g", size=3)}
     world = federation(full(0, 0, 0, 2000), full(2000, 0, 0))
     members = [urgent(f"u{n}", 1000, **group) for n in range(3)]
@@ -154,14 +154,14 @@ def test_a_pod_for_which_none_was_preempted_goes_on_to_another_cluster():
     assert (again.target, again.victims) == ("c2", ("p2", "p3"))
 
 
-def test_an_older_scheduler_does_not_know_who_is_urgent():
-    """So what it decides from the log of a newer one cannot be derived again."""
+def test_an_older_scheduler_ignores_priorities():
+    """Its decisions on the log of a newer scheduler therefore cannot be recomputed."""
     world = federation(())
-    assert world.state.outdates(PRIORITIES - 1)
-    assert not world.state.outdates(PRIORITIES)
+    assert world.state.outdates(SCHEMA_WITH_PRIORITIES - 1)
+    assert not world.state.outdates(SCHEMA_WITH_PRIORITIES)
 
 
-def test_what_waits_says_why():
+def test_a_pod_that_cannot_preempt_is_deferred_with_a_reason():
     world = federation(full(0, 0, 0, 2000))
     world.proxies("c1", urgent(cpu=4000))
     (event,) = world.cycle()
@@ -169,14 +169,14 @@ def test_what_waits_says_why():
     assert world.cycle() == ()
 
 
-def test_each_cluster_has_its_turn_though_nothing_changes(monkeypatch):
+def test_every_cluster_is_eventually_searched_for_victims_even_without_changes(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_PODS", 4)
     world = federation(full(2000, 2000, 0, 2000), full(2000, 2000, 2000, 0), full(0, 0, 0, 2000))
     world.proxies("c1", urgent())
     assert cycle_to_event(world, PodPlaced).target == "c3"
 
 
-def test_a_cycle_looks_at_a_limited_number_of_nodes_but_places_whole_groups(monkeypatch):
+def test_a_cycle_examines_a_limited_number_of_nodes_but_places_whole_groups(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 0)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     group = {"group": Group(name="g", size=2)}
@@ -185,14 +185,14 @@ def test_a_cycle_looks_at_a_limited_number_of_nodes_but_places_whole_groups(monk
     assert placed(world).keys() == {"c"}
 
 
-def test_urgent_pods_that_no_room_can_be_made_for_do_not_stop_those_behind_them(monkeypatch):
+def test_unschedulable_high_priority_pods_do_not_block_later_pods(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 1)
     world = federation(full(2000, 2000, 0, 2000), full(2000, 2000, 2000, 0))
     world.proxies("c1", *hopeless(), urgent("b", 1000))
     assert cycle_to_event(world, PodPlaced).uid == "b"
 
 
-def test_what_is_moved_does_not_depend_on_earlier_cycles_without_decisions(monkeypatch):
+def test_relocation_does_not_depend_on_earlier_cycles_without_decisions(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 4)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert len(placed(world, urgent("u"), urgent("v"))) == 2
@@ -209,7 +209,7 @@ def test_what_is_moved_does_not_depend_on_earlier_cycles_without_decisions(monke
     assert derive(before, frame).messages == ((subject, data),)
 
 
-def test_nor_do_they_stop_a_pod_that_cannot_start(monkeypatch):
+def test_unschedulable_high_priority_pods_do_not_block_relocation(monkeypatch):
     monkeypatch.setattr(preemption, "MAX_NODES", 1)
     world = federation(full(0, 0, 0, 0), full(0, 0, 0, 0))
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}

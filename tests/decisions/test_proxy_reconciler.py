@@ -178,7 +178,7 @@ def test_a_vanished_delegate_fails_its_proxy_unless_it_was_withdrawn_or_had_ende
     assert any(isinstance(step, Finish) and step.phase is Phase.FAILED for step in found) is fails
 
 
-def test_an_end_without_a_status_is_shown_too():
+def test_a_delegate_that_ended_without_an_observed_status_ends_its_proxy():
     (step,) = steps(proxy(NODE, "Running"), placed(), RUNNING, gone(End.SUCCEEDED))
 
     assert (type(step), step.phase) == (Finish, Phase.SUCCEEDED)
@@ -195,7 +195,7 @@ def test_an_end_observed_before_the_delegates_deletion_is_shown():
     "ended",
     [(SUCCEEDED,), (observed(phase=Phase.FAILED, node="n1"),), (RUNNING, gone(End.SUCCEEDED))],
 )
-def test_a_proxy_does_not_end_before_its_results_are_beside_it(ended):
+def test_a_proxy_does_not_end_before_its_results_reach_the_source(ended):
     due = Results(due=True)
 
     assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (Collect(),)

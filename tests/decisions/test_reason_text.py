@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.reason_text import deferral_text, reason_text, verdict_text
+from mcs.decisions.reason_text import format_deferral, reason_text, verdict_text
 from mcs.events.decisions import (
     BeyondBudget,
     Cause,
@@ -39,10 +39,10 @@ from tests.log_builder import excluded
                 "`mcs manifests argo --namespace ci` there"
             ),
         ),
-        (GroupTooLarge(), "not enough room for the whole group"),
+        (GroupTooLarge(), "not enough capacity for the whole group"),
     ],
 )
-def test_the_text_of_a_verdict(verdict, words):
+def test_each_verdict_has_the_expected_text(verdict, words):
     assert verdict_text(verdict) == words
 
 
@@ -53,23 +53,23 @@ def test_every_reason_has_its_own_text():
     assert reason_text(Cause.PROXY_DELETED) == "proxy deleted"
 
 
-def test_a_pod_that_names_no_cluster_of_the_federation_reads_which_there_are():
+def test_a_pod_pinned_to_an_unknown_cluster_is_shown_the_known_clusters():
     elsewhere = excluded("pinned-elsewhere", "c9")
     event = deferred(c1=elsewhere, c2=elsewhere, c9=excluded("no-such-target-cluster"))
 
-    assert deferral_text(event) == (
-        "no cluster takes the pod: c9: no such target cluster: let the annotation clustername name "
-        "another cluster of this list; c1: pinned elsewhere (c9); c2: pinned elsewhere (c9)"
+    assert format_deferral(event) == (
+        "no cluster takes the pod: c9: no such target cluster: set the clustername annotation to "
+        "another cluster in this list; c1: pinned elsewhere (c9); c2: pinned elsewhere (c9)"
     )
 
 
 def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
     event = deferred(c2=excluded("cluster-cordoned"), c1=Insufficient(resource="cpu"))
 
-    assert deferral_text(event) == (
+    assert format_deferral(event) == (
         "no cluster takes the pod: c1: not enough cpu on any one node; c2: cluster cordoned"
     )
-    assert deferral_text(deferred()) == "no cluster has joined the federation"
+    assert format_deferral(deferred()) == "no cluster has joined the federation"
 
 
 @pytest.mark.parametrize(
@@ -80,4 +80,4 @@ def test_a_deferral_gives_the_reason_of_each_cluster_in_order_of_names():
     ],
 )
 def test_a_deferral_because_of_the_group_gives_that_reason_alone(group, words):
-    assert deferral_text(deferred(group=group)) == words
+    assert format_deferral(deferred(group=group)) == words

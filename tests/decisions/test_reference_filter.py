@@ -1,4 +1,4 @@
-"""Pods go only where the objects are that they refer to."""
+"""Pods are placed only in clusters that have the objects they refer to."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def there(kind, name="x", **fields):
 
 
 class Federation(World):
-    """Source c1, which is a target too, and target c2 with more room."""
+    """A source c1 that is also a target, and a target c2 with more free capacity."""
 
     def __init__(self, *, roles=("source", "target")):
         super().__init__()
@@ -68,7 +68,7 @@ def test_a_step_with_results_goes_only_where_they_are_accepted():
     assert made.result() == "c2"
 
 
-def test_a_service_account_of_another_namespace_is_another_one():
+def test_a_service_account_in_another_namespace_does_not_satisfy_a_pod():
     made = Federation().create(needed("ServiceAccount", "build"), pinned_to="c2")
     made.capacity("c2", there("ServiceAccount", "build", namespace="other"))
 
@@ -76,7 +76,7 @@ def test_a_service_account_of_another_namespace_is_another_one():
     assert made.result() == {"c1": excluded("pinned-elsewhere", "c2"), "c2": why}
 
 
-def test_a_namespace_must_take_delegates():
+def test_the_target_namespace_must_be_enabled_for_delegates():
     made = Federation().create()
     gone = ObjectGone(kind="Namespace", name="default", namespace="default")
     for cluster in TARGETS:
@@ -143,7 +143,7 @@ def test_a_pod_that_is_pinned_away_from_its_claim_waits_and_names_it():
     assert made.result() == {"c1": excluded("pinned-elsewhere", "c2"), "c2": why}
 
 
-def test_a_pod_whose_claim_is_in_a_cluster_that_is_no_target_waits_and_names_that():
+def test_a_pod_with_a_claim_waits_with_a_reason_if_its_source_is_not_a_target():
     made = Federation(roles=("source",)).create(needed("PersistentVolumeClaim", "data"))
 
     reasons = made.result()
@@ -153,7 +153,7 @@ def test_a_pod_whose_claim_is_in_a_cluster_that_is_no_target_waits_and_names_tha
 
 
 @pytest.mark.parametrize("kind", ["ResourceClaim", "ResourceClaimTemplate", "VolumeSnapshot"])
-def test_other_objects_that_are_not_copied_keep_a_pod_at_home(kind):
+def test_other_objects_that_are_not_copied_keep_a_pod_local(kind):
     assert Federation().create(needed(kind)).result() == "c1"
     why = excluded("object-of-another-cluster", f"{kind} default/x of c1")
     assert Federation().create(needed(kind), pinned_to="c2").result()["c2"] == why
@@ -165,7 +165,7 @@ def test_configmaps_and_secrets_are_copied_and_optional_objects_may_be_missing()
     assert Federation().create(needed("ConfigMap"), needed("Secret"), optional).result() == "c2"
 
 
-def test_a_pod_waits_for_what_its_own_cluster_lacks():
+def test_a_pod_waits_for_objects_that_its_source_lacks():
     lacking = needed("ConfigMap", "settings")
     made = Federation().create(lacking, missing=(lacking,))
     why = excluded("missing-in-its-own-cluster", "ConfigMap default/settings of c1")
@@ -174,7 +174,7 @@ def test_a_pod_waits_for_what_its_own_cluster_lacks():
     assert made.create(lacking).result() == "c2"
 
 
-def test_a_claim_may_be_in_another_cluster_only():
+def test_a_claim_that_exists_only_in_a_remote_target_is_enough():
     lacking = needed("PersistentVolumeClaim", "data")
     made = Federation().create(lacking, missing=(lacking,))
     assert made.result()["c1"].reason == "missing-in-its-own-cluster"
@@ -212,7 +212,7 @@ def test_a_change_of_a_namespace_ends_the_back_offs_there(mended):
     assert made.result() == "c2"
 
 
-def test_a_mended_cause_at_home_ends_the_back_offs_everywhere():
+def test_creating_a_missing_object_in_the_source_ends_all_back_offs():
     lacking = needed("Secret", "key")
     made = Federation().create(lacking, pinned_to="c2")
     assert rejected(made)["c2"] == excluded("backing-off", "Forbidden")
@@ -222,7 +222,7 @@ def test_a_mended_cause_at_home_ends_the_back_offs_everywhere():
     assert made.create(lacking, pinned_to="c2").result() == "c2"
 
 
-def test_what_disappears_later_moves_no_running_pod():
+def test_deleting_a_referenced_object_moves_no_running_pod():
     made = Federation().create(needed("PriorityClass"))
     made.capacity("c2", there("PriorityClass", namespace=""))
     assert made.result() == "c2"

@@ -1,4 +1,4 @@
-"""An API server's answer becomes a rejection with a reason and the API server's message."""
+"""An API server's error becomes a rejection with a reason and the original message."""
 
 import msgspec
 import pytest
@@ -44,7 +44,7 @@ def test_a_definite_error_is_a_rejection_with_the_api_servers_message(error, rea
 @pytest.mark.parametrize(
     "error", [Unreachable("gone"), Busy("later"), Conflict("quota moved"), AlreadyExists("there")]
 )
-def test_a_temporary_error_is_no_rejection(error):
+def test_a_temporary_error_is_not_a_rejection(error):
     assert of_error(PLACEMENT, error) is None
 
 

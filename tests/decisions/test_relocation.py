@@ -1,4 +1,4 @@
-"""A pod that cannot start moves to another cluster, if one has room for it."""
+"""A pod that cannot start moves to another cluster if it fits there."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def placed(world, *pods):
 
 
 def stuck(world, *placements, target="c2", **fields):
-    """Report that delegates cannot start, and wait until that is too long."""
+    """Report that delegates cannot start, and advance time until they are overdue."""
     events = [delegate(id, problem=NOT_FOUND, node="n1", **fields) for id in placements]
     world.delegates(target, "c1", *events)
     world.tick(31)
@@ -62,7 +62,7 @@ def test_a_pod_that_starts_slowly_stays(world):
     assert world.cycle() == ()
 
 
-def test_the_time_counts_from_the_problem_and_ends_with_it(world):
+def test_the_relocation_timeout_runs_only_while_the_delegate_has_a_problem(world):
     placed(world, proxy())
     world.delegates("c2", "c1", delegate("u1.1", node="n1"))
     world.tick(60)
@@ -165,7 +165,7 @@ REFUSED = 'failed calling webhook "gone.policy.example"'
 
 
 def activate(world, schema):
-    """A scheduler of this schema becomes active."""
+    """Make a scheduler of this schema the active one."""
     activated = PolicyActivated(rules=RULES, schema=schema, version="t", policy=world.state.policy)
     fold_decision(world.state, activated, world.state.decided.sequence)
 
@@ -180,7 +180,7 @@ def targets(events):
     return [event.target for event in events if isinstance(event, PodPlaced)]
 
 
-def test_a_pod_that_cannot_be_created_moves_once_its_cluster_confirms_that_it_never_was(world):
+def test_a_delayed_pod_moves_once_its_target_confirms_it_was_never_created(world):
     placed(world, proxy())
     delayed(world, "u1.1")
     assert world.cycle() == ()
@@ -203,7 +203,7 @@ def test_a_pod_that_no_other_cluster_takes_waits_where_it_cannot_be_created(worl
     assert world.cycle() == ()
 
 
-def test_the_next_pods_avoid_a_cluster_that_creates_none_for_longer_each_time(world):
+def test_a_target_that_cannot_create_pods_backs_off_for_longer_each_time(world):
     placed(world, proxy("u1"))
     delayed(world, "u1.1")
 
@@ -224,7 +224,7 @@ def test_a_cluster_is_chosen_again_once_it_has_created_a_pod(world):
     assert targets(placed(world, proxy("u2"))) == ["c2"]
 
 
-def test_a_pod_that_waits_for_a_resting_cluster_says_why(world):
+def test_a_pod_that_waits_for_a_backed_off_cluster_shows_the_reason(world):
     placed(world, proxy("u1"))
     delayed(world, "u1.1")
 
@@ -245,7 +245,7 @@ def test_a_scheduler_of_an_older_schema_decides_without_delays(world):
 
 
 def at_home(world, **seen):
-    """A pod that was to run in its own cluster, c1, itself, and has not started for too long."""
+    """Return a world with a local pod in c1 that is overdue to start."""
     placed(world, proxy(may_stay=True, cpu=9000))
     world.capacity("c1", node("n1", cpu=9000))
     (placement,) = world.cycle()
@@ -256,19 +256,19 @@ def at_home(world, **seen):
     return world.cycle()
 
 
-def test_a_pod_without_a_node_at_home_leaves_for_the_cluster_that_has_room(world):
+def test_an_unbound_local_pod_moves_to_a_cluster_in_which_it_fits(world):
     (withdrawal,) = at_home(world)
 
     assert (withdrawal.unstarted_only, withdrawal.node) == (True, virtual_node("c2"))
     assert world.state.backlog.proxies["u1"].pinned_to == "c2"
 
 
-def test_a_pod_with_a_node_at_home_stays(world):
+def test_a_bound_local_pod_is_not_moved(world):
     assert at_home(world, node="n1") == ()
 
 
-def test_a_pod_that_an_older_scheduler_withdrew_from_home_leaves_after_its_upgrade(world):
-    """Such a scheduler names no node for it, so it stays until then."""
+def test_a_local_pod_withdrawn_by_an_older_scheduler_moves_after_the_upgrade(world):
+    """The older scheduler names no virtual node, so the pod stays until the upgrade."""
     at_home(world)
     placement = world.state.ledger.placements["u1.1"]
     placement.node = "n1"
@@ -292,8 +292,8 @@ def test_an_agent_that_reads_a_trimmed_log_knows_where_a_pod_goes(world):
     assert ledger.placements["u1.1"].node == virtual_node("c2")
 
 
-def test_a_group_stays_at_home_once_a_member_has_a_node_there(world):
-    """That one stays whatever happens, like any pod, so the others would run without it."""
+def test_a_group_stays_local_once_a_member_is_bound(world):
+    """A bound local pod cannot move, so the other members would run without it."""
     group = Group(name="g", size=2)
     pods = [proxy(uid, may_stay=True, cpu=1500, group=group) for uid in ("u1", "u2")]
     world.capacity("c2", node("n1", cpu=0))

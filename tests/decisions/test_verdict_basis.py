@@ -1,4 +1,4 @@
-"""The facts and bookings that each verdict is based on."""
+"""Each verdict is based on the right facts and reservations."""
 
 import pytest
 
@@ -128,7 +128,7 @@ def test_the_verdict_about_capacity_is_based_on_one_node_and_its_pods():
     assert lacks.basis.facts == (("node", "c1", "n1"),)
 
 
-def test_bookings_count_until_their_delegates_are_observed_as_bound():
+def test_reservations_count_until_their_delegates_are_observed_as_bound():
     world = World()
     world.join("c1", node("n1"))
     world.proxies("c1", proxy("u1"))

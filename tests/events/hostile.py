@@ -1,7 +1,7 @@
-"""Malformed frames, drawn by hypothesis: of the right form, with wrong contents.
+"""Hypothesis strategies for frames that have the right structure but invalid contents.
 
-Names come from a small pool, so that events meet: the same proxy from two clusters, a placement of
-another's, a node on the wrong channel. Numbers and texts are those that break parsers.
+Names come from a small pool, so that events collide. For example, two clusters report the same
+proxy, or a node appears on the wrong channel. Numbers and texts are chosen to break parsers.
 """
 
 import json
@@ -68,7 +68,7 @@ ANYTHING = st.recursive(
 
 
 def values(kind):
-    """JSON values for a type as msgspec describes it, and now and then for another."""
+    """Return a strategy for JSON values of a msgspec type, and occasionally of another type."""
     return st.integers(0, 11).flatmap(lambda roll: _right(kind) if roll else ANYTHING)
 
 
@@ -117,5 +117,5 @@ DECISIONS = events(Decision)
 
 
 def as_bytes(value):
-    """JSON as hand-made writers make it."""
+    """Encode a value as JSON, as a writer other than mcs might."""
     return json.dumps(value).encode()

@@ -25,7 +25,7 @@ def world():
     return made
 
 
-def test_a_checkpoint_is_the_state_s_ends():
+def test_a_checkpoint_holds_the_last_positions_of_the_state():
     made = world()
     assert checkpoint_of(made) == Checkpoint(
         decided=made.state.decided, observed=made.state.observed
@@ -54,11 +54,11 @@ def test_another_server_time_gives_another_checkpoint():
     "text",
     ["", "12", "12:ab:3:cd", "1::2:" + "0" * 32, "0:" + "0" * 32 + ":0:", "x" * 70],
 )
-def test_what_is_no_checkpoint_is_refused_in_words(text):
+def test_invalid_checkpoint_text_is_rejected_with_an_explanation(text):
     with pytest.raises(BadSettings, match="is not a checkpoint"):
         Checkpoint.parse(text)
 
 
-def test_a_checkpoint_of_decisions_alone_is_one():
+def test_a_checkpoint_without_observations_is_valid():
     last = LogPosition(sequence=3, digest="0" * 32)
     assert Checkpoint.parse(f"3:{'0' * 32}:0:").decided == last

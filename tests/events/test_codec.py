@@ -51,7 +51,7 @@ def test_a_frame_is_one_line_that_people_can_read():
     )
 
 
-def test_reasons_are_data():
+def test_waiting_reasons_are_encoded_as_structured_fields():
     reasons = {
         "c1": Insufficient(resource="cpu"),
         "c2": excluded("untolerated-taint", "x"),
@@ -96,7 +96,7 @@ def test_a_new_field_is_ignored():
 
 
 @pytest.mark.parametrize("data", [b"", b"{", b"\xff\xfe", b"[]", b'{"cluster":"c1"}', b"null"])
-def test_bytes_without_a_header_are_no_frame(data):
+def test_bytes_without_a_header_are_rejected_as_a_frame(data):
     with pytest.raises(BadFrame):
         codec.decode_observation(SUBJECT, data)
     with pytest.raises(BadFrame):
@@ -158,7 +158,7 @@ def test_hostile_events_are_decoded_or_unknown_and_can_be_encoded_again(events, 
 
 
 @pytest.mark.parametrize("deep", [b"[" * 200_000, b"[" * 200_000 + b"]" * 200_000])
-def test_deeply_nested_values_are_no_frame_or_no_event(deep):
+def test_deep_nesting_makes_the_frame_or_the_event_unreadable(deep):
     with pytest.raises(BadFrame):
         codec.decode_observation(SUBJECT, deep)
     with pytest.raises(BadFrame):

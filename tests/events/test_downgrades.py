@@ -27,7 +27,7 @@ def newer(monkeypatch):
     monkeypatch.setitem(downgrades.DOWNGRADES, SCHEMA + 2, one_by_one)
 
 
-def test_todays_schema_is_written_as_it_is():
+def test_events_for_the_current_schema_are_not_converted():
     assert downgrade(MANY, SCHEMA) == (MANY,)
 
 
@@ -41,12 +41,12 @@ def test_the_newest_schema_needs_no_downgrade(newer):
     assert downgrade(MANY, SCHEMA + 2) == (MANY,)
 
 
-def test_schema_2_has_no_pods_that_run_at_home_themselves():
+def test_schema_2_has_no_local_pods():
     assert downgrade(proxy(may_stay=True), 2) == (proxy(),)
     assert downgrade(proxy(may_stay=True), 3) == (proxy(may_stay=True),)
 
 
-def test_schema_3_has_no_nodes_that_may_still_come():
+def test_schema_3_has_no_prospective_nodes():
     pool = NodePoolObserved(name="a100", nodes=1, limit=8, allocatable={"cpu": 1})
     assert downgrade(pool, 3) == (NodePoolObserved(name="a100", nodes=1),)
     assert downgrade(delegate("u.1", refused=True), 3) == (delegate("u.1"),)

@@ -6,7 +6,7 @@ from mcs.errors import BadSubject
 from mcs.events import subjects
 
 
-def test_what_is_rendered_parses_back():
+def test_formatted_subjects_parse_back_to_their_parts():
     channel = subjects.delegate_channel("c2")
 
     assert subjects.parse_observation(subjects.observation("c1", channel)) == ("c1", channel)
@@ -23,13 +23,13 @@ def test_what_is_rendered_parses_back():
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.c1", "mcs.dec.a.b", "mcs.obs.c1..x"])
-def test_other_subjects_are_no_observations(subject):
+def test_other_subjects_do_not_parse_as_observations(subject):
     with pytest.raises(BadSubject):
         subjects.parse_observation(subject)
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.dec.a", "mcs.dec.a.b.c", "mcs.obs.a.b", "mcs.dec..a"])
-def test_other_subjects_are_no_decisions(subject):
+def test_other_subjects_do_not_parse_as_decisions(subject):
     with pytest.raises(BadSubject):
         subjects.parse_decision(subject)
 

@@ -67,7 +67,7 @@ def find_struct_types(annotation):
 
 
 def test_every_struct_in_an_event_omits_all_of_its_defaults():
-    """msgspec writes a default from a custom factory, and any default of an array-like struct."""
+    """A default from a custom factory, or in an array-like struct, would change recorded bytes."""
     for cls in set(find_struct_types(Observation | Decision)):
         required = {field.name: "" for field in msgspec.structs.fields(cls) if field.required}
 

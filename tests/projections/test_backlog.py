@@ -1,4 +1,4 @@
-"""What changes a proxy, and what follows for the queue, its group and the proxies that leave."""
+"""Each change of a proxy updates the queue, its group and the index of leaving proxies."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateGone, End
 from mcs.projections.backlog import Backlog
 from mcs.projections.ledger import Ledger
-from mcs.projections.proxy import Presence, ProxyPhase, Release
+from mcs.projections.proxy import Presence, ProxyPhase, ReleaseState
 from tests.log_builder import proxy
 
 MEMBER = proxy("u1", group=Group(name="g", size=1))
@@ -106,7 +106,7 @@ def test_a_proxy_is_dropped_once_it_is_gone_and_no_placement_is_live(changes):
     assert (backlog.proxies, backlog._ledger.placements, backlog.leaving) == ({}, {}, {})
 
 
-def test_who_created_a_proxy_is_known_as_long_as_the_proxy_and_changes_no_digest():
+def test_the_creator_of_a_proxy_is_kept_with_it_but_is_not_hashed():
     backlog, unnamed = Backlog(Ledger()), Backlog(Ledger())
     backlog.observe("c1", proxy("u1", user="ann"), 5)
     unnamed.observe("c1", proxy("u1"), 5)
@@ -128,7 +128,7 @@ def test_a_proxy_that_returns_with_its_cluster_is_not_placed_again():
 
 
 def test_a_release_that_was_decided_is_not_requested_again():
-    assert after(release, request_release).proxies["u1"].release is Release.DECIDED
+    assert after(release, request_release).proxies["u1"].release is ReleaseState.DECIDED
 
 
 def test_the_back_off_of_a_cluster_doubles_up_to_a_maximum():

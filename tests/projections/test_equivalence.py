@@ -66,7 +66,7 @@ def test_equal_reasons_are_kept_once():
     assert subject.add(order("c"), None) is None
 
 
-def test_the_first_is_of_the_highest_priority_then_the_oldest():
+def test_pods_are_ordered_by_priority_and_then_by_age():
     subject = line()
     each = [order("a"), order("b", created="2025"), order("c", priority=5), order("0", priority=5)]
     for one in each:
@@ -75,7 +75,7 @@ def test_the_first_is_of_the_highest_priority_then_the_oldest():
     assert [uid for *_, uid in subject.orders] == ["0", "c", "b", "a"]
 
 
-def test_the_place_of_a_key_does_not_depend_on_the_group():
+def test_keys_of_different_groups_are_equal_without_the_group_name():
     kind = EquivalenceKey("c1", "default", "c2", b"shape", blocked=(("c3", "why", 0),))
 
-    assert kind._replace(group="train").place == kind
+    assert kind._replace(group="train").without_group == kind

@@ -1,4 +1,4 @@
-"""Frames that an agent can have written, and others."""
+"""Frames that an agent can have written are distinguished from forged ones."""
 
 import pytest
 
@@ -74,11 +74,11 @@ def test_frames_of_a_replaced_agent_may_arrive_late(lineage):
     ("foreign", "problem"),
     [
         (frame(1, "d0"), "carries number 1, which another frame had"),
-        (frame(2, "d0"), "names d0 as the frame before it, which is d1"),
-        (frame(2), "names none as the frame before it, which is d1"),
-        (frame(0, epoch=3), "is of epoch 3, which no join of c1 made"),
-        (frame(0, epoch=0), "is of epoch 0, which no join of c1 made"),
-        (frame(0, source="c2"), "is of epoch 1, which no join of c2 made"),
+        (frame(2, "d0"), "names d0 as the previous frame, but that is d1"),
+        (frame(2), "names none as the previous frame, but that is d1"),
+        (frame(0, epoch=3), "belongs to epoch 3, for which c1 has no join"),
+        (frame(0, epoch=0), "belongs to epoch 0, for which c1 has no join"),
+        (frame(0, source="c2"), "belongs to epoch 1, for which c2 has no join"),
     ],
 )
 def test_a_frame_that_no_agent_can_have_written_is_foreign(lineage, foreign, problem):

@@ -1,7 +1,7 @@
-"""Members of a group: which wait, which are placed, and what they declare."""
+"""A pod group tracks its waiting and placed members, and their declared settings."""
 
 from mcs.events.constraints import Group
-from mcs.projections.groups import Members
+from mcs.projections.groups import GroupMembers
 
 ORDERS = {uid: (0, "2026", uid) for uid in "abc"}
 
@@ -11,7 +11,7 @@ def group(size, *, spread=False):
 
 
 def test_the_largest_size_among_present_members_counts():
-    members = Members()
+    members = GroupMembers()
     for uid, size in (("a", 2), ("b", 5), ("c", 3)):
         members.set(uid, group(size), ORDERS[uid], served=False)
     assert members.size == 5
@@ -21,7 +21,7 @@ def test_the_largest_size_among_present_members_counts():
 
 
 def test_a_group_may_be_spread_if_all_members_allow_it():
-    members = Members()
+    members = GroupMembers()
     members.set("a", group(2, spread=True), ORDERS["a"], served=False)
     assert members.spread
     members.set("b", group(2), ORDERS["b"], served=False)
@@ -30,7 +30,7 @@ def test_a_group_may_be_spread_if_all_members_allow_it():
 
 
 def test_a_placed_member_does_not_wait_but_may_wait_again():
-    members = Members()
+    members = GroupMembers()
     for uid in "cab":
         members.set(uid, group(3), ORDERS[uid], served=False)
     assert list(members.waiting) == [ORDERS[uid] for uid in "abc"]
@@ -42,7 +42,7 @@ def test_a_placed_member_does_not_wait_but_may_wait_again():
 
 
 def test_a_member_with_a_changed_order_waits_once():
-    members = Members()
+    members = GroupMembers()
     members.set("a", group(1), ORDERS["a"], served=False)
     members.set("a", group(1), (-5, "2026", "a"), served=False)
 
@@ -50,9 +50,9 @@ def test_a_member_with_a_changed_order_waits_once():
 
 
 def test_a_removed_member_leaves_no_entries():
-    members = Members()
+    members = GroupMembers()
     members.set("a", group(1), ORDERS["a"], served=True)
     members.remove("a")
     members.remove("a")
 
-    assert (members.stated, list(members.waiting), members.served) == ({}, [], {})
+    assert (members.declared, list(members.waiting), members.served) == ({}, [], {})

@@ -4,7 +4,7 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mcs.projections.hashing import LONG, combined, hash_text, hash_texts
+from mcs.projections.hashing import MAX_DIRECT_BYTES, combine_hashes, hash_text, hash_texts
 
 WORDS = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=90)
 NUMBERS = st.integers(-(1 << 63), (1 << 63) - 1)
@@ -28,7 +28,7 @@ def test_texts_of_all_lengths_have_different_hashes_in_both_lanes():
 
 
 def test_long_texts_that_differ_at_their_end_have_different_hashes():
-    same = "x" * (2 * LONG)
+    same = "x" * (2 * MAX_DIRECT_BYTES)
 
     assert (hash_text(same + "a") != hash_text(same + "b")).all()
 
@@ -46,30 +46,30 @@ def test_a_lone_surrogate_has_a_hash():
 def test_a_rows_hash_does_not_depend_on_other_rows(rows):
     def of(some):
         first, second, numbers = zip(*some, strict=True)
-        return combined(hash_texts(first), hash_texts(second), np.array(numbers, np.int64))
+        return combine_hashes(hash_texts(first), hash_texts(second), np.array(numbers, np.int64))
 
     alone = np.concatenate([of([row]) for row in rows])
     assert (of(rows) == alone).all()
 
 
-def test_the_order_of_parts_counts():
+def test_a_combined_hash_depends_on_the_order_of_its_parts():
     a, b = hash_text("a"), hash_text("b")
     one, two = np.array([1]), np.array([2])
 
-    assert (combined(a, b) != combined(b, a)).all()
-    assert (combined(one, two) != combined(two, one)).all()
-    assert (combined(a, one) != combined(one, a)).all()
+    assert (combine_hashes(a, b) != combine_hashes(b, a)).all()
+    assert (combine_hashes(one, two) != combine_hashes(two, one)).all()
+    assert (combine_hashes(a, one) != combine_hashes(one, a)).all()
 
 
 def test_integers_around_zero_and_the_limits_have_different_hashes():
     numbers = np.array([0, 1, -1, 2, (1 << 63) - 1, -(1 << 63)], np.int64)
 
-    assert len(np.unique(combined(numbers), axis=0)) == len(numbers)
+    assert len(np.unique(combine_hashes(numbers), axis=0)) == len(numbers)
 
 
 def test_the_hashes_are_the_same_in_every_process_and_version():
     """Digests in logs contain these hashes, so another hash needs another version of the rules."""
-    found = combined(hash_texts(["pod", "", "é" * 70]), np.array([0, -1, 1 << 40], np.int64))
+    found = combine_hashes(hash_texts(["pod", "", "é" * 70]), np.array([0, -1, 1 << 40], np.int64))
 
     assert [f"{int(lane):016x}" for lane in found.ravel()] == [
         *("02ef496313d41497", "73fe041766f2ad28"),

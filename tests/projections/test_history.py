@@ -1,21 +1,21 @@
-"""How long pods ran, by kind: what forecasts learn from."""
+"""The durations of past pods are recorded by workload, for forecasts."""
 
 import msgspec
 import pytest
 
 from mcs.events.observations import Phase
-from mcs.projections.history import KINDS_MOST, RUNS_MOST, Kind, owner_of, unix_s
+from mcs.projections.history import MAX_WORKLOADS, RUNS_MOST, WorkloadKey, guess_owner_name, unix_s
 from mcs.projections.serialization import dump, restore
 from mcs.runtime.timestamps import meta_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 def kind(owner="pod", cpu=200):
-    return Kind("c1", "default", owner, (("cpu", cpu),))
+    return WorkloadKey("c1", "default", owner, (("cpu", cpu),))
 
 
 def ran(world, uid, for_s, *, before=Phase.RUNNING, end=Phase.SUCCEEDED, start=""):
-    """A pod is created, runs for so long, and ends."""
+    """Create a pod, let it run for the given time, and end it."""
     world.proxies("c1", proxy(uid, created=meta_time(world.now_ns // 10**9)))
     (placed,) = world.cycle()
     start = start or meta_time(world.now_ns // 10**9)
@@ -33,7 +33,7 @@ def world():
     return made
 
 
-def test_a_run_lasts_from_its_start_to_its_end_and_counts_once(world):
+def test_a_run_is_recorded_once_with_the_time_from_its_start_to_its_end(world):
     placed, status = ran(world, "1", 60)
     world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.SUCCEEDED, status=status))
     ran(world, "2", 90, end=Phase.FAILED)
@@ -42,7 +42,7 @@ def test_a_run_lasts_from_its_start_to_its_end_and_counts_once(world):
     assert runs.created_s[1] - runs.created_s[0] == 60
 
 
-def test_what_was_deleted_says_nothing_about_lengths(world):
+def test_the_duration_of_a_deleted_pod_is_not_recorded(world):
     world.proxies("c1", proxy("1"))
     (placed,) = world.cycle()
     world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.RUNNING))
@@ -57,20 +57,20 @@ def test_a_status_without_a_time_is_left_out(world):
     assert unix_s("9999999999-01-01") is None
 
 
-def test_the_last_runs_of_the_last_kinds_are_kept(world):
+def test_only_the_latest_runs_of_the_latest_workloads_are_kept(world):
     for number in range(RUNS_MOST + 3):
         ran(world, str(number), 10 + number)
     history = world.state.history
     assert history.kinds[kind()].lengths_s == list(range(13, RUNS_MOST + 13))
     pod, (placed,) = world.state.backlog.proxies["1"], world.state.ledger.of("1")
-    for cpu in range(KINDS_MOST):
+    for cpu in range(MAX_WORKLOADS):
         another = msgspec.structs.replace(pod, requests={"cpu": 1000 + cpu})
         history.note(another, placed, world.now_ns // 10**9)
-    assert len(history.kinds) == KINDS_MOST
+    assert len(history.kinds) == MAX_WORKLOADS
     assert kind() not in history.kinds
 
 
-def test_snapshots_hold_it_and_older_ones_do_without(world):
+def test_snapshots_contain_the_run_history_and_older_ones_load_without_it(world):
     ran(world, "1", 60)
     again = restore(dump(world.state))
     assert again.history.kinds == world.state.history.kinds
@@ -93,5 +93,5 @@ def test_snapshots_hold_it_and_older_ones_do_without(world):
         ("a" + "-22222" * 40, "a"),
     ],
 )
-def test_a_pods_name_shows_its_owner(pod, owner):
-    assert owner_of(pod) == owner
+def test_the_owner_name_is_derived_from_the_pod_name(pod, owner):
+    assert guess_owner_name(pod) == owner

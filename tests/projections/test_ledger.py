@@ -76,13 +76,13 @@ def test_a_conditional_withdrawal_that_comes_too_late_leaves_the_placement_wante
     assert late.wanted
 
 
-def test_a_full_withdrawal_after_a_conditional_one_counts():
+def test_an_unconditional_withdrawal_overrides_a_conditional_one():
     ledger = folded(PLACED, withdrawn(unstarted_only=True), seen(started=True), withdrawn())
 
     assert not ledger.placements["u.1"].wanted
 
 
-def test_a_release_without_a_placement_is_no_placement():
+def test_releasing_an_unplaced_proxy_creates_no_placement():
     assert folded().apply(ProxyReleased(reason=Cause.PROXY_DELETED, **WHO)) is None
 
 

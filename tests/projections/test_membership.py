@@ -11,7 +11,7 @@ from mcs.projections.state import Skipped
 from tests.log_builder import World, node, proxy
 
 
-def test_a_cluster_is_current_once_its_first_resync_is_complete():
+def test_the_capacity_of_a_cluster_is_known_after_its_first_full_resync():
     world = World()
     world.join("c1", node())
 
@@ -56,7 +56,7 @@ def test_a_frame_of_an_earlier_epoch_is_ignored():
     assert "n9" not in world.state.inventory.nodes["c1"]
 
 
-def test_of_joins_with_one_id_the_first_counts():
+def test_a_repeated_join_with_the_same_id_is_ignored():
     world = World()
     epoch = world.join("c1", node())
     _, subject, _, data = world.observations[epoch - 1]
@@ -121,7 +121,7 @@ def test_nodes_that_a_resync_does_not_list_are_gone():
 
 
 def test_a_resync_whose_start_was_stored_twice_is_completed_by_either_sequence():
-    """The answer to the first append was lost, so its agent knows the second (simulator)."""
+    """The first acknowledgement was lost, so the agent knows only the second sequence."""
     for acknowledged in ("first", "second"):
         world = World()
         world.join("c1", node("n1"), proxies=[proxy("u1")])

@@ -1,11 +1,11 @@
-"""Usage of nodes: reused rows, listed changes, sums beyond 64 bits."""
+"""Node usage reuses rows, lists its changes, and handles sums beyond 64 bits."""
 
 import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.projections.hashing import hash_texts
-from mcs.projections.node_usage import NodeRegistry, NodeUsage, wrapped
+from mcs.projections.node_usage import NodeRegistry, NodeUsage, wrap_int64
 from mcs.quantities import MAX_AMOUNT, PODS
 
 AMOUNTS = st.sampled_from([0, 1, 100, MAX_AMOUNT - 1, MAX_AMOUNT])
@@ -19,7 +19,7 @@ def loads():
 
 def test_a_sum_beyond_64_bits_is_wrapped():
     assert [
-        wrapped(each) for each in (MAX_AMOUNT, MAX_AMOUNT + 1, -MAX_AMOUNT - 2, 7 + (1 << 64))
+        wrap_int64(each) for each in (MAX_AMOUNT, MAX_AMOUNT + 1, -MAX_AMOUNT - 2, 7 + (1 << 64))
     ] == [
         MAX_AMOUNT,
         -MAX_AMOUNT - 1,
@@ -58,10 +58,10 @@ def test_many_charges_at_once_equal_single_charges(charges):
 
 def test_a_row_is_reused_once_its_node_and_charges_are_gone():
     subject = loads()
-    subject.observe("a", there=True)
+    subject.observe("a", exists=True)
     row = subject.row("a")
     subject.add(row, {"cpu": 5})
-    subject.observe("a", there=False)
+    subject.observe("a", exists=False)
     assert subject.row("b") != row  # a charge is left
 
     subject.take(row, {"cpu": 5})
@@ -72,7 +72,7 @@ def test_a_row_is_reused_once_its_node_and_charges_are_gone():
 
 def test_a_node_without_charges_keeps_its_row():
     subject = loads()
-    subject.observe("a", there=True)
+    subject.observe("a", exists=True)
     row = subject.row("a")
     subject.add(row, {})
     subject.take(row, {})

@@ -14,7 +14,7 @@ from tests.log_builder import World, delegate, node, pod, pods, proxy
 
 
 def test_a_gone_proxy_is_dropped_with_its_evicted_placement():
-    """Otherwise the next cycle looked for a forgotten placement, also after each restart."""
+    """Otherwise every later cycle would look up a placement that no longer exists."""
     world = World()
     world.join("c1", node(), proxies=[proxy("u1")])
     world.cycle()
@@ -27,7 +27,7 @@ def test_a_gone_proxy_is_dropped_with_its_evicted_placement():
     assert world.state.ledger.attention == {}
 
 
-def test_a_release_frees_the_booking_of_a_delegate_that_was_never_observed():
+def test_a_release_frees_the_reservation_of_a_delegate_that_was_never_observed():
     """It may never be created, and then its end is never observed (simulator seed 71)."""
     world = World()
     world.join("c1", proxies=[proxy("u1")])
@@ -59,7 +59,7 @@ def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
 
 
 def test_pods_that_an_older_agent_does_not_see_are_not_gone():
-    """It lists none that could have run in its own cluster. An agent that does may return."""
+    """An older agent lists no pods that could run locally, but a newer agent may return."""
     world = World()
     world.join("c2", node())
     world.join("c1", proxies=[proxy("u1", may_stay=True), proxy("u2")])
@@ -76,7 +76,7 @@ def test_pods_that_an_older_agent_does_not_see_are_not_gone():
     assert "u3" not in world.state.backlog.proxies
 
 
-def test_a_pod_that_runs_at_home_is_not_placed_again_after_an_older_agent_led():
+def test_a_local_pod_is_not_placed_again_after_an_older_agent_was_the_leader():
     """That agent reports the pod as vanished."""
     world, here = World(), proxy("u1", may_stay=True)
     world.join("c1", node(), proxies=[here])

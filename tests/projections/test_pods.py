@@ -92,7 +92,7 @@ def test_pods_in_columns_equal_single_pods(steps):
 
 @settings(max_examples=60, deadline=None)
 @given(STEPS)
-def test_the_digest_follows_from_the_pods_alone(steps):
+def test_the_digest_depends_only_on_the_current_pods(steps):
     kept, fresh = Kept(together=True), Kept(together=False)
     for step in steps:
         kept.do(*step)
@@ -124,7 +124,7 @@ def test_a_pod_that_a_new_resync_lists_survives_its_sweep(step):
     assert len({before, named, kept.pods.digest()}) == 3
 
 
-def test_pods_of_one_uid_in_two_clusters_are_two():
+def test_pods_with_the_same_uid_in_two_clusters_are_distinct():
     places = NodeRegistry()
     pods, one, two = UnmanagedPods(places), NodeUsage("c1", places), NodeUsage("c2", places)
     pods.observe(one, "u", "a", {"cpu": 1}, 1)
@@ -159,6 +159,6 @@ def test_the_digest_of_many_rows_is_computed_in_parts(monkeypatch):
     for kept in (whole, parts):
         kept.do("many", each)
     whole = whole.pods.digest()
-    monkeypatch.setattr(module, "_SETTLED_AT_ONCE", 7)
+    monkeypatch.setattr(module, "_HASH_BATCH_ROWS", 7)
 
     assert parts.pods.digest() == whole

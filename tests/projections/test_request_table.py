@@ -1,4 +1,4 @@
-"""Requests that pods share."""
+"""Pods with equal requests share one entry of the request table."""
 
 from mcs.projections.hashing import hash_text
 from mcs.projections.request_table import RequestTable

@@ -1,11 +1,12 @@
-"""Fast placement: filters and scores clusters and nodes for pods, on numpy columns. PURE.
+"""Filters and scores clusters and nodes for pods, using numpy columns for speed.
 
-    selection       which cluster and node a pod gets; why a cluster does not take it
-    scores          scores of clusters, computed again only where something changed
-    shapes          for one shape of pods: how many each node and each cluster takes
-    kernel          counts them, in C (``kernel.c``) or in numpy
-    node_filter     which nodes the filters exclude, by kind of node
-    node_columns    what each node has free
+    selection       chooses the cluster and node for a pod, and explains why a pod does not fit
+    scores          scores clusters, and recomputes only what has changed
+    shapes          tracks how many pods of one shape fit on each node and in each cluster
+    kernel          counts those pods, in C (`kernel.c`) or in numpy
+    node_filter     evaluates the node filters once for each kind of node
+    node_columns    holds the free capacity of each node
 
-A *shape* is a pod's requests and constraints. Pods of one equivalence class have the same shape.
+A *shape* is the requests and constraints of a pod. Its *replicas* are the number of such pods that
+still fit. All pods of an equivalence class have the same shape.
 """

@@ -1,9 +1,13 @@
-"""Counts how many pods of one shape nodes take: in C (``kernel.c``), or in numpy where that was not
-compiled, with the same result.
+"""Counts how many pods of one shape fit on nodes.
 
-A node's *key* holds that number in its high bits, and the rank of the node's name in its low bits.
-So the largest key is the node to book. A negative one is the code of the resource that the node
-lacks: -1 for the first one, and so on. 0: the filters exclude the node.
+The work is done in C (`kernel.c`), or in numpy with the same result if that file was not compiled.
+
+The result for a node is a *key*:
+
+- A positive key holds the number of pods in its high bits, and the rank of the node's name in its
+  low bits. The node with the largest key is the one to reserve.
+- A negative key identifies the resource that the node lacks: -1 for the first one, and so on.
+- A key of 0 means that the filters exclude the node.
 """
 
 from __future__ import annotations
@@ -21,18 +25,18 @@ from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.decisions.policies.sums import Sum
 from mcs.projections.node_usage import Column, Rows
 
-BITS: Final = 20
-"""Low bits of a key."""
+RANK_BITS: Final = 20
+"""The number of low bits of a key that hold the rank of the node's name."""
 
 Matrix = npt.NDArray[np.int64]
-"""A line for each resource."""
+"""A two-dimensional array of 64-bit integers, usually with one row per resource."""
 
 
 def load(path: str) -> ctypes.CDLL:
-    """The compiled library.
+    """Load the compiled kernel and declare the signatures of its functions.
 
     Raises:
-        OSError: it does not fit this platform, or is missing.
+        OSError: The file is missing, or was built for another platform.
     """
     library = ctypes.CDLL(path)
     address, row = ctypes.c_void_p, ctypes.c_int64
@@ -45,8 +49,8 @@ def load(path: str) -> ctypes.CDLL:
     return library
 
 
-def _installed() -> ctypes.CDLL | None:
-    """The library that was compiled from this very ``kernel.c`` (``hatch_build.py``)."""
+def _load_installed() -> ctypes.CDLL | None:
+    """Load the library that `hatch_build.py` compiled from the current `kernel.c`, if any."""
     folder = files(__package__)
     version = crc32((folder / "kernel.c").read_bytes())
     try:
@@ -56,19 +60,24 @@ def _installed() -> ctypes.CDLL | None:
         return None
 
 
-library: ctypes.CDLL | None = _installed()
+library: ctypes.CDLL | None = _load_installed()
 
 
-class Table(NamedTuple):
-    """The arrays of a count.
+class KernelTable(NamedTuple):
+    """The arrays on which the kernel works. The field order must match `KernelTable` in `kernel.c`.
 
-    ``changes``: rows of nodes that changed, each with the index of its ``previous`` change, and
-    with what was free ``before``, resource by resource; ``free``: what is free now, with a line for
-    each resource; ``rank``: of a node's name, the first one highest; ``place``: the number of its
-    cluster; ``ranges``: the first row of each cluster, and that behind its last one;
-    ``resources``: the numbers of those that a pod needs, that of pods first; ``amounts``: how much
-    of each; ``passes``: whether a node passes the filters; ``rooms``: how many pods each cluster
-    takes.
+    Attributes:
+        changes: The node row of each change.
+        previous: For each change, the index of the previous change to the same node.
+        before: For each change, the amounts that were free on the node before it.
+        free: The amounts that are free, by resource and node row.
+        rank: The rank of each node's name. The first name has the highest rank.
+        place: The cluster index of each node.
+        ranges: The start and end of each cluster's rows.
+        resources: The indexes of the resources that a pod requests, with `pods` first.
+        amounts: The requested amount of each of those resources.
+        passes: For each node, whether it passes the filters.
+        rooms: The number of pods that fit in each cluster, which the kernel updates.
     """
 
     changes: Column
@@ -84,92 +93,109 @@ class Table(NamedTuple):
     rooms: Column
 
 
-class Counter:
-    """Counts in a table, with numpy."""
+class ReplicaCounter:
+    """The numpy implementation of the kernel."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: KernelTable) -> None:
         self._table = table
 
     def follow(self, begin: int, end: int) -> None:
-        """Bring ``rooms`` up to date with these changes."""
+        """Update the replicas of each cluster for the changes from index `begin` to `end`."""
         table = self._table
+        # Only a node's first change in the range counts, because its old amounts are compared with
+        # the current ones.
         first = np.flatnonzero(table.previous[begin:end] < begin) + begin
         first = first[table.passes[table.changes[first]]]
         rows = table.changes[first]
-        before, _ = self._fitting(table.before.T, first)
-        after, _ = self._fitting(table.free, rows)
+        before, _ = self._count_fitting(table.before.T, first)
+        after, _ = self._count_fitting(table.free, rows)
         np.add.at(table.rooms, table.place[rows], np.maximum(after, 0) - np.maximum(before, 0))
 
     def keys(self, rows: slice) -> Column:
-        """The keys of some nodes."""
+        """Return the keys of the nodes in a range of rows."""
         table = self._table
-        room, lack = self._fitting(table.free, rows)
-        keys = np.where(room > 0, room << BITS | table.rank[rows], -1 - lack)
+        count, limiting = self._count_fitting(table.free, rows)
+        keys = np.where(count > 0, count << RANK_BITS | table.rank[rows], -1 - limiting)
         return keys * table.passes[rows]
 
     def best(self, rows: slice) -> int:
-        """The row of the highest key, which must be positive."""
+        """Return the row with the highest key in a range, where at least one pod must fit."""
         return int(rows.start) + int(self.keys(rows).argmax())
 
     def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
-        """``follow``, and then the row to book in the cluster with the highest score; -1 if none
-        takes a pod. ``among``: a flag for each cluster; ``owed``: as for ``left_of``.
+        """Apply pending changes, and return the best row in the cluster with the highest score.
+
+        Args:
+            begin: The index of the first pending change.
+            end: The index after the last pending change.
+            among: One byte per cluster that says whether the cluster may be chosen.
+            owed: The replicas that earlier reservations will take, as one int64 per cluster.
+            score: The scoring policy, expressed as a sum.
+
+        Returns:
+            The row of the node to reserve, or -1 if the pod fits in no cluster.
         """
         self.follow(begin, end)
-        rooms = left_of(self._table.rooms, owed) * np.frombuffer(among, np.bool_)
-        worth = MostReplicas().scale(rooms) if score.scaled else np.minimum(rooms, score.most)
-        if not rooms.any():
+        counts = subtract_owed(self._table.rooms, owed) * np.frombuffer(among, np.bool_)
+        replica_points = (
+            MostReplicas().scale(counts) if score.scaled else np.minimum(counts, score.most)
+        )
+        if not counts.any():
             return -1
-        scores = np.where(rooms > 0, np.frombuffer(score.points, np.int64) + worth, -1)
+        scores = np.where(counts > 0, np.frombuffer(score.points, np.int64) + replica_points, -1)
         return self.best(slice(*self._table.ranges[scores.argmax()].tolist()))
 
-    def _fitting(self, free: Matrix, at: Rows | slice) -> tuple[Column, Column]:
-        """How many pods fit into what is free there, and which resource limits them."""
+    def _count_fitting(self, free: Matrix, at: Rows | slice) -> tuple[Column, Column]:
+        """Return how many pods fit into the free amounts, and the resource that limits them."""
         each = free[:, at][self._table.resources] // self._table.amounts[:, None]
         return np.minimum(each.min(0), MAX_REPLICAS), each.argmin(0)
 
 
-class CompiledCounter(Counter):
-    """The same in C."""
+class CompiledReplicaCounter(ReplicaCounter):
+    """The C implementation of the kernel."""
 
-    def __init__(self, table: Table, library: ctypes.CDLL) -> None:
+    def __init__(self, table: KernelTable, library: ctypes.CDLL) -> None:
         super().__init__(table)
         sizes = *table.free.shape, len(table.rooms), len(table.amounts)
+        # This array has the layout of the C struct: eleven pointers, followed by four sizes.
         self._fields = (ctypes.c_int64 * 15)(*(each.ctypes.data for each in table), *sizes)
         self._address = ctypes.addressof(self._fields)
         self._library = library
 
     def follow(self, begin: int, end: int) -> None:
-        """See ``Counter``."""
+        """Update the replicas of each cluster for the changes from index `begin` to `end`."""
         self._library.follow(self._address, begin, end)
 
     def keys(self, rows: slice) -> Column:
-        """See ``Counter``."""
+        """Return the keys of the nodes in a range of rows."""
         keys = np.empty(rows.stop - rows.start, np.int64)
         self._library.keys(self._address, rows.start, rows.stop, keys.ctypes.data)
         return keys
 
     def best(self, rows: slice) -> int:
-        """See ``Counter``."""
+        """Return the row with the highest key in a range, where at least one pod must fit."""
         row: int = self._library.best(self._address, rows.start, rows.stop)
         return row
 
     def choose(self, begin: int, end: int, among: bytes, owed: bytes | None, score: Sum) -> int:
-        """See ``Counter``."""
+        """Apply pending changes, and return the best row in the cluster with the highest score."""
         row: int = self._library.choose(self._address, begin, end, among, owed, *score)
         return row
 
 
-def replicas(keys: Column) -> Column:
-    """How many pods the nodes with these keys take."""
-    return np.maximum(keys, 0) >> BITS
+def extract_replicas(keys: Column) -> Column:
+    """Return the number of pods that fit on each node, given the nodes' keys."""
+    return np.maximum(keys, 0) >> RANK_BITS
 
 
-def left_of(rooms: Column, owed: bytes | None) -> Column:
-    """How many pods each cluster takes beyond those that it owes room, with 64 bits for each."""
+def subtract_owed(rooms: Column, owed: bytes | None) -> Column:
+    """Return each cluster's replicas minus those that earlier reservations will take.
+
+    `owed` holds one int64 per cluster, or is None if no cluster is overcommitted.
+    """
     return rooms if owed is None else np.maximum(rooms - np.frombuffer(owed, np.int64), 0)
 
 
-def counter(table: Table) -> Counter:
-    """The fastest one that there is."""
-    return Counter(table) if library is None else CompiledCounter(table, library)
+def create_counter(table: KernelTable) -> ReplicaCounter:
+    """Return the C implementation of the kernel if it is available, or else the numpy one."""
+    return ReplicaCounter(table) if library is None else CompiledReplicaCounter(table, library)

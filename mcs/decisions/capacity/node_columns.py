@@ -1,8 +1,8 @@
-"""What the nodes of all clusters have free: a row for each node, a column for each resource.
+"""The free capacity of all nodes, as arrays with one entry per node and resource.
 
-It is derived from the inventory and updated row by row, since building it for every cycle would
-cost too much. A cycle books the pods that it places here and only here; the next cycle reads those
-rows again and finds what was folded.
+The arrays are derived from the inventory and updated node by node, because rebuilding them for each
+cycle would be too slow. A cycle records its reservations only here. The next cycle reads the
+affected nodes from the inventory again, where it finds the decisions that were actually folded.
 """
 
 from __future__ import annotations
@@ -12,71 +12,92 @@ from typing import Final
 
 import numpy as np
 
-from mcs.decisions.capacity.kernel import BITS, Matrix
+from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKinds
 from mcs.decisions.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
-from mcs.projections.node_usage import Column, NodeUsage, Rows, wrapped
+from mcs.projections.node_usage import Column, NodeUsage, Rows, wrap_int64
 from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
-FIRST_RANK: Final = (1 << BITS) - 1
-"""Rank of the first name. A cluster has fewer nodes than this."""
-_LISTED: Final = 1 << 16
-"""Changes that are listed at least."""
-NOWHERE: Final = "\0"
-"""The name of a resource that no node has."""
-_ANYWHERE: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
+FIRST_RANK: Final = (1 << RANK_BITS) - 1
+"""The rank of the first node name in a cluster, which also bounds the nodes per cluster."""
+_MIN_CHANGES: Final = 1 << 16
+"""The least capacity of the list of changes."""
+UNKNOWN_RESOURCE: Final = "\0"
+"""A resource name that no node has, which stands in for unknown resources."""
+_TOLERATES_ALL: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
 
 
 class NodeColumns:
-    """The nodes of some clusters, each of which has a range of ``rows``.
+    """The capacity of the nodes of several clusters, each of which has a range of rows.
 
-    ``totals`` and ``left``: what the schedulable nodes of each cluster offer and have free, by
-    resource, after ``add_up``; a node that is overcommitted has nothing free.
+    When the list of changes is full or the arrays grow, a new list starts, and readers must
+    recount.
 
-    ``changes`` lists the rows whose free amounts changed, up to ``end``, each with the index of its
-    ``previous`` change, and with what was free ``before``. When it is full, or the table grows, a
-    new list begins, and readers must begin anew as well.
+    Attributes:
+        rows: The range of rows of each cluster.
+        kind: The `NodeKinds` number of each node.
+        rank: The rank of each node's name in its cluster. The first name has the highest rank.
+        place: The cluster index of each row.
+        offered: The allocatable amounts, by resource and row.
+        free: The free amounts, by resource and row.
+        present: The kinds of nodes in each cluster.
+        prices: The lowest node price in each cluster.
+        overcommitments: For each cluster, the reserved amounts that do not fit on their nodes.
+        layout: A counter per cluster that increases when the names or kinds of its nodes change.
+        layouts: A counter that increases with any layout, and when a new list of changes starts.
+        position: A counter per cluster that increases with every change.
+        totals: The allocatable amounts of each cluster's schedulable nodes, valid after `add_up`.
+        left: The corresponding free amounts. An overcommitted node counts as having nothing free.
+        changes: The rows whose free amounts changed, up to index `end`.
+        previous: For each change, the index of the previous change to the same row.
+        before: For each change, the amounts that were free before it.
     """
 
     def __init__(self, inventory: NodeTable, clusters: Sequence[str]) -> None:
         self.clusters = tuple(clusters)
         self.numbers = {name: number for number, name in enumerate(clusters)}
         self.rows = [slice(0, 0)] * len(clusters)
-        self.resources = {PODS: 0, NOWHERE: 1}
+        self.resources = {PODS: 0, UNKNOWN_RESOURCE: 1}
         self.kinds = NodeKinds()
         self.nodes: list[NodeState | None] = []
-        self.kind = np.zeros(0, np.int64)  # the number of each node's kind
-        self.rank = np.zeros(0, np.int64)  # by name, the first one highest
-        self.place = np.zeros(0, np.int64)  # the number of each row's cluster
+        self.kind = np.zeros(0, np.int64)
+        self.rank = np.zeros(0, np.int64)
+        self.place = np.zeros(0, np.int64)
         self.offered: Matrix = np.zeros((2, 0), np.int64)
         self.free: Matrix = np.zeros((2, 0), np.int64)
-        self.present: list[frozenset[int]] = [frozenset()] * len(clusters)  # kinds of nodes
-        self.prices = dict.fromkeys(clusters, 0)  # the lowest one of a node
-        self.overcommitments: dict[int, list[Resources]] = {}  # what earlier bookings will take
+        self.present: list[frozenset[int]] = [frozenset()] * len(clusters)
+        self.prices = dict.fromkeys(clusters, 0)
+        self.overcommitments: dict[int, list[Resources]] = {}
         self.packs = inventory.packs
-        self.layout = np.zeros(len(clusters), np.int64)  # changes with names and kinds of nodes
-        self.layouts = 0  # changes with any layout
-        self.position = np.zeros(len(clusters), np.int64)  # changes with anything
+        self.layout = np.zeros(len(clusters), np.int64)
+        self.layouts = 0
+        self.position = np.zeros(len(clusters), np.int64)
         self.end = 0
         self._inventory = inventory
-        self._schedulable = NodeFilter(_ANYWHERE, self.kinds)
-        self._seen = [-1] * len(clusters)  # positions in the inventory's usage
-        self._booked: list[list[int]] = [[] for _ in clusters]  # rows booked since they were read
-        self._added = np.full(len(clusters), -1)  # positions of the sums
+        self._schedulable = NodeFilter(_TOLERATES_ALL, self.kinds)
+        # The position up to which each cluster's usage table was read.
+        self._seen = [-1] * len(clusters)
+        # The rows of each cluster that were reserved since they were last read.
+        self._reserved_rows: list[list[int]] = [[] for _ in clusters]
+        # The `position` of each cluster when its totals were last computed.
+        self._added = np.full(len(clusters), -1)
         self._extend()
         self.refresh()
 
     def refresh(self) -> None:
-        """Read what changed in the inventory; bookings that were not folded are dropped."""
+        """Read the changes from the inventory, and drop the reservations that were not folded."""
         changed: list[tuple[int, NodeUsage]] = []
         rows = len(self.nodes)
         for number, name in enumerate(self.clusters):
             usage = self._inventory.usage.get(name)
-            if usage is None or (usage.position == self._seen[number] and not self._booked[number]):
+            if usage is None or (
+                usage.position == self._seen[number] and not self._reserved_rows[number]
+            ):
                 continue
             changed.append((number, usage))
+            # The cluster has outgrown its range of rows, so it moves to a larger range at the end.
             if len(usage.names) > self.rows[number].stop - self.rows[number].start:
                 self.nodes[self.rows[number]] = [None] * len(self.nodes[self.rows[number]])
                 self.rows[number] = slice(rows, rows := rows + len(usage.used[PODS]))
@@ -84,13 +105,13 @@ class NodeColumns:
         if rows > len(self.nodes):
             self._extend(rows - len(self.nodes))
         if changed:
-            self._read([(usage, *self._renew(number, usage)) for number, usage in changed])
+            self._read([(usage, *self._reload_nodes(number, usage)) for number, usage in changed])
 
     def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
-        """Charge a pod to a node until the next ``refresh``; with ``sign`` -1, undo that."""
+        """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
         number = self.numbers[cluster]
         row = self._inventory.usage[cluster].rows[node]
-        self._booked[number].append(row)
+        self._reserved_rows[number].append(row)
         row += self.rows[number].start
         if self.end == len(self.changes):
             self._restart()
@@ -101,12 +122,12 @@ class NodeColumns:
         for name, amount in requests.items():
             if amount:
                 cell = self.resources[name], row
-                self._free[cell] = wrapped(self._free[cell] - sign * amount)
+                self._free[cell] = wrap_int64(self._free[cell] - sign * amount)
         self._free[0, row] -= sign
         self.position[number] += 1
 
     def used(self, cluster: str, name: str) -> Resources:
-        """What is charged to a node, bookings included, without zeros."""
+        """Return the non-zero amounts charged to a node, including this cycle's reservations."""
         node = self._inventory.nodes.get(cluster, {}).get(name)
         number = self.numbers.get(cluster)
         if node is None or number is None:
@@ -116,30 +137,34 @@ class NodeColumns:
         return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
 
     def add_up(self) -> None:
-        """Bring ``totals`` and ``left`` up to date."""
+        """Recompute `totals` and `left` for the clusters that changed."""
         for number in np.flatnonzero(self._added != self.position).tolist():
             rows = self.rows[number]
-            taking = self._schedulable.passes(self.nodes, self.kind, rows)
-            self.totals[:, number] = _sums(self.offered[:, rows] * taking)
-            self.left[:, number] = _sums(np.maximum(self.free[:, rows], 0) * taking)
+            schedulable = self._schedulable.passes(self.nodes, self.kind, rows)
+            self.totals[:, number] = _sum_capped(self.offered[:, rows] * schedulable)
+            self.left[:, number] = _sum_capped(np.maximum(self.free[:, rows], 0) * schedulable)
             self._added[number] = self.position[number]
 
-    def _renew(self, number: int, usage: NodeUsage) -> tuple[int, Rows]:
-        """Read a cluster's nodes again; returns its first row, and those that changed or were
-        booked, counted from there.
+    def _reload_nodes(self, number: int, usage: NodeUsage) -> tuple[int, Rows]:
+        """Read the changed nodes of a cluster from the inventory.
+
+        Returns:
+            The cluster's first row, and the changed or reserved rows relative to it.
         """
         seen, self._seen[number] = self._seen[number], usage.position
         rows: Collection[int] = range(len(usage.names))
         if seen >= usage.since:
-            rows = {*usage.changes[seen - usage.since :], *self._booked[number]}
-        self._booked[number].clear()
-        self._add(usage.used)
-        known, begin = self._inventory.nodes.get(usage.cluster, {}), self.rows[number].start
+            rows = {*usage.changes[seen - usage.since :], *self._reserved_rows[number]}
+        self._reserved_rows[number].clear()
+        self._add_resources(usage.used)
+        current_nodes, begin = self._inventory.nodes.get(usage.cluster, {}), self.rows[number].start
         renewed = [
-            row for row in rows if self.nodes[begin + row] is not known.get(usage.names[row])
+            row
+            for row in rows
+            if self.nodes[begin + row] is not current_nodes.get(usage.names[row])
         ]
         if renewed:
-            self._observe(number, renewed, [known.get(usage.names[row]) for row in renewed])
+            self._observe(number, renewed, [current_nodes.get(usage.names[row]) for row in renewed])
         overcommitments = self._inventory.overcommitted(usage.cluster)
         if overcommitments != self.overcommitments.get(number, []):
             each = {**self.overcommitments, number: overcommitments}
@@ -148,7 +173,7 @@ class NodeColumns:
         return begin, np.array([*rows], np.intp)
 
     def _read(self, changed: list[tuple[NodeUsage, int, Rows]]) -> None:
-        """Read what is free in rows of several clusters."""
+        """Recompute the free amounts in the given rows of several clusters."""
         rows = np.concatenate([begin + each for _, begin, each in changed])
         used, end = np.zeros((len(self.resources), len(rows)), np.int64), 0
         for usage, _, each in changed:
@@ -158,21 +183,21 @@ class NodeColumns:
         free = self.offered[:, rows] - used
         differs = (free != self.free[:, rows]).any(0)
         rows = rows[differs]
-        self._list(rows)
+        self._record_changes(rows)
         self.free[:, rows] = free[:, differs]
         self.position[self.place[rows]] += 1
 
     def _observe(self, number: int, rows: list[int], nodes: list[NodeState | None]) -> None:
-        """Note which nodes these rows have now."""
+        """Store the current node of each row, and update the cluster's layout if it changed."""
         begin, at = self.rows[number].start, np.array(rows, np.intp) + self.rows[number].start
-        self._add(name for node in nodes if node for name in node.allocatable)
+        self._add_resources(name for node in nodes if node for name in node.allocatable)
         self.position[number] += 1
         self.offered[:, at] = [[offered(node, name) for node in nodes] for name in self.resources]
         kind = np.array([self.kinds.of(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
         for row, node in zip(rows, nodes, strict=True):
             self.nodes[begin + row] = node
-        if (kind == self.kind[at]).all() and [*map(_name, before)] == [*map(_name, nodes)]:
+        if (kind == self.kind[at]).all() and [*map(_get_name, before)] == [*map(_get_name, nodes)]:
             return
         self.kind[at] = kind
         usage = self._inventory.usage[self.clusters[number]]
@@ -185,8 +210,8 @@ class NodeColumns:
         self.layout[number] += 1
         self.layouts += 1
 
-    def _add(self, names: Iterable[str]) -> None:
-        """Add the resources that have no column yet."""
+    def _add_resources(self, names: Iterable[str]) -> None:
+        """Add the resources that are not tracked yet."""
         for name in names:
             if name not in self.resources:
                 self.resources[name] = len(self.resources)
@@ -194,7 +219,7 @@ class NodeColumns:
             self._extend()
 
     def _extend(self, rows: int = 0) -> None:
-        """Make room for more rows, and for all resources."""
+        """Enlarge the arrays by a number of rows, and to the current number of resources."""
         more = ((0, len(self.resources) - len(self.free)), (0, rows))
         self.offered, self.free = np.pad(self.offered, more), np.pad(self.free, more)
         self.kind, self.rank = np.pad(self.kind, (0, rows)), np.pad(self.rank, (0, rows))
@@ -205,11 +230,12 @@ class NodeColumns:
         self.totals = np.zeros((len(self.resources), len(self.rows)), np.int64)
         self.left = np.zeros_like(self.totals)
         self._added[:] = -1
-        self._free = self.free.data  # ten times faster than the array for single values
+        # A memoryview reads and writes single values ten times faster than its array.
+        self._free = self.free.data
         self._restart()
 
-    def _list(self, rows: Rows) -> None:
-        """List rows before they change."""
+    def _record_changes(self, rows: Rows) -> None:
+        """Append rows to the list of changes, before their free amounts are overwritten."""
         if self.end + len(rows) > len(self.changes):
             self._restart()
         at = np.arange(self.end, self.end + len(rows))
@@ -219,8 +245,8 @@ class NodeColumns:
         self.end += len(rows)
 
     def _restart(self) -> None:
-        """Begin a new list of changes."""
-        count = max(_LISTED, len(self.nodes))
+        """Start a new, empty list of changes."""
+        count = max(_MIN_CHANGES, len(self.nodes))
         self.changes, self.previous = np.zeros(count, np.int64), np.zeros(count, np.int64)
         self.before = np.zeros((count, len(self.resources)), np.int64)
         self._last = np.full(len(self.nodes), -1)
@@ -229,8 +255,8 @@ class NodeColumns:
         self.layouts += 1
 
 
-class Sums(Mapping[str, Column]):
-    """The sums of ``select(columns)`` by resource, added up when one is asked for."""
+class ClusterTotals(Mapping[str, Column]):
+    """A mapping from each resource to its total per cluster, computed on first access."""
 
     def __init__(self, columns: NodeColumns, select: Callable[[NodeColumns], Matrix]) -> None:
         self._columns = columns
@@ -249,18 +275,18 @@ class Sums(Mapping[str, Column]):
 
 
 def offered(node: NodeState | None, resource: str) -> int:
-    """A node's allocatable amount of a resource; 0 if it has none."""
+    """Return a node's allocatable amount of a resource, or 0 if it has none."""
     if node is None:
         return 0
     return node.allocatable.get(resource, DEFAULT_PODS if resource == PODS else 0)
 
 
-def _name(node: NodeState | None) -> str:
+def _get_name(node: NodeState | None) -> str:
     return node.name if node is not None else ""
 
 
-def _sums(amounts: Matrix) -> Column:
-    """The sum of each line, at most ``MAX_AMOUNT``."""
+def _sum_capped(amounts: Matrix) -> Column:
+    """Return the sum for each resource, capped at `MAX_AMOUNT`."""
     if amounts.max(initial=0) > MAX_AMOUNT // FIRST_RANK:
         return np.array([min(sum(each.tolist()), MAX_AMOUNT) for each in amounts], np.int64)
     return np.asarray(amounts.sum(1))

@@ -1,8 +1,8 @@
-"""Node filters, evaluated once for each kind of node instead of each node.
+"""Evaluates the node filters once for each kind of node instead of once for each node.
 
-Nodes of one kind have the same taints, readiness, cordon and labels, except for the label that
-repeats the node's name. Clusters of thousands of nodes have a handful of kinds. For pods whose
-constraints name nodes, the filters look at each node.
+Nodes of one kind have the same taints, readiness, cordon and labels, apart from the hostname label.
+A cluster with thousands of nodes has only a few kinds. If a pod's constraints refer to node names,
+the filters are evaluated for each node.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ from mcs.projections.nodes import NodeState
 from mcs.quantities import CPU, parse
 
 HOSTNAME: Final = "kubernetes.io/hostname"
-"""The label that repeats a node's name (k8s.io/api/core/v1, LabelHostname)."""
+"""The label that repeats a node's name (`LabelHostname` in k8s.io/api/core/v1)."""
 
 _Key = tuple[bool, bool, tuple[Taint, ...], tuple[tuple[str, str], ...]]
 NO_NODE: Final = 0
-"""The kind of a row without a node."""
+"""The kind number of a row that has no node."""
 _NO_NODE: Final = Excluded(reason=Exclusion.NO_NODES)
 
 
 class NodeKinds:
-    """Numbers the kinds of nodes in all clusters, and keeps an example and the price of each."""
+    """A numbering of the kinds of nodes in all clusters, with an example and the price of each."""
 
     def __init__(self) -> None:
         self.examples: list[NodeState | None] = [None]
@@ -41,7 +41,7 @@ class NodeKinds:
         self._numbers: dict[_Key, int] = {}
 
     def of(self, node: NodeState | None) -> int:
-        """The number of a node's kind."""
+        """Return the number of a node's kind, and register the kind if it is new."""
         if node is None:
             return NO_NODE
         labels = tuple(item for item in node.labels.items() if item != (HOSTNAME, node.name))
@@ -50,12 +50,12 @@ class NodeKinds:
         if number is None:
             number = self._numbers[key] = len(self.examples)
             self.examples.append(node)
-            self.prices.append(_price(node))
+            self.prices.append(_parse_price(node))
         return number
 
 
-def _price(node: NodeState) -> int:
-    """The label ``price`` of a node, in thousandths; what is no number counts as the highest."""
+def _parse_price(node: NodeState) -> int:
+    """Return a node's `price` label in thousandths. An invalid price counts as the highest."""
     try:
         return min(max(parse(CPU, node.labels.get("price", "0")), 0), DEAREST)
     except BadQuantity:
@@ -63,18 +63,18 @@ def _price(node: NodeState) -> int:
 
 
 class NodeFilter:
-    """The node filters for one pod's constraints."""
+    """The node filters for one set of pod constraints."""
 
     def __init__(self, constraints: Constraints, kinds: NodeKinds) -> None:
         self._constraints = constraints
         self._kinds = kinds
-        self._by_name = _names_nodes(constraints)
-        self._hosts = _hosts(constraints)
+        self._by_name = _refers_to_node_names(constraints)
+        self._hosts = _list_required_hosts(constraints)
         self._reasons: list[Excluded | None] = []
         self._open = np.zeros(0, np.bool_)
 
     def reason(self, node: NodeState | None, kind: int) -> Excluded | None:
-        """Why the filters exclude a node of this kind; None: it passes them."""
+        """Return the reason why a node of the given kind is excluded, or None if it passes."""
         if node is None:
             return _NO_NODE
         if self._by_name:
@@ -82,51 +82,54 @@ class NodeFilter:
         return self.reason_for_kind(kind)
 
     def reason_for_kind(self, kind: int) -> Excluded | None:
-        """Why the filters exclude nodes of a kind; None: they pass."""
-        self._learn(kind)
+        """Return the reason why all nodes of a kind are excluded, or None if they pass."""
+        self._evaluate_new_kinds(kind)
         return self._reasons[kind]
 
     @property
     def by_kind(self) -> npt.NDArray[np.bool_] | None:
-        """For each kind of node, whether it passes the filters; None if the filters must look at
-        each node.
-        """
+        """One flag per kind that says whether it passes, or None if each node must be checked."""
         if self._by_name:
             return None
-        self._learn(len(self._kinds.examples) - 1)
+        self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._open
 
     def any_of(self, nodes: list[NodeState | None], present: Iterable[int]) -> bool:
-        """Whether any of these nodes passes; ``present``: their kinds."""
+        """Return whether any of the nodes passes. `present` holds the kinds of those nodes."""
         by_kind = self.by_kind
         if by_kind is not None:
             return any(by_kind[kind] for kind in present)
-        if hosts := self._hosts:  # of thousands it names a few
+        # The constraints usually name a few hosts among thousands, so skip the others cheaply.
+        if hosts := self._hosts:
             nodes = [each for each in nodes if each and each.labels.get(HOSTNAME) in hosts]
         return any(not self.reason(each, NO_NODE) for each in nodes)
 
     def passes(
         self, nodes: list[NodeState | None], kinds: Column, rows: Rows | slice
     ) -> npt.NDArray[np.bool_]:
-        """Whether the nodes of these rows pass the filters."""
+        """Return one flag for each of the rows that says whether its node passes the filters."""
         by_kind = self.by_kind
         if by_kind is not None:
             return by_kind[kinds[rows]]
-        asked = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
-        taking = [node is not None and not filter_reason(self._constraints, node) for node in asked]
-        return np.array(taking, np.bool_)
+        selected = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
+        flags = [
+            node is not None and not filter_reason(self._constraints, node) for node in selected
+        ]
+        return np.array(flags, np.bool_)
 
-    def _learn(self, kind: int) -> None:
+    def _evaluate_new_kinds(self, kind: int) -> None:
         if kind < len(self._reasons):
             return
         for example in self._kinds.examples[len(self._reasons) :]:
             self._reasons.append(filter_reason(self._constraints, example) if example else _NO_NODE)
-        self._open = np.array([not bar for bar in self._reasons], np.bool_)
+        self._open = np.array([not reason for reason in self._reasons], np.bool_)
 
 
-def together(constraints: Constraints, term: Term) -> Constraints:
-    """The constraints of a pod that requires one more term."""
-    required = (Term(),) if constraints.affinity is None else filter(_says, constraints.affinity)
+def require_term(constraints: Constraints, term: Term) -> Constraints:
+    """Return the constraints with one more required term, and without preferences."""
+    required = (
+        (Term(),) if constraints.affinity is None else filter(_can_match, constraints.affinity)
+    )
     both = (
         Term(labels=(*each.labels, *term.labels), fields=(*each.fields, *term.fields))
         for each in required
@@ -134,24 +137,24 @@ def together(constraints: Constraints, term: Term) -> Constraints:
     return msgspec.structs.replace(constraints, affinity=tuple(both), preferred=())
 
 
-def _says(term: Term) -> bool:
-    """Whether a term matches any node; an empty one does not."""
+def _can_match(term: Term) -> bool:
+    """Return whether a term can match a node, which an empty term cannot."""
     return term != Term()
 
 
-def _names_nodes(constraints: Constraints) -> bool:
+def _refers_to_node_names(constraints: Constraints) -> bool:
     terms = constraints.affinity or ()
     keys = [each.key for term in terms for each in term.labels]
     return any(term.fields for term in terms) or HOSTNAME in (*constraints.selector, *keys)
 
 
-def _hosts(constraints: Constraints) -> frozenset[str]:
-    """The host names of which a node must have one; empty: it may have any."""
-    found: set[str] = set()
+def _list_required_hosts(constraints: Constraints) -> frozenset[str]:
+    """Return the hostnames to which the affinity restricts a pod, or an empty set for any host."""
+    hostnames: set[str] = set()
     for term in constraints.affinity or ():
         rules = (each for each in term.labels if (each.key, each.operator) == (HOSTNAME, "In"))
         listed = next(rules, None)
         if listed is None:
             return frozenset()
-        found.update(listed.values)
-    return frozenset(found)
+        hostnames.update(listed.values)
+    return frozenset(hostnames)

@@ -1,7 +1,7 @@
-"""Scores clusters for pods, and finds the best one.
+"""Scores clusters for pods, and finds the best cluster.
 
-``Scores`` derives from the inventory alone, so it may be kept between cycles or dropped. What a
-cycle books counts at once, until the next ``refresh`` reads what was folded.
+The scores are derived from the inventory alone, so they can be kept between cycles or dropped. A
+reservation takes effect at once, and lasts until the next `refresh` reads the folded state.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
-from mcs.decisions.capacity.node_columns import NodeColumns, Sums
-from mcs.decisions.capacity.node_filter import NodeFilter, together
-from mcs.decisions.capacity.shapes import EligibleNodes, Passing, Shape
+from mcs.decisions.capacity.node_columns import ClusterTotals, NodeColumns
+from mcs.decisions.capacity.node_filter import NodeFilter, require_term
+from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, ShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
 from mcs.decisions.policies.sums import Sum
 from mcs.events.constraints import Constraints
@@ -24,24 +24,30 @@ from mcs.projections.nodes import NodeTable
 from mcs.quantities import Resources
 
 EXCLUDED: Final = -1
-"""Score of a cluster that does not take the pod. Policies give no negative scores."""
+"""The score of a cluster that cannot run the pod. Policies never give negative scores."""
 
 NEVER_COMPUTED: Final = -2
-"""No position: not computed yet."""
+"""The placeholder version of a value that has not been computed yet."""
 
 _MAX_FLAGS: Final = 64 * 1024 * 1024
-"""Flags of nodes, of one byte, for all filters."""
+"""The limit on cached one-byte node flags, summed over all filters."""
 _MAX_SHAPES: Final = 20_000
 MAX_RANKINGS: Final = 20_000
 _SPARE_KINDS: Final = 10_000
 _MAX_WEIGHT: Final = 1 << 40
-"""Events may state any weight; scores have 64 bits."""
+"""The cap on preference weights, which keeps scores within 64 bits for any event."""
 
 _encoder = msgspec.json.Encoder(order="sorted")
 
 
-class Fit(NamedTuple):
-    """How a shape fits a cluster: replicas, the verdict, and the node to book if it fits."""
+class ClusterFit(NamedTuple):
+    """The result of fitting a pod shape into a cluster.
+
+    Attributes:
+        total: The number of such pods that fit.
+        verdict: The verdict for the next such pod.
+        node: The node to reserve, or an empty string if the pod does not fit.
+    """
 
     total: int
     verdict: Verdict
@@ -49,15 +55,24 @@ class Fit(NamedTuple):
 
 
 class Ranking:
-    """The scores of all clusters for pods of one shape and source that pass the same filters."""
+    """The cached scoring data for pods with the same shape, source and cluster filter results.
 
-    def __init__(self, shape: Shape, source: str, clusters: int) -> None:
+    Attributes:
+        open: For each cluster, whether it passes the cluster filters.
+        among: The same flags as bytes, for the kernel.
+        layouts: The version of the node layouts at which all open clusters were counted.
+        about: The key of the cluster filters for which `verdicts` are valid.
+        judged: For each cluster, the version at which its verdict was computed.
+        verdicts: The verdict for each cluster.
+        reasons: The verdicts by cluster name.
+    """
+
+    def __init__(self, shape: ShapeCapacity, source: str, clusters: int) -> None:
         self.shape = shape
         self.source = source
-        self.open: Passing = np.zeros(clusters, np.bool_)
-        self.among = b""  # the same as bytes
-        self.layouts = NEVER_COMPUTED  # of the nodes, when all open clusters were counted
-        # Verdicts by cluster, valid while ``about`` is equal to the filters' key (``selection``).
+        self.open: PassFlags = np.zeros(clusters, np.bool_)
+        self.among = b""
+        self.layouts = NEVER_COMPUTED
         self.about: object = None
         self.judged = np.full(clusters, NEVER_COMPUTED, np.int64)
         self.verdicts: list[Verdict] = [Fits()] * clusters
@@ -65,29 +80,33 @@ class Ranking:
 
 
 class Weights:
-    """What the preferences of a pod add up to in each cluster: those that a node matches there
-    which the pod may use. The nodes of a cluster are read once, when the pod first fits there.
+    """The total weight of a pod's node preferences in each cluster.
+
+    A preference counts if it matches a node that the pod may use. The nodes of a cluster are read
+    once,
+    when the pod first fits there.
     """
 
     def __init__(self, columns: NodeColumns, preferences: Sequence[tuple[int, NodeFilter]]) -> None:
-        self.layouts = columns.layouts  # it holds as long as these are equal
+        # The weights are valid as long as this version equals that of the columns.
+        self.layouts = columns.layouts
         self._columns = columns
         self._preferences = preferences
-        self._known = np.zeros(len(columns.clusters), np.int64)
+        self._weights_by_cluster = np.zeros(len(columns.clusters), np.int64)
         self._unread = np.ones(len(columns.clusters), np.int64)
 
     def among(self, replicas: Column) -> Column:
-        """The weight of each cluster that has room for replicas."""
+        """Return the weights by cluster. They are valid for the clusters in which the pod fits."""
         for number in np.flatnonzero(replicas * self._unread).tolist():
-            self._known[number], self._unread[number] = self._weight(number), 0
-        return self._known
+            self._weights_by_cluster[number], self._unread[number] = self._compute_weight(number), 0
+        return self._weights_by_cluster
 
     def of(self, cluster: str) -> int:
-        """That of one cluster."""
+        """Return the total weight in one cluster."""
         number = self._columns.numbers.get(cluster)
-        return 0 if number is None else self._weight(number)
+        return 0 if number is None else self._compute_weight(number)
 
-    def _weight(self, number: int) -> int:
+    def _compute_weight(self, number: int) -> int:
         nodes = self._columns.nodes[self._columns.rows[number]]
         present = self._columns.present[number]
         weight = sum(n for n, node in self._preferences if node.any_of(nodes, present))
@@ -95,69 +114,84 @@ class Weights:
 
 
 class Scores:
-    """Scores of shapes over an inventory, for some clusters in the order of their names."""
+    """The cached capacity and scores of clusters for each pod shape.
+
+    Attributes:
+        clusters: The names of the clusters, sorted.
+        settled: The state version of the last cycle that decided nothing (see
+            `PlacementCycle.run`).
+        passing: The key of the cluster filters, and their cached results for that key.
+    """
 
     def __init__(self, inventory: NodeTable, clusters: Sequence[str] | None = None) -> None:
         self.clusters = tuple(sorted(inventory.usage) if clusters is None else clusters)
         self._columns = NodeColumns(inventory, self.clusters)
-        self._shapes: dict[bytes, Shape] = {}
+        self._shapes: dict[bytes, ShapeCapacity] = {}
         self._eligible: dict[bytes, EligibleNodes] = {}
         self._rankings: OrderedDict[object, Ranking] = OrderedDict()
         self._node_filter: dict[bytes, NodeFilter] = {}
         self._weights: dict[bytes, Weights] = {}
-        self._totals = Sums(self._columns, lambda columns: columns.totals)
-        self._free = Sums(self._columns, lambda columns: columns.left)
-        self.settled: object = None  # see ``placement.PlacementCycle.run``
-        self.passing: tuple[object, dict[object, Passing]] = (None, {})  # of filters with that key
+        self._totals = ClusterTotals(self._columns, lambda columns: columns.totals)
+        self._free = ClusterTotals(self._columns, lambda columns: columns.left)
+        self.settled: object = None
+        self.passing: tuple[object, dict[object, PassFlags]] = (None, {})
 
     @classmethod
     def of(cls, inventory: NodeTable, clusters: Sequence[str]) -> Scores:
-        """The scores kept with the inventory, refreshed."""
-        kept = inventory.cache
-        if isinstance(kept, Scores) and kept.clusters == tuple(clusters) and not kept.grown:
-            kept.refresh()
-            return kept
-        inventory.cache = made = cls(inventory, clusters)
-        return made
+        """Return the refreshed scores from the inventory's cache, or create and cache new ones."""
+        cached = inventory.cache
+        if isinstance(cached, Scores) and cached.clusters == tuple(clusters) and not cached.grown:
+            cached.refresh()
+            return cached
+        inventory.cache = scores = cls(inventory, clusters)
+        return scores
 
     @property
     def position(self) -> Column:
-        """For each cluster, a version: as long as it is equal, so is every answer about it."""
+        """A version for each cluster, which changes whenever its results can change."""
         return self._columns.position
 
     @property
     def version(self) -> int:
-        """A version of all clusters."""
+        """A version that changes whenever the version of any cluster does."""
         return int(self.position.sum())
 
     @property
     def grown(self) -> bool:
-        """Whether it has seen many more kinds of nodes than there are nodes."""
+        """Whether the cache should be rebuilt, because it holds far more node kinds than nodes."""
         columns = self._columns
         return len(columns.kinds.examples) > 2 * len(columns.nodes) + _SPARE_KINDS
 
     def refresh(self) -> None:
-        """Read what changed in the inventory; bookings that were not folded are dropped."""
+        """Read the changes from the inventory, and drop the reservations that were not folded."""
         self._columns.refresh()
 
-    def shape(self, requests: Resources, constraints: Constraints, key: bytes = b"") -> Shape:
-        """The shape of pods with these requests and constraints; ``key``: both, encoded."""
+    def shape(
+        self, requests: Resources, constraints: Constraints, key: bytes = b""
+    ) -> ShapeCapacity:
+        """Return the capacity tracker for pods with these requests and constraints.
+
+        `key` is the JSON encoding of both, if the caller already has it.
+        """
         key = key or _encoder.encode((requests, constraints))
         shape = self._shapes.get(key)
         if shape is None:
             flags = len(self._eligible) * len(self._columns.nodes)
-            if len(self._shapes) >= _MAX_SHAPES or flags > _MAX_FLAGS:  # too many to keep
+            # Bound the memory by dropping all caches when they grow too large.
+            if len(self._shapes) >= _MAX_SHAPES or flags > _MAX_FLAGS:
                 for kept in (self._shapes, self._rankings, self._eligible, self._node_filter):
                     kept.clear()
                 self._weights.clear()
             rules = _encoder.encode(constraints)
             if rules not in self._eligible:
-                eligible = EligibleNodes(self._columns, self._filter(constraints))
+                eligible = EligibleNodes(self._columns, self._get_node_filter(constraints))
                 self._eligible[rules] = eligible
-            shape = self._shapes[key] = Shape(self._columns, requests, self._eligible[rules])
+            shape = self._shapes[key] = ShapeCapacity(
+                self._columns, requests, self._eligible[rules]
+            )
         return shape
 
-    def _filter(self, constraints: Constraints) -> NodeFilter:
+    def _get_node_filter(self, constraints: Constraints) -> NodeFilter:
         rules = _encoder.encode(constraints)
         node_filter = self._node_filter.get(rules)
         if node_filter is None:
@@ -165,19 +199,22 @@ class Scores:
         return node_filter
 
     def weights(self, constraints: Constraints) -> Weights:
-        """What the preferences of a pod add up to in each cluster."""
+        """Return the total weights of a pod's node preferences in each cluster."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
         if weights is None or weights.layouts != self._columns.layouts:
             preferences = [
-                (each.weight, self._filter(together(constraints, each.term)))
+                (each.weight, self._get_node_filter(require_term(constraints, each.term)))
                 for each in constraints.preferred
             ]
             weights = self._weights[rules] = Weights(self._columns, preferences)
         return weights
 
-    def ranking(self, key: object, shape: Shape, source: str, where: Passing) -> Ranking:
-        """The ranking for a key, which includes the source, among the clusters ``where``."""
+    def ranking(self, key: object, shape: ShapeCapacity, source: str, where: PassFlags) -> Ranking:
+        """Return the cached ranking for a key, restricted to the clusters flagged in `where`.
+
+        The key must include the source cluster.
+        """
         ranking = self._rankings.get(key)
         if ranking is None or ranking.shape is not shape:
             ranking = self._rankings[key] = Ranking(shape, source, len(self.clusters))
@@ -189,8 +226,11 @@ class Scores:
         return ranking
 
     def best(self, ranking: Ranking, policy: Scoring, score: Sum | None) -> tuple[str, str] | None:
-        """The cluster with the highest score, ties go to the first name, and the node to book
-        there; None: the pod fits nowhere. ``score``: the policy, if it is a sum.
+        """Return the cluster with the highest score and its best node, or None if nothing fits.
+
+        Ties go to the first name. If the policy can be expressed as the sum `score`, the kernel
+        evaluates
+        it directly, which is faster.
         """
         columns, shape = self._columns, ranking.shape
         if score is not None and ranking.layouts == columns.layouts and not columns.packs:
@@ -204,14 +244,14 @@ class Scores:
         return self.clusters[best], shape.best(best)
 
     def scored(self, ranking: Ranking, policy: Scoring) -> Column:
-        """The score of each cluster."""
+        """Return the score of each cluster, which is `EXCLUDED` where the pod cannot run."""
         replicas = self.replicas(ranking)
         candidates = self.candidates(ranking.source, replicas)
         scores = policy.score(candidates, ranking.shape.requests)
         return np.where(replicas > 0, scores, EXCLUDED)
 
     def candidates(self, source: str = "", replicas: Column | None = None) -> Candidates:
-        """What a policy sees of the clusters; by default as if no pod fitted."""
+        """Return the clusters as a policy sees them, by default with 0 replicas each."""
         return Candidates(
             names=self.clusters,
             source=source,
@@ -221,30 +261,30 @@ class Scores:
             price=self._columns.prices.__getitem__,
         )
 
-    def verdict(self, shape: Shape, cluster: int) -> Verdict:
-        """Whether a shape fits a cluster now, or why not."""
+    def verdict(self, shape: ShapeCapacity, cluster: int) -> Verdict:
+        """Return whether a shape currently fits in the cluster with this index, or why not."""
         shape.update((cluster,))
         return shape.verdict(cluster)
 
-    def fit(self, requests: Resources, constraints: Constraints, cluster: str) -> Fit:
-        """How a shape fits a cluster now, bookings included."""
+    def fit(self, requests: Resources, constraints: Constraints, cluster: str) -> ClusterFit:
+        """Return how a pod fits into a cluster, taking this cycle's reservations into account."""
         number = self._columns.numbers.get(cluster)
         if number is None:
-            return Fit(0, Excluded(reason=Exclusion.NO_NODES), "")
+            return ClusterFit(0, Excluded(reason=Exclusion.NO_NODES), "")
         shape = self.shape(requests, constraints)
         verdict, total = self.verdict(shape, number), int(shape.replicas[number])
-        return Fit(total, verdict, shape.best(number) if isinstance(verdict, Fits) else "")
+        return ClusterFit(total, verdict, shape.best(number) if isinstance(verdict, Fits) else "")
 
     def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
-        """Charge a pod to a node until the next ``refresh``; with ``sign`` -1, undo that."""
+        """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
         self._columns.book(cluster, node, requests, sign)
 
     def used(self, cluster: str, node: str) -> Resources:
-        """What is charged to a node, bookings included."""
+        """Return the amounts charged to a node, including this cycle's reservations."""
         return self._columns.used(cluster, node)
 
     def replicas(self, ranking: Ranking) -> Column:
-        """The replicas in each cluster; 0 where the filters exclude the pods."""
+        """Return the number of pods that fit in each cluster, or 0 where the filters exclude it."""
         if ranking.layouts != self._columns.layouts:
             ranking.shape.update(np.flatnonzero(ranking.open).tolist())
             ranking.layouts = self._columns.layouts

@@ -1,10 +1,10 @@
-"""Filters and scores clusters for pods, and books the pods that a cycle places.
+"""Chooses clusters and nodes for pods, and holds the reservations of a cycle.
 
-What fits on no node there is may fit on one that a cluster can still add: ``growth`` selects among
-those, by the same filters and policy.
+A pod that fits on no existing node may fit on a node that a cluster can still add. A second
+selector chooses among those prospective nodes, with the same filters and policy.
 
-Each cycle has its own ``Selection``. ``mcs why`` and ``mcs status`` use one as well, with scores of
-their own, and so get the same answers.
+Each cycle has its own selector. `mcs why` and `mcs status` use one too, with private scores, and so
+reach the same results as the scheduler.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import numpy as np
 from mcs.decisions.capacity.scores import (
     MAX_RANKINGS,
     NEVER_COMPUTED,
-    Fit,
+    ClusterFit,
     Ranking,
     Scores,
 )
@@ -30,7 +30,7 @@ from mcs.decisions.policies.preferring import POINTS, Preferring
 from mcs.decisions.policies.registry import recorded
 from mcs.decisions.policies.sums import Sum, as_sum
 from mcs.events.decisions import Excluded, Exclusion, Fits
-from mcs.projections.equivalence import EquivalenceClass, Reasons
+from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
 from mcs.projections.prospects import is_prospective, new_node
 from mcs.projections.proxy import Proxy
@@ -39,28 +39,33 @@ from mcs.quantities import Resources
 
 
 class Choice(NamedTuple):
-    """The cluster and node for a pod."""
+    """The cluster and node that were chosen for a pod."""
 
     target: str
     node: str
 
 
 class Selection:
-    """Selects clusters for equivalence classes of pods, given a state and the bookings since."""
+    """A chooser of clusters and nodes, based on a state and the reservations made since."""
 
     def __init__(
         self, state: State, *, apart: bool = False, nodes: NodeTable | None = None
     ) -> None:
-        """``apart``: with scores of its own, so that its bookings stay private. ``nodes``: those
-        to select among, if not the real ones.
+        """Create a selector for a state.
+
+        Args:
+            state: The state to read.
+            apart: Whether to use private scores, so that reservations do not affect the shared
+                cache.
+            nodes: The nodes to choose from, if not the real ones.
         """
         self.filter = ClusterFilter(state)
         clusters = self.filter.clusters
         table = nodes or state.inventory
         self.scores = Scores(table, clusters) if apart else Scores.of(table, clusters)
         self._state, self._apart = state, apart
-        about, passing = self.scores.passing
-        if about == self.filter.key and len(passing) <= MAX_RANKINGS:
+        filter_key, passing = self.scores.passing
+        if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
             self.filter.passing = passing
         self.scores.passing = self.filter.key, self.filter.passing
         self.prepared: dict[EquivalenceClass, tuple[Ranking, Scoring, Sum | None]] = {}
@@ -70,7 +75,7 @@ class Selection:
 
     @cached_property
     def growth(self) -> Selection | None:
-        """Selects among the nodes that may still come; None if no cluster can grow."""
+        """The selector for prospective nodes, or None if no cluster can scale up."""
         prospects = self._state.inventory.prospects
         if not prospects.pools:
             return None
@@ -78,69 +83,72 @@ class Selection:
         return Selection(self._state, apart=self._apart, nodes=prospects)
 
     def version(self, state: State) -> object:
-        """A version of all that choices and reasons depend on: if it is equal, so are they."""
+        """Return a value that stays equal as long as all choices and verdicts do."""
         growing = bool(state.inventory.prospects.pools)
         return (
             self.scores.version,
             self.filter.key,
             state.backlog.queue.version,
             self._policy_text,
-            # A rest ends, or a pod has waited long enough, while nothing else changes.
+            # Time alone can end a pool's back-off, or make a pod old enough for a scale-up.
             growing and (*state.rests.pools(state.elapsed_ms),),
             growing and state.policy.grow_after_s > 0 and seconds(state),
             growing and [usage.position for usage in state.inventory.usage.values()],
         )
 
     def choose(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> Choice | None:
-        """The best cluster and node for the next pod of a class, among the clusters ``among`` if
-        given; None: it fits nowhere.
+        """Return the best cluster and node for the next pod of a class, or None if none fits.
+
+        If `among` is given, only those clusters are considered.
         """
-        known = self.prepared.get(pods) if among is None else self._scored(pods, among)
-        if known is None:
-            known = self.prepared[pods] = self._scored(pods)
-        best = self.scores.best(*known)
+        prepared = self.prepared.get(pods) if among is None else self._prepare_scoring(pods, among)
+        if prepared is None:
+            prepared = self.prepared[pods] = self._prepare_scoring(pods)
+        best = self.scores.best(*prepared)
         return Choice(*best) if best is not None else None
 
     def replicas(self, pods: EquivalenceClass, cluster: str) -> int:
-        """How many more pods of a class fit in a cluster."""
+        """Return the number of additional pods of a class that fit in a cluster."""
         return self.scores.fit(pods.requests, pods.constraints, cluster).total
 
     def open_to(self, pods: EquivalenceClass) -> tuple[str, ...]:
-        """The clusters that pass the filters for a class."""
-        flags = self.filter.passes(pods.kind).tolist()
+        """Return the names of the clusters that pass the filters for a class of pods."""
+        flags = self.filter.passes(pods.key).tolist()
         return tuple(n for n, flag in zip(self.filter.clusters, flags, strict=True) if flag)
 
     def book(self, choice: Choice, requests: Resources) -> None:
-        """Charge a placed pod to its node."""
-        self._having(choice).scores.book(choice.target, choice.node, requests)
+        """Reserve a pod's requests on the chosen node."""
+        self._get_selector(choice).scores.book(choice.target, choice.node, requests)
 
-    def fit(self, proxy: Proxy, cluster: str) -> Fit:
-        """How a pod fits a cluster, whether or not that passes the filters."""
+    def fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
+        """Return how a pod fits into a cluster, regardless of the cluster filters."""
         return self.scores.fit(proxy.requests, proxy.constraints, cluster)
 
     def unbook(self, choice: Choice, requests: Resources) -> None:
-        """Undo ``book``."""
-        there = self._having(choice)
-        there.scores.book(choice.target, choice.node, requests, -1)
-        there.prepared.clear()  # what pods prefer is known only of clusters that had room
+        """Cancel the reservation of a pod's requests on a node."""
+        selector = self._get_selector(choice)
+        selector.scores.book(choice.target, choice.node, requests, -1)
+        # Preference weights were computed only for clusters in which the pod fit, and that set may
+        # have grown.
+        selector.prepared.clear()
 
     def ranking(self, pods: EquivalenceClass) -> dict[str, int]:
-        """The policy's score of each cluster that takes the next pod of a class."""
-        scores = self.scores.scored(*self._scored(pods)[:2])
+        """Return the score of each cluster that can run the next pod of a class."""
+        scores = self.scores.scored(*self._prepare_scoring(pods)[:2])
         pairs = zip(self.filter.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
 
-    def reasons(self, pods: EquivalenceClass) -> Reasons:
-        """Each cluster's verdict on the pods of a class."""
-        reasons = self._reasons(pods)
-        resting = self._resting(pods) if self._state.rests.known else {}
-        if not resting:
+    def reasons(self, pods: EquivalenceClass) -> VerdictsByCluster:
+        """Return each cluster's verdict on the pods of a class."""
+        reasons = self._get_real_node_verdicts(pods)
+        backed_off = self._get_pool_backoff_verdicts(pods) if self._state.rests.known else {}
+        if not backed_off:
             return reasons
-        return reasons | {name: why for name, why in resting.items() if reasons[name] != Fits()}
+        return reasons | {name: why for name, why in backed_off.items() if reasons[name] != Fits()}
 
-    def _reasons(self, pods: EquivalenceClass) -> Reasons:
-        """The verdicts on real nodes."""
-        kind, ranking = pods.kind, self._ranking(pods)
+    def _get_real_node_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
+        """Return each cluster's verdict, considering only its real nodes."""
+        key, ranking = pods.key, self._get_ranking(pods)
         if ranking.about != self.filter.key:
             ranking.about = self.filter.key
             ranking.judged[:] = NEVER_COMPUTED
@@ -148,50 +156,51 @@ class Selection:
         if not changed and ranking.reasons:
             return ranking.reasons
         for number in changed:
-            if why := self.filter.filter_reason(kind, number):
+            if why := self.filter.filter_reason(key, number):
                 ranking.verdicts[number] = why
             else:
-                found = self.scores.verdict(ranking.shape, number)
-                ranking.verdicts[number] = self.filter.verdict(number, found)
+                capacity_verdict = self.scores.verdict(ranking.shape, number)
+                ranking.verdicts[number] = self.filter.verdict(number, capacity_verdict)
         ranking.judged[:] = self.scores.position
         reasons = dict(zip(self.filter.clusters, ranking.verdicts, strict=True))
-        reasons |= self.filter.beyond(kind)
+        reasons |= self.filter.beyond(key)
         ranking.reasons = reasons
         return reasons
 
-    def _resting(self, pods: EquivalenceClass) -> Reasons:
-        """Verdicts on clusters that would grow for pods of a class, if their pool did not rest."""
-        found: Reasons = {}
+    def _get_pool_backoff_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
+        """Return verdicts for the clusters that only a pool's back-off keeps from scaling up."""
+        verdicts: VerdictsByCluster = {}
         pools, open_to = self._state.inventory.prospects.pools, self.open_to(pods)
-        for key, rest in self._state.rests.pools(self._state.elapsed_ms).items():
+        for key, backoff in self._state.rests.pools(self._state.elapsed_ms).items():
             if key in pools and key[0] in open_to:
                 node = new_node(key[0], pools[key].seen, "")
                 if fits_empty(pods.requests, pods.constraints, node):
-                    why = f"pool {key[1]}: {rest.reason}"
-                    found[key[0]] = Excluded(reason=Exclusion.BACKOFF, detail=why)
-        return found
+                    # This text is stored in decisions, so it must not change.
+                    why = f"pool {key[1]}: {backoff.reason}"
+                    verdicts[key[0]] = Excluded(reason=Exclusion.BACKOFF, detail=why)
+        return verdicts
 
-    def _having(self, choice: Choice) -> Selection:
-        """The selection among nodes that include this one."""
+    def _get_selector(self, choice: Choice) -> Selection:
+        """Return the selector that holds the chosen node, which is either real or prospective."""
         if is_prospective(choice.node) and self.growth is not None:
             return self.growth
         return self
 
-    def _scored(
+    def _prepare_scoring(
         self, pods: EquivalenceClass, among: Sequence[str] | None = None
     ) -> tuple[Ranking, Scoring, Sum | None]:
-        """The ranking of a class, and the policy with what its pods prefer, also as a sum."""
-        ranking = self._ranking(pods, among)
+        """Return the ranking of a class, its policy with preferences, and that policy as a sum."""
+        ranking = self._get_ranking(pods, among)
         if not pods.constraints.preferred:
             return ranking, self._policy, self._sum
         weights = self.scores.weights(pods.constraints).among(self.scores.replicas(ranking))
         policy = Preferring(self._policy, POINTS * weights)
         return ranking, policy, as_sum(policy, self.scores.candidates(ranking.source))
 
-    def _ranking(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> Ranking:
-        shape = self.scores.shape(pods.requests, pods.constraints, pods.kind.shape)
-        where = self.filter.passes(pods.kind)
+    def _get_ranking(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> Ranking:
+        shape = self.scores.shape(pods.requests, pods.constraints, pods.key.shape)
+        where = self.filter.passes(pods.key)
         if among is not None:
             where = where & np.isin(self.filter.clusters, among)
-        key = (self._policy_text, pods.kind.place, among is not None)
-        return self.scores.ranking(key, shape, pods.kind.source, where)
+        key = (self._policy_text, pods.key.without_group, among is not None)
+        return self.scores.ranking(key, shape, pods.key.source, where)

@@ -1,13 +1,14 @@
-"""Policies: which of the clusters that pass the filters gets a pod. One small file each. PURE.
+"""Scoring policies, which choose among the clusters that pass the filters for a pod.
 
-    candidates     what a policy sees (a row for each cluster), and the interface it implements
-    utilization    how full a cluster is, in thousandths
-    most_replicas, binpack, spread, prefer, prefer_home, weighted
-    preferring     a policy with what a pod prefers
-    sums           policies that the kernel can add up
-    registry       all policies by name, and the parser of ``--score``
+    candidates     the input of a policy, and the interface that it implements
+    utilization    the utilization of a cluster, in thousandths
+    preferring     combines a policy with a pod's preferred node affinity
+    sums           expresses policies in a form that the C kernel can evaluate
+    registry       all policies by name, and the parser of `--score`
 
-A policy gives each cluster an integer score. The highest wins; ties go to the first name.
-Fast placement relies on one property, which a test checks for every policy: a cluster's score
-depends on that cluster alone, so a change in one cluster rescores only that one.
+Each of the other modules implements one policy.
+
+A policy gives each cluster an integer score. The highest score wins, and ties go to the first name.
+A cluster's score must depend on that cluster alone, so that a change in one cluster requires
+rescoring only that one. A test checks this for every policy.
 """

@@ -1,7 +1,7 @@
-"""``binpack``: the fullest cluster that takes the pod. Others stay empty, for large pods or to be
-given back.
+"""The `binpack` policy, which chooses the fullest cluster in which the pod fits.
 
-Of empty clusters it chooses the smallest, which the pod fills most.
+Other clusters stay empty, so that they can run large pods or be scaled down. Among empty clusters,
+the policy chooses the smallest, which the pod fills most.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from mcs.quantities import Resources
 
 
 class Binpack(msgspec.Struct, frozen=True):
-    """See the module."""
+    """The policy that prefers the cluster with the highest utilization."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """How full the cluster would be, in thousandths."""
+        """Return each cluster's utilization with this pod added, in thousandths."""
         return fullness(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
-        """The scores are on the scale already."""
+        """Return the scores unchanged, because they are already on the common scale."""
         return scores

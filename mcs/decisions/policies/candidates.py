@@ -1,4 +1,4 @@
-"""The interface of policies: what they see, and what they return."""
+"""The interface of scoring policies, and the input that they receive."""
 
 from __future__ import annotations
 
@@ -13,19 +13,23 @@ import numpy.typing as npt
 from mcs.quantities import Resources
 
 Column = npt.NDArray[np.int64]
-"""One number for each candidate, in their order."""
+"""An array with one number for each candidate cluster, in the order of `Candidates.names`."""
 
 SCALE: Final = 1000
-"""The maximum of the common scale, on which blends add up policies."""
+"""The maximum of the common scale, to which scores are mapped before policies are blended."""
 
 
 class Candidates(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """The clusters that pass the filters for a pod, in the order of their names.
+    """The clusters that a policy scores for a pod.
 
-    ``source``: the pod's own cluster, which need not be one of them. ``replicas``: how many such
-    pods would fit. ``totals`` and ``free``: what the cluster's schedulable nodes offer and have
-    free, by resource and in its units. A resource that no candidate offers has no column.
-    ``price``: that of a cluster, in thousandths.
+    Attributes:
+        names: The cluster names, sorted.
+        source: The pod's source cluster, which need not be a candidate.
+        replicas: The number of such pods that fit in each cluster.
+        totals: The allocatable amounts of each cluster's schedulable nodes, by resource. A resource
+            that no candidate offers is absent.
+        free: The free amounts on those nodes, by resource.
+        price: A function that returns the price of a cluster, in thousandths.
     """
 
     names: tuple[str, ...]
@@ -36,34 +40,39 @@ class Candidates(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     price: Callable[[str], int] = lambda _: 0
 
     def row(self, name: str) -> int | None:
-        """The row of a cluster; None: it is no candidate."""
+        """Return the index of a cluster, or None if it is not a candidate."""
         row = bisect_left(self.names, name)
         return row if self.names[row : row + 1] == (name,) else None
 
     def total(self, resource: str) -> Column:
-        """What each cluster offers of a resource."""
+        """Return each cluster's allocatable amount of a resource."""
         return self._column(self.totals, resource)
 
     def left(self, resource: str) -> Column:
-        """What each cluster has free of a resource."""
+        """Return each cluster's free amount of a resource."""
         return self._column(self.free, resource)
 
     def _column(self, columns: Mapping[str, Column], resource: str) -> Column:
-        found = columns.get(resource)
-        return np.zeros(len(self.names), np.int64) if found is None else found
+        column = columns.get(resource)
+        return np.zeros(len(self.names), np.int64) if column is None else column
 
 
 class Scoring(Protocol):
-    """A policy. It computes with integers, so that every machine gets the same result."""
+    """The interface of a scoring policy.
+
+    A policy must compute with integers, so that every machine gets the same result.
+    """
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """The score of each cluster for a pod with these requests. It depends on that cluster's
-        row alone.
+        """Return the score of each cluster for a pod with these requests.
+
+        A cluster's score must not depend on other clusters.
         """
         ...
 
     def scale(self, scores: Column) -> Column:
-        """Map scores to the common scale, 0 to ``SCALE``, keeping their order. The map looks at
-        each score alone.
+        """Map scores to the common scale from 0 to `SCALE`, preserving their order.
+
+        Each score must be mapped independently of the others.
         """
         ...

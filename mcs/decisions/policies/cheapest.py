@@ -1,8 +1,9 @@
-"""``cheapest``: the cluster with the lowest label ``price`` on a node; among equal prices, the one
-where most such pods would fit.
+"""The `cheapest` policy, which chooses the cluster with the lowest `price` label on a node.
 
-A price is a number such as 3 or 0.25, in any currency; a cluster without one costs nothing. The
-scale is logarithmic: each doubling of the price takes 50.
+Among clusters with the same price, it chooses the one in which the most such pods fit.
+
+A price is a number such as 3 or 0.25, in any currency. A cluster without the label costs nothing.
+The common scale is logarithmic, and each doubling of the price subtracts 50.
 """
 
 from __future__ import annotations
@@ -16,21 +17,23 @@ from mcs.decisions.policies.candidates import SCALE, Candidates, Column
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.quantities import Resources
 
-DEAREST: Final = 2**30 - 1  # thousandths
-COUNTED: Final = 2**32  # replicas beyond make no difference
+DEAREST: Final = 2**30 - 1
+"""The highest price that is distinguished, in thousandths."""
+COUNTED: Final = 2**32
+"""The number of replicas beyond which more replicas do not raise the score."""
 
-_rest: Final = MostReplicas()
+_most_replicas: Final = MostReplicas()
 
 
 class Cheapest(msgspec.Struct, frozen=True):
-    """See the module."""
+    """The policy that prefers the cluster with the lowest price."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """The distance to the highest price, then the replicas."""
+        """Return scores that order the clusters by lowest price, and then by most replicas."""
         prices = np.fromiter(map(candidates.price, candidates.names), np.int64)
-        replicas = np.minimum(_rest.score(candidates, requests), COUNTED - 1)
+        replicas = np.minimum(_most_replicas.score(candidates, requests), COUNTED - 1)
         return np.asarray((DEAREST - prices) * COUNTED + replicas, np.int64)
 
     def scale(self, scores: Column) -> Column:
-        """1000 for what costs nothing."""
-        return SCALE - _rest.scale(DEAREST - scores // COUNTED)
+        """Map scores to the common scale by price alone, with 1000 for a price of 0."""
+        return SCALE - _most_replicas.scale(DEAREST - scores // COUNTED)

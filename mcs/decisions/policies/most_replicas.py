@@ -1,8 +1,9 @@
-"""``most-replicas``: the cluster where most such pods would still fit.
+"""The `most-replicas` policy, which chooses the cluster in which the most such pods fit.
 
-It counts node by node, so it avoids clusters whose free capacity is in pieces that are too small.
-Its scale is logarithmic, as the step from one replica to ten matters as much as that from ten
-thousand to a hundred thousand: each doubling adds 50, and a million replicas or more are 1000.
+It counts node by node, so it avoids clusters whose free capacity is too fragmented.
+
+Its common scale is logarithmic, because the step from 1 to 10 replicas matters as much as the step
+from 10,000 to 100,000. Each doubling adds 50, and about a million replicas reach 1000.
 """
 
 from __future__ import annotations
@@ -22,21 +23,22 @@ _MOST: Final = 2**_DOUBLINGS - 1
 
 
 class MostReplicas(msgspec.Struct, frozen=True):
-    """See the module."""
+    """The policy that prefers the cluster in which the most copies of the pod fit."""
 
-    def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas include it
-        """The number of replicas."""
+    def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas reflect the requests
+        """Return the number of such pods that fit in each cluster."""
         return candidates.replicas
 
     def scale(self, scores: Column) -> Column:
-        """The logarithm, linear between powers of two: 0 → 0, 1 → 50, 3 → 100."""
-        return _scales().take(scores, mode="clip")
+        """Map replicas to a logarithmic scale: 0 to 0, 1 to 50, 3 to 100, and linearly between."""
+        return _build_scale_table().take(scores, mode="clip")
 
 
 @cache
-def _scales() -> Column:
-    """The scale of each number of replicas: to look it up takes a fifth of computing it. Floats
-    hold every step exactly.
+def _build_scale_table() -> Column:
+    """Return the scaled value for every number of replicas.
+
+    A lookup takes a fifth of the time of the computation. Floats represent every step exactly.
     """
     mantissas, exponents = np.frexp(np.arange(1, _MOST + 2))
     return np.asarray((2 * mantissas + (exponents - 2)) * _STEP, np.int64)

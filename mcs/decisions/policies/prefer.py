@@ -1,7 +1,7 @@
-"""``prefer:c1,c2,…``: the first of these clusters that takes the pod; if none does, another one.
+"""The `prefer:c1,c2,…` policy, which chooses the first listed cluster in which the pod fits.
 
-So pods go to the rest of the federation, as with ``most-replicas``, only when the preferred
-clusters are full. Clusters may be listed before they join.
+Pods go to the other clusters only when the listed ones are full, and then as with `most-replicas`.
+A cluster can be listed before it joins.
 """
 
 from __future__ import annotations
@@ -17,25 +17,26 @@ from mcs.errors import BadName, BadSettings
 from mcs.names import cluster_name
 from mcs.quantities import Resources
 
-_FIRST: Final = 2**62  # above any number of replicas
+# The score of the first listed cluster, which exceeds any number of replicas.
+_FIRST: Final = 2**62
 _HALF: Final = SCALE // 2
 MAX_CLUSTERS: Final = _HALF
-"""So many clusters have a score of their own in the upper half of the scale."""
+"""The most clusters in the list, so that each has its own score in the upper half of the scale."""
 
-_rest: Final = MostReplicas()
+_most_replicas: Final = MostReplicas()
 
 
 class Prefer(msgspec.Struct, frozen=True):
-    """See the module. ``clusters``: most preferred first."""
+    """The policy that prefers the listed `clusters`, in the order of the list."""
 
     clusters: tuple[str, ...]
 
     @classmethod
     def parse(cls, argument: str) -> Prefer:
-        """The policy for the text after ``prefer:``.
+        """Create the policy from the comma-separated cluster names that follow `prefer:`.
 
         Raises:
-            BadSettings: an empty list, a duplicate, or an invalid name.
+            BadSettings: The list is empty or too long, or has a duplicate or an invalid name.
         """
         try:
             clusters = tuple(cluster_name(name.strip()) for name in argument.split(","))
@@ -45,12 +46,14 @@ class Prefer(msgspec.Struct, frozen=True):
             twice = next(name for name in clusters if clusters.count(name) > 1)
             raise BadSettings(f"prefer: {twice} is named twice")
         if len(clusters) > MAX_CLUSTERS:
-            raise BadSettings(f"prefer: {len(clusters)} clusters, of at most {MAX_CLUSTERS}")
+            raise BadSettings(
+                f"prefer: {len(clusters)} clusters are listed, but the limit is {MAX_CLUSTERS}"
+            )
         return cls(clusters)
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """Listed clusters by their place in the list, then all others by replicas."""
-        scores = np.minimum(_rest.score(candidates, requests), _FIRST - MAX_CLUSTERS)
+        """Return scores that rank the listed clusters in order, and then the others by replicas."""
+        scores = np.minimum(_most_replicas.score(candidates, requests), _FIRST - MAX_CLUSTERS)
         for place, name in enumerate(self.clusters):
             row = candidates.row(name)
             if row is not None:
@@ -58,6 +61,6 @@ class Prefer(msgspec.Struct, frozen=True):
         return scores
 
     def scale(self, scores: Column) -> Column:
-        """Listed clusters get 1000, 999, and so on, others at most 500."""
+        """Map the listed clusters to 1000, 999 and so on, and all others to at most 500."""
         listed = SCALE - (_FIRST - scores)
-        return np.where(scores > _FIRST - MAX_CLUSTERS, listed, _rest.scale(scores) // 2)
+        return np.where(scores > _FIRST - MAX_CLUSTERS, listed, _most_replicas.scale(scores) // 2)

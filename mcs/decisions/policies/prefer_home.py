@@ -1,7 +1,7 @@
-"""``prefer-home``: the pod's own cluster if that takes the pod, else another one.
+"""The `prefer-home` policy, which chooses the pod's source cluster if the pod fits there.
 
-Alone, it chooses among the others as ``most-replicas`` does. In a blend it scores only the own
-cluster, so the other policies of the blend choose among the rest.
+Used alone, it chooses among the other clusters as `most-replicas` does. In a blend it scores only
+the source cluster, so the other policies of the blend choose among the rest.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from mcs.quantities import MAX_AMOUNT, Resources
 
 
 class PreferHome(msgspec.Struct, frozen=True):
-    """See the module."""
+    """The policy that prefers to run a pod locally, in its source cluster."""
 
-    def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas include it
-        """The highest score for the own cluster, the number of replicas for the others."""
+    def score(self, candidates: Candidates, requests: Resources) -> Column:  # noqa: ARG002 # replicas reflect the requests
+        """Return the highest score for the source cluster, and the replicas for the others."""
         scores = np.minimum(candidates.replicas, MAX_AMOUNT - 1)
         home = candidates.row(candidates.source)
         if home is not None:
@@ -25,5 +25,5 @@ class PreferHome(msgspec.Struct, frozen=True):
         return scores
 
     def scale(self, scores: Column) -> Column:
-        """1000 for the own cluster, 0 for each other."""
+        """Map the source cluster to 1000, and every other cluster to 0."""
         return np.where(scores == MAX_AMOUNT, SCALE, 0)

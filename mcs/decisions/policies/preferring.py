@@ -1,7 +1,7 @@
-"""What a pod prefers, beside the policy: ``preferredDuringScheduling…`` of its node affinity.
+"""Combines a policy with a pod's preferred node affinity.
 
-The policy's scores are mapped to the common scale, and each preferred term that nodes of a cluster
-match adds ten times its weight. So one of weight 100 counts as much as the whole policy.
+The policy's scores are mapped to the common scale. Each preferred term that matches a node of a
+cluster then adds ten times its weight. A term of weight 100 thus counts as much as the policy.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ from mcs.decisions.policies.candidates import SCALE, Candidates, Column, Scoring
 from mcs.quantities import Resources
 
 POINTS: Final = SCALE // 100
-"""What each unit of a weight adds."""
+"""The points that each unit of a preference's weight adds to a score."""
 
 
 class Preferring(msgspec.Struct, frozen=True):
-    """``policy``, and the ``points`` that a pod's preferences add in each cluster."""
+    """A `policy` plus the `points` that a pod's node preferences add in each cluster."""
 
     policy: Scoring
     points: Column
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """The sum."""
+        """Return the policy's scaled score plus the preference points, for each cluster."""
         return self.policy.scale(self.policy.score(candidates, requests)) + self.points
 
     def scale(self, scores: Column) -> Column:
-        """No blend has it as a part."""
+        """Cap the scores at `SCALE`. This policy is never part of a blend."""
         return np.minimum(scores, SCALE)

@@ -1,8 +1,9 @@
-"""All policies by name, and the parser of ``--score``.
+"""The scoring policies by name, and the parser of the `--score` option.
 
-most-replicas
-prefer:c1,c2
-2*most-replicas+spread          weights are whole numbers from 1 to 1000; the default is 1
+Examples:
+    most-replicas
+    prefer:c1,c2
+    2*most-replicas+spread      weights are integers from 1 to 1000, and the default is 1
 """
 
 from __future__ import annotations
@@ -29,15 +30,16 @@ PLAIN: Final[Mapping[str, Scoring]] = {
     "prefer-home": PreferHome(),
     "spread": Spread(),
 }
-"""Policies without an argument, by name."""
+"""The policies that take no argument, by name."""
 
 ARGUED: Final[Mapping[str, Callable[[str], Scoring]]] = {"prefer": Prefer.parse}
-"""Policies with an argument (``name:argument``): functions that parse it, and may raise
-BadSettings.
+"""The parsers of the policies that are written as `name:argument`, by name.
+
+A parser raises `BadSettings` for an invalid argument.
 """
 
 FORMS: Final = (*PLAIN, "prefer:CLUSTER,CLUSTER,…")
-"""How each policy is written."""
+"""The syntax of each policy, for help texts and error messages."""
 
 MAX_WEIGHT: Final = 1000
 MAX_PARTS: Final = 16
@@ -47,19 +49,19 @@ _PART: Final = re.compile(r"(?:([0-9]{1,4})\s*\*\s*)?([a-z][a-z-]*)(?::(.*))?")
 
 @lru_cache(maxsize=64)
 def scoring(text: str) -> Scoring:
-    """Parse a policy.
+    """Parse a policy or a blend of policies.
 
     Raises:
-        BadSettings: unknown or invalid; the message names the wrong word and all policies.
+        BadSettings: The text is invalid. The message names the invalid part.
     """
-    parts = tuple(_part(each.strip()) for each in text.split("+"))
+    parts = tuple(_parse_part(each.strip()) for each in text.split("+"))
     if len(parts) > MAX_PARTS:
-        raise BadSettings(f"a blend of {len(parts)} policies, of at most {MAX_PARTS}: {text!r}")
+        raise BadSettings(f"{text!r} blends {len(parts)} policies, but the limit is {MAX_PARTS}")
     return parts[0][1] if len(parts) == 1 else Blend(parts)
 
 
 def known(text: str) -> bool:
-    """Whether this version has the policy that the log names."""
+    """Return whether this version of mcs supports a policy that the log names."""
     try:
         scoring(text)
     except BadSettings:
@@ -68,34 +70,35 @@ def known(text: str) -> bool:
 
 
 def recorded(text: str) -> Scoring:
-    """The policy that the log names, or most-replicas if only a newer version has it.
+    """Return the policy that the log names, or `most-replicas` if this version lacks it.
 
-    No decision depends on this substitute: a scheduler activates its own policy first, and
-    ``derivation`` skips cycles under an unknown one. Readers of the log (``mcs why``) show its
+    No decision depends on the substitute. A scheduler activates its own policy first, and `mcs
+    verify`
+    skips cycles under an unknown policy. Only readers such as `mcs why` show the substitute's
     scores.
     """
     return scoring(text) if known(text) else PLAIN["most-replicas"]
 
 
-def _part(text: str) -> tuple[int, Scoring]:
+def _parse_part(text: str) -> tuple[int, Scoring]:
     match = _PART.fullmatch(text)
     if match is None:
-        raise BadSettings(f"{text!r} is no policy: {_there_is()}")
+        raise BadSettings(f"{text!r} is not a valid policy: {_describe_choices()}")
     weight, word, argument = match.groups()
     if weight is not None and not 1 <= int(weight) <= MAX_WEIGHT:
-        raise BadSettings(f"{text!r}: a weight is a whole number from 1 to {MAX_WEIGHT}")
-    return int(weight or 1), _policy(word, argument)
+        raise BadSettings(f"{text!r}: a weight must be an integer from 1 to {MAX_WEIGHT}")
+    return int(weight or 1), _build_policy(word, argument)
 
 
-def _policy(word: str, argument: str | None) -> Scoring:
+def _build_policy(word: str, argument: str | None) -> Scoring:
     if word in ARGUED:
         return ARGUED[word](argument or "")
     if word not in PLAIN:
-        raise BadSettings(f"there is no policy {word!r}: {_there_is()}")
+        raise BadSettings(f"there is no policy {word!r}: {_describe_choices()}")
     if argument is not None:
-        raise BadSettings(f"policy {word!r} takes nothing behind a colon, not {argument!r}")
+        raise BadSettings(f"policy {word!r} takes no argument, but got {argument!r}")
     return PLAIN[word]
 
 
-def _there_is() -> str:
-    return f"there are {', '.join(FORMS)}, and blends such as 2*most-replicas+spread"
+def _describe_choices() -> str:
+    return f"use one of {', '.join(FORMS)}, or a blend such as 2*most-replicas+spread"

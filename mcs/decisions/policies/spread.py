@@ -1,7 +1,7 @@
-"""``spread``: the cluster with the largest free share, so that large and small ones fill up evenly.
+"""The `spread` policy, which chooses the cluster with the largest share of free capacity.
 
-Unlike ``most-replicas`` it does not prefer large clusters, and it looks at their total free
-capacity, not at how that is spread over nodes.
+Large and small clusters therefore fill up evenly. Unlike `most-replicas`, it does not prefer large
+clusters, and it ignores how the free capacity is distributed over the nodes.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from mcs.quantities import Resources
 
 
 class Spread(msgspec.Struct, frozen=True):
-    """See the module."""
+    """The policy that prefers the cluster with the lowest utilization."""
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """The free share of the cluster with this pod, in thousandths."""
+        """Return each cluster's free share with this pod added, in thousandths."""
         return SCALE - fullness(candidates, requests)
 
     def scale(self, scores: Column) -> Column:
-        """The scores are on the scale already."""
+        """Return the scores unchanged, because they are already on the common scale."""
         return scores

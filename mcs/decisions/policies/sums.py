@@ -1,5 +1,6 @@
-"""Policies that are a sum: the points that a cluster has, whatever is free there, and its room. So
-``capacity/kernel.c`` can add them up, in a fraction of the time.
+"""Expresses a policy as fixed points per cluster plus a term for the cluster's replicas.
+
+The C kernel (`capacity/kernel.c`) evaluates a policy of this form much faster than numpy does.
 """
 
 from __future__ import annotations
@@ -15,8 +16,12 @@ from mcs.quantities import MAX_AMOUNT
 
 
 class Sum(NamedTuple):
-    """``points``: those of each cluster, 64 bits each. To them come its replicas, ``most`` at most,
-    or what these are on the common scale, if ``scaled``.
+    """A policy in the form that the kernel evaluates.
+
+    Attributes:
+        points: The fixed points of each cluster, as one int64 each.
+        most: The cap on the replicas that are added to the points.
+        scaled: Whether the replicas are mapped to the common scale instead of being capped.
     """
 
     points: bytes
@@ -25,7 +30,12 @@ class Sum(NamedTuple):
 
 
 def as_sum(policy: Scoring, empty: Candidates) -> Sum | None:
-    """A policy as a sum; None: it is none. ``empty``: the clusters, with no replicas."""
+    """Return a policy as a `Sum`, or None if it does not have that form.
+
+    Args:
+        policy: The policy to convert.
+        empty: The candidate clusters, with 0 replicas each.
+    """
     match policy:
         case MostReplicas():
             return Sum(empty.replicas.tobytes(), most=MAX_AMOUNT)

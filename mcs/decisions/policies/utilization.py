@@ -1,4 +1,4 @@
-"""How full a cluster is, in thousandths."""
+"""Computes the utilization of clusters, in thousandths."""
 
 from __future__ import annotations
 
@@ -9,29 +9,31 @@ import numpy as np
 from mcs.decisions.policies.candidates import SCALE, Candidates, Column
 from mcs.quantities import PODS, Resources
 
-_EXACT: Final = 2**53  # up to here, a thousandfold fits into 64 bits
-_SHIFT: Final = 11  # the largest amount there is, 2**63 - 1, comes below that by so many bits
+# Up to this amount, multiplying by 1000 stays within 64 bits.
+_EXACT: Final = 2**53
+# This shift brings the largest amount, 2**63 - 1, below `_EXACT`.
+_SHIFT: Final = 11
 
 
 def fullness(candidates: Candidates, requests: Resources) -> Column:
-    """How full each cluster would be with one more such pod, in thousandths.
+    """Return each cluster's utilization with one more such pod, in thousandths.
 
-    It is the mean over the requested resources, or the share of the number of pods if none is
-    requested. kube-scheduler's NodeResourcesFit scores nodes the same way (MostAllocated).
+    This is the mean over the requested resources, or the share of pod slots if the pod requests
+    nothing. The MostAllocated strategy of kube-scheduler scores nodes in the same way.
     """
-    asked = {name: amount for name, amount in requests.items() if amount > 0} or {PODS: 1}
-    whole = np.zeros(len(candidates.names), np.int64)
-    for name, amount in asked.items():
+    requested = {name: amount for name, amount in requests.items() if amount > 0} or {PODS: 1}
+    summed = np.zeros(len(candidates.names), np.int64)
+    for name, amount in requested.items():
         total = candidates.total(name)
         left = np.minimum(np.maximum(candidates.left(name), 0), total)
-        whole += thousandths(total - np.maximum(left - amount, 0), total)
-    return whole // len(asked)
+        summed += thousandths(total - np.maximum(left - amount, 0), total)
+    return summed // len(requested)
 
 
 def thousandths(part: Column, whole: Column) -> Column:
-    """``part`` of ``whole`` in thousandths, rounded down; 1000 if the whole is 0.
+    """Return `part / whole` in thousandths, rounded down, or 1000 where `whole` is 0.
 
-    ``part`` is between 0 and ``whole``. Above 2**53 the lowest bits are ignored.
+    `part` must be between 0 and `whole`. For amounts above 2**53, the lowest bits are ignored.
     """
     if (whole > _EXACT).any():
         shift = np.where(whole > _EXACT, _SHIFT, 0)

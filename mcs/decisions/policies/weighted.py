@@ -1,7 +1,7 @@
-"""``2*most-replicas+spread``: a weighted sum of several policies.
+"""Blends of policies, such as `2*most-replicas+spread`.
 
-Each policy's scores are mapped to a common scale first. The map is fixed and ignores other
-clusters, so a cluster's score does not change with theirs.
+The scores of each policy are first mapped to the common scale. That mapping is fixed, so a
+cluster's score does not depend on other clusters.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ from mcs.quantities import Resources
 
 
 class Blend(msgspec.Struct, frozen=True):
-    """``parts``: weight and policy of each; weights are positive."""
+    """A weighted sum of policies, given as `parts` of a positive weight and a policy."""
 
     parts: tuple[tuple[int, Scoring], ...]
 
     def score(self, candidates: Candidates, requests: Resources) -> Column:
-        """The weighted sum: up to 1000 times the sum of the weights."""
-        whole = np.zeros(len(candidates.names), np.int64)
+        """Return the weighted sum of the scaled scores, up to 1000 times the total weight."""
+        total = np.zeros(len(candidates.names), np.int64)
         for weight, part in self.parts:
-            whole += weight * part.scale(part.score(candidates, requests))
-        return whole
+            total += weight * part.scale(part.score(candidates, requests))
+        return total
 
     def scale(self, scores: Column) -> Column:
-        """The weighted mean."""
+        """Map scores to the common scale by dividing them by the total weight."""
         return scores // sum(weight for weight, _ in self.parts)

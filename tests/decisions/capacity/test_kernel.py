@@ -1,4 +1,4 @@
-"""Which kernel counts nodes."""
+"""The C kernel and the numpy kernel give the same results."""
 
 import random
 import shutil
@@ -20,7 +20,7 @@ FOLDER = Path(kernel.__file__).parent
 
 
 @pytest.mark.parametrize("content", [None, b"", b"\x7fELF, but for another machine"])
-def test_without_a_library_that_fits_nodes_are_counted_in_python(content, tmp_path):
+def test_numpy_is_used_if_the_compiled_kernel_cannot_be_loaded(content, tmp_path):
     shutil.copytree(FOLDER, tmp_path / "copied", ignore=shutil.ignore_patterns("*.bin"))
     if content is not None:
         version = crc32((FOLDER / "kernel.c").read_bytes())
@@ -33,10 +33,10 @@ def test_without_a_library_that_fits_nodes_are_counted_in_python(content, tmp_pa
 
 
 def choice(rooms, points, among=None, owed=None, **worth):
-    """The number of the cluster that is chosen, by default among all; each has one node."""
+    """Return the index of the chosen cluster, where each cluster has one node."""
     nodes = np.arange(len(rooms))
     one, none, free = np.ones(1, np.int64), np.zeros(0, np.int64), np.array([rooms])
-    table = kernel.Table(
+    table = kernel.KernelTable(
         changes=none,
         previous=none,
         before=np.zeros((0, 1), np.int64),
@@ -51,12 +51,12 @@ def choice(rooms, points, among=None, owed=None, **worth):
     )
     score = Sum(np.array(points).tobytes(), **worth)
     among, owed = bytes(among or [1] * len(rooms)), owed and np.array(owed).tobytes()
-    return kernel.counter(table).choose(0, 0, among, owed, score)
+    return kernel.create_counter(table).choose(0, 0, among, owed, score)
 
 
 @pytest.mark.parametrize("name", KERNELS)
 @pytest.mark.parametrize("room", [1, 2, 3, 6, 7, 1000, 2**20 - 2, 2**20 - 1, 2**20, 2**39])
-def test_replicas_are_worth_what_the_common_scale_says(room, name, monkeypatch):
+def test_the_kernel_scales_replicas_like_the_most_replicas_policy(room, name, monkeypatch):
     use(monkeypatch, name)
     more, one = MostReplicas().scale(np.array([room, 1])).tolist()
 
@@ -65,7 +65,9 @@ def test_replicas_are_worth_what_the_common_scale_says(room, name, monkeypatch):
 
 
 @pytest.mark.parametrize("name", KERNELS)
-def test_points_and_replicas_add_up_in_clusters_that_are_open_and_have_room(name, monkeypatch):
+def test_the_score_is_points_plus_replicas_in_allowed_clusters_where_the_pod_fits(
+    name, monkeypatch
+):
     use(monkeypatch, name)
 
     assert choice((9, 3, 4), (0, 0, 0), most=100) == 0
@@ -82,7 +84,7 @@ AMOUNTS = (0, 1, 2, 3, 100, 1 << 20, 1 << 40, MAX_AMOUNT - 1, MAX_AMOUNT)
 
 
 def extreme(chance):
-    """A table of up to 9 nodes in 3 clusters whose amounts are at their limits, after changes."""
+    """Return a table of up to 9 nodes in 3 clusters, with extreme amounts and pending changes."""
     nodes, kinds, count = chance.randrange(10), 3, 8
     place = np.array(sorted(chance.choices(range(3), k=nodes)), np.int64)
     changes = np.array(chance.choices(range(nodes), k=count if nodes else 0), np.int64)
@@ -94,7 +96,7 @@ def extreme(chance):
         each = [chance.choice((-1, 1)) * chance.choice(AMOUNTS) for _ in range(np.prod(shape))]
         return np.array(each, np.int64).reshape(shape)
 
-    return kernel.Table(
+    return kernel.KernelTable(
         changes=changes,
         previous=np.array(previous, np.int64),
         before=amounts(len(changes), kinds),
@@ -118,13 +120,18 @@ def test_both_kernels_agree_on_amounts_at_their_limits(seed):
         nodes, points = slice(0, len(table.rank)), np.array(chance.choices(AMOUNTS[:8], k=3)) >> 1
         score = Sum(points.tobytes(), scaled=chance.random() < 0.5)
         found = []
-        for kind, *library in ((kernel.Counter,), (kernel.CompiledCounter, compiled())):
+        for kind, *library in (
+            (kernel.ReplicaCounter,),
+            (kernel.CompiledReplicaCounter, compiled()),
+        ):
             copied = table._replace(rooms=table.rooms.copy())
             counter = kind(copied, *library)
             keys = counter.keys(nodes)
             counter.follow(0, len(table.changes))
             followed = copied.rooms.tolist()
-            copied.rooms[:] = [kernel.replicas(keys[slice(*each)]).sum() for each in table.ranges]
+            copied.rooms[:] = [
+                kernel.extract_replicas(keys[slice(*each)]).sum() for each in table.ranges
+            ]
             end = len(table.changes)
             found.append(
                 (keys.tolist(), followed, counter.choose(end, end, b"\1" * 3, None, score))

@@ -21,14 +21,14 @@ def columns(*nodes):
 
 
 def sums(subject, number=0):
-    """What the nodes of a cluster offer and have free."""
+    """Return the allocatable and free totals of a cluster."""
     subject.add_up()
     both = (subject.totals[:, number].tolist(), subject.left[:, number].tolist())
     return [dict(zip(subject.resources, each, strict=True)) for each in both]
 
 
 def picture(subject, number):
-    """The content of a cluster's columns."""
+    """Return the content of a cluster's columns in a comparable form."""
     rows = subject.rows[number]
     found = []
     for row, each in enumerate(subject.nodes[rows], rows.start):
@@ -74,7 +74,7 @@ def test_a_changed_amount_changes_one_row_and_no_layout():
     assert subject.end == end + 1
 
 
-def test_bookings_beyond_64_bits_are_undone_exactly():
+def test_reservations_beyond_64_bits_are_undone_exactly():
     subject = columns(node(cpu=MAX_AMOUNT))
     before = subject.used("c1", "n1")
     for sign in (1, 1, 1, -1, -1, -1):
@@ -108,7 +108,7 @@ def test_nodes_are_ranked_by_name_in_any_row():
         assert names == sorted(inventory.nodes["c1"])
 
 
-def test_a_booking_counts_at_once_until_the_next_refresh():
+def test_a_reservation_counts_at_once_until_the_next_refresh():
     subject = columns(*[node(f"n{number}", cpu=1000) for number in range(40)])
     before = sums(subject)
     subject.book("c1", "n5", {"cpu": 300})
@@ -120,7 +120,7 @@ def test_a_booking_counts_at_once_until_the_next_refresh():
     assert sums(subject) == before
 
 
-def test_undoing_a_booking_restores_the_columns():
+def test_undoing_a_reservation_restores_the_columns():
     subject = columns(node("n1", cpu=1000))
     for sign in (1, -1):
         subject.book("c1", "n1", {"cpu": 300, "odd": 0}, sign)
@@ -128,7 +128,7 @@ def test_undoing_a_booking_restores_the_columns():
     assert subject.used("c1", "n1") == {}
 
 
-def test_only_a_booking_that_was_not_folded_is_a_change_at_the_next_refresh():
+def test_only_a_reservation_that_was_not_folded_is_a_change_at_the_next_refresh():
     inventory = small(node("n1", cpu=1000), node("n2", cpu=1000))
     subject = NodeColumns(inventory, ["c1"])
     for name in ("n1", "n2"):

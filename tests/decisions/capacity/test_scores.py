@@ -1,4 +1,4 @@
-"""Replicas that fit while kube-scheduler chooses other nodes than were booked."""
+"""Replica counts stay correct when kube-scheduler ignores the reserved nodes."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -10,13 +10,13 @@ from tests.log_builder import World, delegate, node, proxy
 
 
 def burst(world, *, first, count, **fields):
-    """Create more pods; returns the booked nodes, by placement."""
+    """Create more pods, and return the reserved node of each placement."""
     uids = [f"u{number}" for number in range(first, first + count)]
     world.proxies("c1", *[proxy(uid, **fields) for uid in uids])
     return {e.placement: e.node for e in world.cycle() if isinstance(e, PodPlaced)}
 
 
-def test_room_on_an_overcommitted_node_is_subtracted_from_the_others():
+def test_the_shortfall_of_an_overcommitted_node_is_subtracted_from_other_nodes():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400))
     booked = burst(world, first=1, count=3)
@@ -47,7 +47,7 @@ def test_overcommitment_is_counted_in_replicas_of_the_shape():
     assert burst(world, first=5, count=1, cpu=0, requests={"memory": 1}) != {}
 
 
-def test_a_node_that_shrank_without_bookings_is_not_overcommitted():
+def test_a_node_that_shrank_without_reservations_is_not_overcommitted():
     world = World()
     world.join("c1", node("n1", cpu=400), node("n2", cpu=400))
     booked = burst(world, first=1, count=1)

@@ -1,4 +1,4 @@
-"""Choices and reasons follow the state and the bookings."""
+"""Choices and verdicts reflect the state and the reservations."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def line(made):
 
 
 def places(choosing, pods, count):
-    """The choices for this many pods of an equivalence class."""
+    """Return the choices for this many pods of an equivalence class."""
     found = []
     for _ in range(count):
         found.append(choosing.choose(pods))
@@ -52,7 +52,7 @@ def test_a_choice_can_be_limited_to_some_clusters():
     assert choosing.choose(line(made)).target == "c2"
 
 
-def test_undone_bookings_free_their_capacity():
+def test_undone_reservations_free_their_capacity():
     made = world()
     choosing = Selection(made.state)
     before = [choosing.replicas(line(made), name) for name in ("c1", "c2")]
@@ -65,7 +65,7 @@ def test_undone_bookings_free_their_capacity():
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
-def test_a_preferred_cluster_counts_again_once_its_bookings_are_undone(score):
+def test_a_preferred_cluster_counts_again_once_its_reservations_are_undone(score):
     there = Requirement(key="zone", operator="In", values=("a",))
     preferred = (Preference(weight=100, term=Term(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
@@ -90,7 +90,7 @@ def test_a_preference_of_any_weight_counts(kernel, monkeypatch):
     assert [choice.target for choice in found] == ["c3", "c3", "c2"]
 
 
-def test_a_separate_selection_does_not_share_bookings():
+def test_a_private_selector_does_not_share_reservations():
     made = world()
     choosing, apart = Selection(made.state), Selection(made.state, apart=True)
     places(choosing, line(made), 3)
@@ -100,7 +100,7 @@ def test_a_separate_selection_does_not_share_bookings():
     assert made.state.inventory.cache is choosing.scores
 
 
-def test_bookings_are_dropped_after_their_cycle():
+def test_reservations_are_dropped_after_their_cycle():
     made = world()
     places(Selection(made.state), line(made), 9)
 
@@ -119,7 +119,7 @@ def test_the_ranking_has_the_clusters_that_take_the_pod_and_its_best_is_chosen(s
     assert choosing.ranking(line(made)) == {}
 
 
-def test_reasons_take_bookings_into_account():
+def test_reasons_take_reservations_into_account():
     made = world()
     choosing = Selection(made.state)
     assert choosing.reasons(line(made)) == {"c1": Fits(), "c2": Fits()}
@@ -130,7 +130,7 @@ def test_reasons_take_bookings_into_account():
     assert choosing.reasons(line(made)) is reasons  # no change, so no cluster is evaluated
 
 
-def test_reasons_follow_what_changes_from_cycle_to_cycle():
+def test_reasons_reflect_changes_between_cycles():
     made = world(proxy(requests={"cpu": 5000}))
     assert Selection(made.state).reasons(line(made))["c2"] == Insufficient(resource="cpu")
     made.capacity("c2", node(cpu=9000))

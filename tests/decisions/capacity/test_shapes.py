@@ -1,4 +1,4 @@
-"""Updated counts equal fresh ones, and those of each single node."""
+"""Incremental replica counts equal fresh counts, and the sums over single nodes."""
 
 import itertools
 
@@ -7,7 +7,7 @@ import pytest
 from mcs.decisions.capacity import node_columns
 from mcs.decisions.capacity.node_columns import NodeColumns
 from mcs.decisions.capacity.node_filter import NodeFilter
-from mcs.decisions.capacity.shapes import EligibleNodes, Shape
+from mcs.decisions.capacity.shapes import EligibleNodes, ShapeCapacity
 from mcs.decisions.node_fit import MAX_REPLICAS, filter_reason, replicas
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Fits, Insufficient
@@ -27,7 +27,7 @@ def _kernel(request, monkeypatch):
 
 
 class Counted:
-    """Shapes over the columns of an inventory, which are updated."""
+    """Incrementally updated replica counts over the columns of an inventory."""
 
     def __init__(self, inventory, shapes=SHAPES, clusters=CLUSTERS):
         self.inventory, self.shapes = inventory, shapes
@@ -36,10 +36,10 @@ class Counted:
 
     def shape(self, requests, constraints):
         node_filter = NodeFilter(constraints, self.columns.kinds)
-        return Shape(self.columns, requests, EligibleNodes(self.columns, node_filter))
+        return ShapeCapacity(self.columns, requests, EligibleNodes(self.columns, node_filter))
 
     def plain(self, requests, constraints, cluster):
-        """Replicas by node, each counted on its own."""
+        """Return the replicas of each node, counted one node at a time."""
         return {
             name: replicas(requests, node, self.columns.used(cluster, name))[0]
             for name, node in self.inventory.nodes.get(cluster, {}).items()
@@ -68,10 +68,10 @@ class Counted:
                 self.columns.book(CLUSTERS[number], shape.best(number), shape.requests)
 
 
-@pytest.mark.parametrize("listed", [node_columns._LISTED, 11])
+@pytest.mark.parametrize("listed", [node_columns._MIN_CHANGES, 11])
 @pytest.mark.parametrize("seed", range(3))
 def test_updated_counts_equal_fresh_ones(seed, listed, monkeypatch):
-    monkeypatch.setattr(node_columns, "_LISTED", listed)
+    monkeypatch.setattr(node_columns, "_MIN_CHANGES", listed)
     stock = RandomInventory(seed)
     counted = Counted(stock.inventory)
     for _ in range(8):
@@ -82,7 +82,7 @@ def test_updated_counts_equal_fresh_ones(seed, listed, monkeypatch):
         counted.check()
 
 
-def test_only_the_clusters_in_question_are_counted():
+def test_only_the_requested_clusters_are_counted():
     counted = Counted(RandomInventory(1).inventory, [({"cpu": 100}, Constraints())])
     (shape,) = counted.kept
     shape.update((1,))
@@ -91,7 +91,7 @@ def test_only_the_clusters_in_question_are_counted():
 
 
 def single(requests, *nodes, constraints=CONSTRAINTS[0]):
-    """A shape in a cluster with these nodes."""
+    """Return the replica counts for one shape in a cluster with these nodes."""
     inventory = Inventory()
     for event in nodes:
         inventory.observe_node("c1", event, 1)
@@ -138,7 +138,7 @@ def test_replicas_without_requests_are_bounded_on_each_node():
         assert single(requests, *nodes).rooms.tolist() == [2 * MAX_REPLICAS]
 
 
-def test_overcommitment_beyond_the_free_capacity_leaves_no_room():
+def test_overcommitment_beyond_the_free_capacity_leaves_no_replicas():
     inventory = Inventory()
     inventory.observe_node("c1", node("n1", cpu=1000), 1)
     inventory.observe_node("c1", node("n2", cpu=300), 1)
