@@ -62,6 +62,9 @@ def omit_added_defaults(value: Any) -> Any:
 
     The argument is not changed. The result is only fit for encoding.
     """
+    # Most of the values that are hashed in every cycle are integers.
+    if type(value) is int:
+        return value
     if isinstance(value, msgspec.Struct):
         return _omit_from_struct(value) if has_added_fields(type(value)) else value
     if isinstance(value, dict):

@@ -240,8 +240,10 @@ def test_a_text_names_a_policy_or_a_blend():
     [
         (
             "",
-            "'' is not a valid policy: use one of binpack, cheapest, most-replicas, prefer-home, "
-            "spread",
+            (
+                "'' is not a valid policy: use one of binpack, cheapest, most-replicas, "
+                "prefer-home, spread"
+            ),
         ),
         (
             "bin-pack",
