@@ -1,8 +1,8 @@
-"""Starts the real programs that tests, benchmarks and demos use. `mcs/` never imports it.
+"""Helpers that run real programs for tests, benchmarks and demos. `mcs/` never imports them.
 
 federation      runs mcs with NATS and several control planes
 polling         waits for a condition
-installation/   installs the programs that tests declare; `go/` pins their versions
+installation/   installs the programs that tests declare (`go/` pins their versions)
 cluster/        control planes, kubelets and add-ons
 servers/        NATS, Prometheus and other servers
 third_party/    Argo, Kueue and other controllers
@@ -44,4 +44,4 @@ class _AliasImporter:
         sys.modules[module.__name__] = importlib.import_module(_ALIASES[module.__name__])
 
 
-sys.meta_path.append(_AliasImporter())  # type: ignore[arg-type]
+sys.meta_path.append(_AliasImporter())

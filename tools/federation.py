@@ -1,15 +1,17 @@
-"""Runs mcs on real programs: NATS, control planes, a scheduler, and an agent for each cluster.
+"""A real federation for tests: NATS, control planes, a scheduler, and an agent for each cluster.
 
-Each is a process of its own, started by the commands that users type, so a test can kill, pause and
-restart it. Agents use the ServiceAccount of `mcs manifests agent`, with exactly those rights.
+Each component is a separate process, started with the same command that a user would run, so a test
+can kill, pause and restart it. Agents use the ServiceAccount from `mcs manifests agent`, so they
+have exactly its RBAC permissions.
 
     async with Federation("c1", "c2") as federation:
         await federation.planes["c2"].add_nodes(3)
         await federation.planes["c1"].apply(ELECTED_POD)
         federation.agents["c1"].kill()
 
-With `node=NodeOptions()` each cluster has a machine of its own with a real kubelet and containers.
-Its agent runs in the machine's network: `planes["c1"].machine.cut()` separates both from NATS.
+With `node=NodeOptions()`, each cluster runs in its own Linux namespaces (a `Machine`) with a real
+kubelet and real containers. The agent shares the network of that machine, so
+`planes["c1"].machine.cut()` partitions both the cluster and its agent from NATS.
 """
 
 import asyncio
@@ -36,16 +38,17 @@ from tools.cluster.machine import Machine
 from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.processes import Process
-from tools.process.started import Started
+from tools.process.started import ManagedResource
 from tools.servers.members import Members
 from tools.servers.nats import NatsServer
 from tools.servers.nats_cluster import NatsCluster
 from tools.servers.silent_link import SilentLink
 
-_ELECTION_S = 90.0  # for three new servers to elect a leader
-_AGENT = "mcs-system/mcs-agent"
-_CERT_CONTROLLER = "mcs-system/mcs-cert-controller"
-_NOT_APPLIED = {"Deployment", "Service", "ServiceMonitor"}
+# Three new NATS servers may need this long to elect a leader.
+_ELECTION_TIMEOUT_S = 90.0
+_AGENT_ACCOUNT = "mcs-system/mcs-agent"
+_CERT_CONTROLLER_ACCOUNT = "mcs-system/mcs-cert-controller"
+_SKIPPED_KINDS = {"Deployment", "Service", "ServiceMonitor"}
 _NAMESPACE = {
     "apiVersion": "v1",
     "kind": "Namespace",
@@ -53,8 +56,23 @@ _NAMESPACE = {
 }
 
 
-class Federation(Started):
-    """Clusters with one scheduler; an async context manager that cleans up at the end."""
+class Federation(ManagedResource):
+    """A set of test clusters with NATS, a scheduler and agents, used as an async context manager.
+
+    Attributes:
+        folder: A temporary folder with the process logs, the credentials and the NATS store.
+        planes: The control plane of each cluster.
+        members: The NATS credentials of all processes.
+        nats: The NATS server or cluster.
+        links: The proxies that can simulate a network partition, by name. Empty unless `linked` is
+            set.
+        scheduler: The first scheduler.
+        agents: The first agent of each cluster.
+        webhooks: The webhook port of each cluster.
+        cert_controllers: The cert-controller of each cluster.
+        extra: Additional schedulers and agents, by process name.
+        environment: The environment variables that every mcs process receives.
+    """
 
     def __init__(
         self,
@@ -68,10 +86,19 @@ class Federation(Started):
         node: NodeOptions | None = None,
         linked: bool = False,
     ) -> None:
-        """`policy`: options of the scheduler, such as `lost-after`; `roles`: `--source` or
-        `--target` for a cluster with one role only; `environment`: for each process of mcs; `nats`:
-        configuration of the server, or of each of the `servers`. `linked`: each process of mcs
-        reaches each server and its API server by one of `links` only, which can go silent.
+        """Configure the federation without starting it.
+
+        Args:
+            *clusters: The names of the clusters.
+            options: The settings of every control plane.
+            policy: Options for `mcs scheduler` without the leading dashes, such as `lost-after`.
+            roles: `--source` or `--target` for each cluster that has only one role.
+            environment: Additional environment variables for every mcs process.
+            nats: Additional configuration for every NATS server.
+            servers: The number of NATS servers.
+            node: If set, each cluster gets a real kubelet with these settings.
+            linked: Whether to route connections through the proxies in `links`. This applies to
+                connections to NATS, between NATS servers, and from agents to their API server.
         """
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
         self.planes = {name: ControlPlane(name, options, node) for name in clusters}
@@ -79,7 +106,8 @@ class Federation(Started):
         self.members = Members(self.folder / "members", clusters, ["127.0.0.1", *machines])
         nats = {**self.members.configuration(), **(nats or {})}
         if machines:
-            nats["host"] = "0.0.0.0"  # they cannot reach loopback
+            # A machine has its own network namespace, so it cannot reach the host's loopback.
+            nats["host"] = "0.0.0.0"
         store = self.folder / "nats"
         self.nats: NatsServer | NatsCluster = (
             NatsServer(store, configuration=nats)
@@ -93,7 +121,7 @@ class Federation(Started):
         self.agents: dict[str, Process] = {}
         self.webhooks: dict[str, int] = {}
         self.cert_controllers: dict[str, Process] = {}
-        self.extra: dict[str, Process] = {}  # additional schedulers and agents, by name
+        self.extra: dict[str, Process] = {}
         self._policy, self._roles = dict(policy or {}), dict(roles or {})
         self.environment = {
             "MCS_NATS_DIR": str(self.members.folder.path),
@@ -103,17 +131,17 @@ class Federation(Started):
         self._leases: list[PortLease] = []
 
     async def start(self) -> None:
-        """Start everything; return when the agents have joined and pods can be elected."""
+        """Start all processes, and wait until the agents have joined and accept elected pods."""
         await asyncio.gather(self.nats.start(), *(p.start() for p in self.planes.values()))
         await self._apply_streams()
-        self.scheduler = self._process("scheduler", ["scheduler"], self._policy_flags())
+        self.scheduler = self._process("scheduler", ["scheduler"], self._build_policy_flags())
         await self.scheduler.start()
         await asyncio.gather(*(self._add_agent(name) for name in self.planes))
 
     @property
     def schedulers(self) -> list[Process]:
-        """All schedulers, the first one first."""
-        added = [each for name, each in self.extra.items() if name.startswith("scheduler")]
+        """All scheduler processes, in the order in which they were added."""
+        added = [process for name, process in self.extra.items() if name.startswith("scheduler")]
         return [self.scheduler, *added]
 
     def close(self) -> None:
@@ -133,19 +161,19 @@ class Federation(Started):
         shutil.rmtree(self.folder, ignore_errors=True)
 
     async def add_scheduler(self) -> Process:
-        """Start one more scheduler, a standby while another one is active."""
+        """Start another scheduler, which is a standby as long as one is active."""
         number = sum(name.startswith("scheduler") for name in self.extra) + 2
-        extra = self._process(f"scheduler-{number}", ["scheduler"], self._policy_flags())
+        extra = self._process(f"scheduler-{number}", ["scheduler"], self._build_policy_flags())
         self.extra[extra.name] = extra
         await extra.start()
         return extra
 
     async def add_agent(self, cluster: str) -> Process:
-        """Start one more agent of a cluster, a standby while another one leads.
+        """Start another agent for a cluster, which is a standby as long as one is the leader.
 
-        The API server knows one webhook URL, that of the cluster's first agent.
+        The API server keeps sending webhook requests to the first agent of the cluster.
         """
-        flags, port = list(self._agent_flags[cluster]), str(self._port())
+        flags, port = list(self._agent_flags[cluster]), str(self._reserve_port())
         flags[flags.index("--webhook-port") + 1] = port
         number = sum(name.startswith(f"agent-{cluster}-") for name in self.extra) + 2
         machine = self.planes[cluster].machine
@@ -155,7 +183,14 @@ class Federation(Started):
         return extra
 
     async def mcs(self, *arguments: str, check: bool = True) -> str:
-        """Run an `mcs` command, against this log unless it names another; returns its output."""
+        """Run an `mcs` command and return its standard output.
+
+        Args:
+            *arguments: The command line. The command connects to this federation unless it has
+                `--nats`.
+            check: Whether to raise `RuntimeError` if the command fails. If false, the standard
+                error is appended to the result.
+        """
         child = await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "mcs", *arguments),
             env={**os.environ, **self.environment, "MCS_NATS": self.nats.url},
@@ -169,83 +204,104 @@ class Federation(Started):
         return output.decode() + ("" if check else errors.decode())
 
     async def connect(self, name: str = "a test") -> JetStream:
-        """Connect to NATS as a user that may do everything."""
+        """Connect to NATS as a user with unrestricted permissions."""
         return await connect(self.nats.url, credentials=self.members.credentials, name=name)
 
     async def events(self, *arguments: str) -> list[dict[str, Any]]:
-        """All events of the log so far, from `mcs log --json`."""
+        """Return the events that `mcs log --json` prints with these additional arguments."""
         text = await self.mcs("log", "--json", *arguments)
         return [json.loads(line) for line in text.splitlines() if line.startswith("{")]
 
     async def wait(self, what: str, condition: Callable[[], Any], timeout_s: float = 60.0) -> Any:
-        """Poll until `condition()` (awaited if needed) is true; returns its result."""
+        """Poll a function or coroutine function until it returns a true value, and return it.
+
+        Raises:
+            WaitTimeout: The condition was not met in time. The message includes `what` and the last
+                log lines of the mcs processes.
+        """
 
         async def check() -> Any:
             began_s = time.monotonic()
-            found = condition()
-            if asyncio.iscoroutine(found):
-                found = await found
-            if not found:
+            result = condition()
+            if asyncio.iscoroutine(result):
+                result = await result
+            if not result:
                 # Many conditions run an mcs command. Without this pause, they would occupy a
                 # whole core and slow down the processes that they wait for.
                 await asyncio.sleep(time.monotonic() - began_s)
-            return found
+            return result
 
         return await eventually(check, what=what, timeout_s=timeout_s, details=self.tails)
 
-    def tails(self, parts: Iterable[str] = ()) -> str:
-        """The last log lines of the processes of mcs."""
+    def tails(self, names: Iterable[str] = ()) -> str:
+        """Return the last log lines of the named mcs processes, or of all if none is named."""
         processes = {**self.agents, **self.extra}
         if hasattr(self, "scheduler"):
             processes["scheduler"] = self.scheduler
-        chosen = parts or processes
+        chosen = names or processes
         return "\n".join(f"--- {name}\n{processes[name].tail()}" for name in chosen)
 
     async def _apply_streams(self) -> None:
-        async def applied() -> str:
+        async def try_apply() -> str:
             try:
                 return await self.mcs("streams", "apply", "--replicas", str(self._replicas))
             except RuntimeError:
                 if self._replicas == 1:
                     raise
-                return ""  # several servers first elect a leader
+                # A NATS cluster rejects the request until it has elected a leader.
+                return ""
 
-        await self.wait("streams", applied, _ELECTION_S)
+        await self.wait("streams", try_apply, _ELECTION_TIMEOUT_S)
 
     async def apply_manifests(self, cluster: str) -> None:
-        """Apply what `mcs manifests agent` prints for a cluster, without what runs in pods. Once
-        there are webhooks, the cert-controller keeps their URL, which no manifest has.
+        """Apply the output of `mcs manifests agent` to a cluster.
+
+        Deployments, Services and ServiceMonitors are skipped, because the agent runs outside the
+        cluster.
+        Once the cert-controller runs, the webhook configuration is skipped too. The cert-controller
+        has
+        pointed it at a local URL, which the manifest does not contain.
         """
         role = [self._roles[cluster]] if cluster in self._roles else []
         manifests = await self.mcs("manifests", "agent", "--cluster", cluster, *role)
-        kept = {"MutatingWebhookConfiguration"} if cluster in self.cert_controllers else set()
-        wanted = [item for item in yaml.safe_load_all(manifests) if item]
-        left_out = _NOT_APPLIED | kept
-        await self.planes[cluster].apply([each for each in wanted if each["kind"] not in left_out])
+        managed_kinds = (
+            {"MutatingWebhookConfiguration"} if cluster in self.cert_controllers else set()
+        )
+        objects = [item for item in yaml.safe_load_all(manifests) if item]
+        skipped_kinds = _SKIPPED_KINDS | managed_kinds
+        await self.planes[cluster].apply(
+            [manifest for manifest in objects if manifest["kind"] not in skipped_kinds]
+        )
 
+    # Scripts outside of this repository override `_add_agent` and `_process`.
     async def _add_agent(self, name: str) -> None:
         plane = self.planes[name]
         role = [self._roles[name]] if name in self._roles else []
         await self.apply_manifests(name)
         await plane.apply([_NAMESPACE])
-        webhook = self._port()
+        webhook = self._reserve_port()
         self.webhooks[name] = webhook
-        served = ["--webhook-url", f"https://127.0.0.1:{webhook}/", *role]
-        keeper = ["--kubeconfig", str(await plane.kubeconfig_for(_CERT_CONTROLLER)), *served]
+        webhook_flags = ["--webhook-url", f"https://127.0.0.1:{webhook}/", *role]
+        controller_flags = [
+            "--kubeconfig",
+            str(await plane.kubeconfig_for(_CERT_CONTROLLER_ACCOUNT)),
+            *webhook_flags,
+        ]
         self.cert_controllers[name] = self._process(
-            f"cert-controller-{name}", ["cert-controller"], keeper, plane.machine
+            f"cert-controller-{name}", ["cert-controller"], controller_flags, plane.machine
         )
-        self.cert_controllers[name].environment["MCS_CLUSTER"] = name  # schema 1 has no option
+        # Upgrade tests run the release with schema 1, whose cert-controller lacks `--cluster`.
+        self.cert_controllers[name].environment["MCS_CLUSTER"] = name
         await self.cert_controllers[name].start()
-        kubeconfig = await plane.kubeconfig_for(_AGENT)
+        kubeconfig = await plane.kubeconfig_for(_AGENT_ACCOUNT)
         if self._linked:
-            url = self._link(f"agent-{name}-api", plane.url)
+            url = self._add_link(f"agent-{name}-api", plane.url)
             kubeconfig.write_text(kubeconfig.read_text().replace(plane.url, url))
         flags = [
             *("--cluster", name, "--foreign-certificate"),
             *("--kubeconfig", str(kubeconfig)),
             *("--webhook-port", str(webhook)),
-            *served,
+            *webhook_flags,
         ]
         if plane.machine is not None:
             flags += ["--node-address", plane.machine.address]
@@ -253,7 +309,7 @@ class Federation(Started):
         self.agents[name] = self._process(f"agent-{name}", ["agent"], flags, plane.machine)
         await self.agents[name].start()
 
-    def _policy_flags(self) -> list[str]:
+    def _build_policy_flags(self) -> list[str]:
         return [
             part for option, value in self._policy.items() for part in (f"--{option}", str(value))
         ]
@@ -261,12 +317,12 @@ class Federation(Started):
     def _process(
         self, name: str, command: list[str], flags: list[str], machine: Machine | None = None
     ) -> Process:
-        """A process of mcs, in the network of this machine if there is one."""
-        port = self._port()
+        """Define an mcs process without starting it. It uses the network of `machine`, if given."""
+        port = self._reserve_port()
         address, enter, nats = "127.0.0.1", list[str](), self.nats.url
         if self._linked and command != ["cert-controller"]:
             urls = enumerate(nats.split(","))
-            nats = ",".join(self._link(f"{name}-nats-{number}", url) for number, url in urls)
+            nats = ",".join(self._add_link(f"{name}-nats-{number}", url) for number, url in urls)
         if machine is not None:
             address, enter = machine.address, machine.enter_network
             nats = nats.replace("127.0.0.1", machine.host)
@@ -282,15 +338,15 @@ class Federation(Started):
             environment={"MCS_NATS": nats, **self.environment},
         )
 
-    def _link(self, name: str, url: str) -> str:
-        """The URL of a new link to this one."""
+    def _add_link(self, name: str, url: str) -> str:
+        """Start a proxy to `url`, add it to `links`, and return the URL of the proxy."""
         port = urlsplit(url).port
         assert port is not None
         link = self.links[name] = SilentLink(port)
         link.start()
         return url.replace(str(port), str(link.port))
 
-    def _port(self) -> int:
+    def _reserve_port(self) -> int:
         lease = reserve_port()
         self._leases.append(lease)
         return lease.port
@@ -298,7 +354,7 @@ class Federation(Started):
 
 @contextlib.asynccontextmanager
 async def stopped(process: Process) -> Any:
-    """Stop a process inside the block, and start it again at its end."""
+    """Kill a process for the duration of a `with` block, and restart it afterwards."""
     process.kill()
     try:
         yield process

@@ -1,4 +1,4 @@
-"""Waits for conditions that no event reports. All tests and tools poll through this module."""
+"""Polling for conditions that no event reports. All tests and tools poll through this module."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -85,9 +85,9 @@ async def eventually(
             outcome = error
         waited_s = loop.time() - began_s
         if waited_s >= timeout_s or attempt.expired():
-            message = (
-                f"timed out after {timeout_s:g} s while waiting for: {what or _name(condition)}\n"
-                + (details() if details else f"the last attempt gave {outcome!r}")
+            awaited = what or _describe_condition(condition)
+            message = f"timed out after {timeout_s:g} s while waiting for: {awaited}\n" + (
+                details() if details else f"the last attempt gave {outcome!r}"
             )
             raise WaitTimeout(message) from (outcome if isinstance(outcome, Exception) else None)
         growing_s = min(max(_SHORTEST_PAUSE_S, waited_s / 10), _LONGEST_PAUSE_S)
@@ -109,5 +109,5 @@ def _is_ignored(error: Exception, ignoring: Ignored) -> bool:
     return isinstance(error, ignoring) if isinstance(ignoring, tuple) else ignoring(error)
 
 
-def _name(condition: object) -> str:
+def _describe_condition(condition: object) -> str:
     return getattr(condition, "__qualname__", repr(condition))

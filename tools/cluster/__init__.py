@@ -1,1 +1,1 @@
-"""Runs real Kubernetes clusters: control planes, kubelets and add-ons."""
+"""Real Kubernetes clusters for tests: control planes, kubelets and add-ons."""

@@ -1,8 +1,8 @@
-"""A small Kubernetes client for tests, with paths and dictionaries.
+"""A small Kubernetes client for tests, which works with URL paths and dictionaries.
 
-It shares no code with the adapter of mcs, so neither hides a bug of the other. It works from any
-event loop (requests run in threads over one connection pool), since a control plane may outlive the
-loop of the test that started it.
+It shares no code with the Kubernetes adapter of mcs, so that a bug in one cannot hide a bug in the
+other. Requests run in threads over one connection pool. The client therefore works from any event
+loop, which matters because a control plane may outlive the loop of the test that started it.
 """
 
 import asyncio
@@ -14,16 +14,17 @@ from typing import Any
 import urllib3
 import yaml
 
-from tools.cluster.certificates import Pair
+from tools.cluster.certificates import CertificateFiles
 from tools.polling import eventually, retry
 
 Object = dict[str, Any]
 _FIELD_MANAGER = "mcs-tools"
-_KIND_TIMEOUT_S = 60.0  # the API server serves a new kind a moment after its definition
+# After a CRD is created, the API server needs some time before it serves the new kind.
+_KIND_TIMEOUT_S = 60.0
 
 
 class ApiError(RuntimeError):
-    """The API server returned an error; `status` is the HTTP code."""
+    """An error response from the API server, with the HTTP status code in `status`."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(f"{status}: {message}")
@@ -35,10 +36,14 @@ def _has_status(status: int) -> Callable[[Exception], bool]:
 
 
 class Api:
-    """A client of one API server, as one user."""
+    """A client that connects to one API server as one user."""
 
     def __init__(
-        self, url: str, authority: Path, client: Pair | None = None, token: str | None = None
+        self,
+        url: str,
+        authority: Path,
+        client: CertificateFiles | None = None,
+        token: str | None = None,
     ) -> None:
         self.url = url
         self._headers = {} if token is None else {"Authorization": f"Bearer {token}"}
@@ -53,42 +58,47 @@ class Api:
         )
 
     async def get(self, path: str) -> Object:
-        """GET a path such as `/api/v1/namespaces/default/pods/a`; again while the API server is
-        busy, as it is for the first list of a new kind.
+        """Return the object or list at a path, such as `/api/v1/namespaces/default/pods/a`.
+
+        The request is retried while the API server responds with 429 Too Many Requests, as it does
+        for the
+        first list of a new custom resource.
         """
         return await retry(
-            lambda: self._ask("GET", path), ignoring=_has_status(429), timeout_s=_KIND_TIMEOUT_S
+            lambda: self._request_json("GET", path),
+            ignoring=_has_status(429),
+            timeout_s=_KIND_TIMEOUT_S,
         )
 
     async def items(self, path: str) -> list[Object]:
-        """The items of a list."""
+        """Return the objects in the collection at this path."""
         items: list[Object] = (await self.get(path))["items"]
         return items
 
     async def create(self, path: str, body: Object) -> Object:
-        """POST an object to a collection."""
-        return await self._ask("POST", path, body)
+        """Create an object in the collection at this path, and return the stored object."""
+        return await self._request_json("POST", path, body)
 
     async def merge(self, path: str, patch: Object) -> Object:
-        """PATCH an object (JSON merge patch)."""
-        return await self._ask("PATCH", path, patch, "application/merge-patch+json")
+        """Apply a JSON merge patch to the object at this path, and return the result."""
+        return await self._request_json("PATCH", path, patch, "application/merge-patch+json")
 
     async def delete(self, path: str, options: Object | None = None) -> Object:
-        """DELETE an object, or a collection."""
-        return await self._ask("DELETE", path, options)
+        """Delete the object or collection at this path."""
+        return await self._request_json("DELETE", path, options)
 
     async def apply(self, objects: str | Object | Iterable[Object]) -> list[Object]:
-        """Server-side apply of YAML text or dictionaries, in order; returns the stored objects."""
+        """Server-side apply YAML text or dictionaries in order, and return the stored objects."""
         if isinstance(objects, str):
-            wanted = [item for item in yaml.safe_load_all(objects) if item]
+            manifests = [item for item in yaml.safe_load_all(objects) if item]
         else:
-            wanted = [objects] if isinstance(objects, dict) else list(objects)
-        return [await self._apply(item) for item in wanted]
+            manifests = [objects] if isinstance(objects, dict) else list(objects)
+        return [await self._apply(item) for item in manifests]
 
     async def wait(
         self, path: str, until: Callable[[Object], bool], timeout_s: float = 60.0
     ) -> Object:
-        """Return the object once the condition holds; it may not exist yet."""
+        """Wait until the object at this path exists and satisfies `until`, and return it."""
         last: Object = {}
 
         async def fetch() -> Object:
@@ -106,7 +116,7 @@ class Api:
         )
 
     async def wait_gone(self, path: str, timeout_s: float = 60.0) -> None:
-        """Return once the object no longer exists."""
+        """Wait until the object at this path has been deleted."""
         last: Object = {}
 
         async def is_gone() -> bool:
@@ -129,50 +139,59 @@ class Api:
     async def wait_pod(
         self, name: str, phase: str, *, namespace: str = "default", timeout_s: float = 60.0
     ) -> Object:
-        """Return the pod once it is in this phase."""
+        """Wait until a pod is in the given phase, and return the pod."""
         path = f"/api/v1/namespaces/{namespace}/pods/{name}"
         return await self.wait(path, lambda pod: pod["status"].get("phase") == phase, timeout_s)
 
     def answers(self, path: str) -> bool:
-        """Whether a GET succeeds now. Synchronous, for readiness probes; raises nothing."""
+        """Return whether a GET request for this path succeeds with status 200.
+
+        This method is meant for readiness probes. It blocks, and it returns false on a connection
+        error.
+        """
         try:
             return self._request("GET", path, None, "application/json", 2.0).status == 200
         except urllib3.exceptions.HTTPError:
             return False
 
     def lines(self, path: str) -> Iterator[Object]:
-        """The changes of a watch, until the server ends it (`timeoutSeconds`).
+        """Yield each line of a streamed response as JSON, such as the events of a watch.
 
-        Synchronous: call it in a thread, which may outlive an event loop.
+        The iteration ends when the server closes the response (see `timeoutSeconds`). This method
+        blocks,
+        so call it in a thread. That thread may outlive an event loop.
         """
         with self._pool.request(
             "GET", self.url + path, headers=self._headers, preload_content=False
-        ) as answer:
-            if answer.status != 200:
-                raise ApiError(answer.status, answer.data.decode(errors="replace"))
-            rest = b""
-            for chunk in answer.stream(amt=None):
-                *whole, rest = (rest + chunk).split(b"\n")
-                yield from map(json.loads, filter(None, whole))
-            if rest:
-                yield json.loads(rest)
+        ) as response:
+            if response.status != 200:
+                raise ApiError(response.status, response.data.decode(errors="replace"))
+            partial_line = b""
+            for chunk in response.stream(amt=None):
+                *complete_lines, partial_line = (partial_line + chunk).split(b"\n")
+                yield from map(json.loads, filter(None, complete_lines))
+            if partial_line:
+                yield json.loads(partial_line)
 
     async def _apply(self, item: Object) -> Object:
         version, kind, metadata = item["apiVersion"], item["kind"], item["metadata"]
-        plural, namespaced = await self._plural(version, kind)
+        plural, namespaced = await self._discover_resource(version, kind)
         root = f"/api/{version}" if "/" not in version else f"/apis/{version}"
         scope = f"/namespaces/{metadata.get('namespace', 'default')}" if namespaced else ""
         path = f"{root}{scope}/{plural}/{metadata['name']}"
         query = f"?fieldManager={_FIELD_MANAGER}&force=true"
-        return await self._ask("PATCH", path + query, item, "application/apply-patch+yaml")
+        return await self._request_json("PATCH", path + query, item, "application/apply-patch+yaml")
 
-    async def _plural(self, version: str, kind: str) -> tuple[str, bool]:
+    async def _discover_resource(self, version: str, kind: str) -> tuple[str, bool]:
+        """Return the plural resource name of a kind, and whether the kind is namespaced."""
+
         async def discover() -> bool:
             root = f"/api/{version}" if "/" not in version else f"/apis/{version}"
             for resource in (await self.get(root))["resources"]:
+                # Skip subresources such as `pods/status`, which can have the same kind.
                 if "/" not in resource["name"]:
-                    found = (resource["name"], resource["namespaced"])
-                    self._plurals[version, resource["kind"]] = found
+                    entry = (resource["name"], resource["namespaced"])
+                    self._plurals[version, resource["kind"]] = entry
             return (version, kind) in self._plurals
 
         if (version, kind) not in self._plurals:
@@ -184,17 +203,17 @@ class Api:
             )
         return self._plurals[version, kind]
 
-    async def _ask(
+    async def _request_json(
         self,
         method: str,
         path: str,
         body: Object | None = None,
         content_type: str = "application/json",
     ) -> Object:
-        answer = await asyncio.to_thread(self._request, method, path, body, content_type, 30.0)
-        content: Object = json.loads(answer.data) if answer.data else {}
-        if answer.status >= 400:
-            raise ApiError(answer.status, str(content.get("message", content)))
+        response = await asyncio.to_thread(self._request, method, path, body, content_type, 30.0)
+        content: Object = json.loads(response.data) if response.data else {}
+        if response.status >= 400:
+            raise ApiError(response.status, str(content.get("message", content)))
         return content
 
     def _request(

@@ -1,7 +1,7 @@
-"""Creates the keys and certificates of one control plane, valid for two days.
+"""Keys and certificates for a test control plane, valid for two days.
 
-One authority signs everything: the API server's certificate, and client certificates, whose common
-name is the user and whose organisations are the groups.
+One CA signs the certificate of the API server and all client certificates. In a client certificate,
+the common name is the user and the organizations are the groups.
 """
 
 import datetime as dt
@@ -27,29 +27,29 @@ _VALIDITY = dt.timedelta(days=2)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Pair:
-    """A certificate and its key, as PEM files."""
+class CertificateFiles:
+    """The paths of a certificate and its private key, both in PEM format."""
 
     certificate: Path
     key: Path
 
 
 class Authority:
-    """A certificate authority that writes its files into one folder."""
+    """A certificate authority (CA) that writes all certificates and keys to one folder."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self._authority = new_authority("mcs test authority", _now(), _VALIDITY)
-        self.pair = _write(folder / "ca", self._authority)
+        self.pair = _write_pair(folder / "ca", self._authority)
 
-    def server(self, file: str, names: list[str], addresses: list[str]) -> Pair:
-        """A server certificate for these names and IP addresses."""
+    def server(self, file: str, names: list[str], addresses: list[str]) -> CertificateFiles:
+        """Issue a server certificate for DNS names and IP addresses, saved as `<file>.crt`."""
         alternatives = [host_name(host) for host in (*names, *addresses)]
-        return self._issue(file, _name(names[0], ()), SERVER, alternatives)
+        return self._issue(file, _build_subject(names[0], ()), SERVER, alternatives)
 
-    def client(self, file: str, user: str, groups: tuple[str, ...] = ()) -> Pair:
-        """A client certificate for this user, in these groups."""
-        return self._issue(file, _name(user, groups), CLIENT, [])
+    def client(self, file: str, user: str, groups: tuple[str, ...] = ()) -> CertificateFiles:
+        """Issue a client certificate for a user and its groups, saved as `<file>.crt`."""
+        return self._issue(file, _build_subject(user, groups), CLIENT, [])
 
     def _issue(
         self,
@@ -57,13 +57,16 @@ class Authority:
         name: x509.Name,
         usage: x509.ObjectIdentifier,
         alternatives: list[x509.GeneralName],
-    ) -> Pair:
-        made = issue(self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives)
-        return _write(self.folder / file, made)
+    ) -> CertificateFiles:
+        issued = issue(self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives)
+        return _write_pair(self.folder / file, issued)
 
 
-def signing_key(folder: Path) -> Pair:
-    """The key pair that signs service-account tokens; the "certificate" is the public key."""
+def create_signing_key(folder: Path) -> CertificateFiles:
+    """Create the key pair that signs ServiceAccount tokens.
+
+    The `certificate` field of the result is the path of the public key.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     public = folder / "service-accounts.pub"
     public.write_bytes(
@@ -71,22 +74,26 @@ def signing_key(folder: Path) -> Pair:
             serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
         )
     )
-    return Pair(certificate=public, key=_write_key(folder / "service-accounts.key", key_pem(key)))
+    return CertificateFiles(
+        certificate=public, key=_write_key(folder / "service-accounts.key", key_pem(key))
+    )
 
 
 def _now() -> dt.datetime:
     return dt.datetime.now(dt.UTC)
 
 
-def _name(common_name: str, organisations: tuple[str, ...]) -> x509.Name:
-    attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, text) for text in organisations]
+def _build_subject(common_name: str, organizations: tuple[str, ...]) -> x509.Name:
+    attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, text) for text in organizations]
     return x509.Name([*attributes, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
-def _write(base: Path, pair: KeyPair) -> Pair:
+def _write_pair(base: Path, pair: KeyPair) -> CertificateFiles:
     path = base.with_suffix(".crt")
     path.write_bytes(pair.certificate_pem())
-    return Pair(certificate=path, key=_write_key(base.with_suffix(".key"), pair.key_pem()))
+    return CertificateFiles(
+        certificate=path, key=_write_key(base.with_suffix(".key"), pair.key_pem())
+    )
 
 
 def _write_key(path: Path, key: bytes) -> Path:

@@ -1,6 +1,8 @@
-"""Runs CoreDNS for a cluster with real containers, so that they find Services by their names.
+"""CoreDNS for a cluster with real containers, so that pods can resolve Service names.
 
-await cluster_dns(plane).start()  # it answers at the address that the kubelet gives to pods
+CoreDNS listens on the DNS address that the kubelet configures in pods:
+
+    await cluster_dns(plane).start()
 """
 
 from tools.cluster.api import Api
@@ -9,7 +11,7 @@ from tools.installation import parts
 from tools.process.processes import Process
 
 _READY_PORT = 8181
-_SETTINGS = """
+_COREFILE = """
 cluster.local {{
   bind {host}
   ready {host}:{port}
@@ -22,14 +24,14 @@ cluster.local {{
 
 
 def cluster_dns(plane: ControlPlane) -> Process:
-    """The process, not yet started."""
-    assert plane.machine is not None, "only clusters with a machine have containers"
-    host, settings = plane.machine.host, plane.folder / "Corefile"
-    settings.write_text(_SETTINGS.format(host=host, port=_READY_PORT, kubeconfig=plane.kubeconfig))
+    """Return a CoreDNS process for a cluster, without starting it."""
+    assert plane.machine is not None, "CoreDNS needs a cluster with a real kubelet (`node=…`)"
+    host, corefile = plane.machine.host, plane.folder / "Corefile"
+    corefile.write_text(_COREFILE.format(host=host, port=_READY_PORT, kubeconfig=plane.kubeconfig))
     ready = Api(f"http://{host}:{_READY_PORT}", plane.folder / "ca.crt")
     return Process(
         "dns",
-        [parts.locate("coredns")["coredns"], "-conf", settings],
+        [parts.locate("coredns")["coredns"], "-conf", corefile],
         log=plane.folder / "dns.log",
         ready=lambda: ready.answers("/ready"),
     )

@@ -1,15 +1,15 @@
-"""The command lines of a control plane's programs.
+"""The command lines of the control plane components.
 
-Everything else is Kubernetes' default, the client limits of the controller manager and the
-scheduler included, since benchmarks compare with a plain cluster.
+Settings that are not listed here keep the Kubernetes defaults. That includes the client rate limits
+of the controller manager and the scheduler, because benchmarks compare mcs with a plain cluster.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tools.cluster.certificates import Pair
-from tools.cluster.nodes import MANAGED
+from tools.cluster.certificates import CertificateFiles
+from tools.cluster.nodes import KWOK_ANNOTATION
 
 _KWOK_FOLDER = Path(__file__).parent / "kwok"
 PROCESSES = ("etcd", "apiserver", "controller-manager", "scheduler", "kwok")
@@ -17,38 +17,67 @@ PROCESSES = ("etcd", "apiserver", "controller-manager", "scheduler", "kwok")
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """Settings that differ between control planes.
+    """The settings of a test control plane. A value of None keeps the default.
 
-    Flags are given per process, without dashes: `{"apiserver": {"v": "4"}}`. They override ours.
+    Attributes:
+        node_monitor_grace_period_s: How long a node may be unresponsive before it is marked as
+            unhealthy. The default is 50 s.
+        default_not_ready_toleration_s: How long pods tolerate a node that is not ready. The default
+            is 300 s.
+        default_unreachable_toleration_s: How long pods tolerate an unreachable node. The default is
+            300 s.
+        node_lease_s: The duration of node Leases. The default is 40 s, or two thirds of the grace
+            period if that is shorter.
+        client_qps: The client rate limit of the controller manager and the scheduler.
+        pod_cidr: The IP range of pods on KWOK nodes.
+        service_cidr: The IP range of Services.
+        flags: Additional flags by process, without dashes, such as `{"apiserver": {"v": "4"}}`.
+            They override the flags that this module sets.
     """
 
-    node_monitor_grace_period_s: int | None = None  # else Kubernetes' default, 50 s
-    default_not_ready_toleration_s: int | None = None  # else 300 s
-    default_unreachable_toleration_s: int | None = None  # else 300 s
-    node_lease_s: int | None = None  # else 40 s, or a third less than a shorter grace period
-    client_qps: int | None = None  # of controller manager and scheduler, else their defaults
+    node_monitor_grace_period_s: int | None = None
+    default_not_ready_toleration_s: int | None = None
+    default_unreachable_toleration_s: int | None = None
+    node_lease_s: int | None = None
+    client_qps: int | None = None
     pod_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"
     flags: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Layout:
-    """Paths of files, and a port for each process."""
+class ControlPlaneLayout:
+    """The files, addresses and ports of a control plane.
+
+    Attributes:
+        folder: The folder for all data.
+        ports: The port of each process.
+        address: The IP address at which the processes are reachable.
+        listen: The bind address of the API server.
+        authority: The CA.
+        server: The serving certificate of all processes.
+        administrator: The administrator's client certificate. The API server also uses it to
+            connect to kubelets and aggregated API servers.
+        service_accounts: The key pair that signs ServiceAccount tokens.
+        kubeconfigs: The kubeconfig of each process.
+    """
 
     folder: Path
     ports: Mapping[str, int]
     address: str = "127.0.0.1"
-    listen: str = "127.0.0.1"  # of the API server
-    authority: Pair
-    server: Pair
-    administrator: Pair  # also the API server's certificate towards kubelets
-    service_accounts: Pair
-    kubeconfigs: Mapping[str, Path]  # by process
+    listen: str = "127.0.0.1"
+    authority: CertificateFiles
+    server: CertificateFiles
+    administrator: CertificateFiles
+    service_accounts: CertificateFiles
+    kubeconfigs: Mapping[str, Path]
 
 
-def etcd(binary: Path, layout: Layout, options: Options) -> list[str]:
-    """Etcd without fsync: faster, and a killed process still loses nothing."""
+def build_etcd_command(binary: Path, layout: ControlPlaneLayout, options: Options) -> list[str]:
+    """Return the command line of etcd.
+
+    fsync is disabled for speed. A killed process still loses no data, because the kernel has it.
+    """
     client = f"http://{layout.address}:{layout.ports['etcd']}"
     peer = f"http://{layout.address}:{layout.ports['etcd-peer']}"
     flags = {
@@ -62,17 +91,20 @@ def etcd(binary: Path, layout: Layout, options: Options) -> list[str]:
         "initial-cluster": f"default={peer}",
         "log-level": "warn",
     }
-    return _command(binary, flags, options.flags.get("etcd", {}))
+    return _build_command(binary, flags, options.flags.get("etcd", {}))
 
 
-def apiserver(binary: Path, layout: Layout, options: Options) -> list[str]:
-    """The API server, with RBAC."""
+def build_apiserver_command(
+    binary: Path, layout: ControlPlaneLayout, options: Options
+) -> list[str]:
+    """Return the command line of kube-apiserver, with RBAC enabled."""
     flags = {
         "etcd-servers": f"http://{layout.address}:{layout.ports['etcd']}",
         "bind-address": layout.listen,
         "advertise-address": layout.address,
         "secure-port": str(layout.ports["apiserver"]),
-        "endpoint-reconciler-type": "none",  # loopback addresses are rejected as endpoints
+        # Kubernetes rejects a loopback address as an endpoint of the `kubernetes` Service.
+        "endpoint-reconciler-type": "none",
         "authorization-mode": "RBAC",
         "client-ca-file": str(layout.authority.certificate),
         "tls-cert-file": str(layout.server.certificate),
@@ -83,7 +115,7 @@ def apiserver(binary: Path, layout: Layout, options: Options) -> list[str]:
         "kubelet-client-certificate": str(layout.administrator.certificate),
         "kubelet-client-key": str(layout.administrator.key),
         "kubelet-preferred-address-types": "InternalIP",
-        # For API servers behind this one, such as metrics-server.
+        # These flags enable aggregated API servers, such as metrics-server.
         "requestheader-client-ca-file": str(layout.authority.certificate),
         "requestheader-allowed-names": "admin",
         "requestheader-username-headers": "X-Remote-User",
@@ -101,50 +133,61 @@ def apiserver(binary: Path, layout: Layout, options: Options) -> list[str]:
     ):
         if seconds is not None:
             flags[name] = str(seconds)
-    return _command(binary, flags, options.flags.get("apiserver", {}))
+    return _build_command(binary, flags, options.flags.get("apiserver", {}))
 
 
-def controller_manager(binary: Path, layout: Layout, options: Options) -> list[str]:
-    """The controller manager, with one identity: a service account each costs 4 s."""
+def build_controller_manager_command(
+    binary: Path, layout: ControlPlaneLayout, options: Options
+) -> list[str]:
+    """Return the command line of kube-controller-manager.
+
+    All controllers share one identity, because a ServiceAccount for each would add 4 s to the
+    startup.
+    """
     flags = {
-        **_component(layout, "controller-manager"),
+        **_build_component_flags(layout, "controller-manager"),
         "service-account-private-key-file": str(layout.service_accounts.key),
         "root-ca-file": str(layout.authority.certificate),
         "cluster-signing-cert-file": str(layout.authority.certificate),
         "cluster-signing-key-file": str(layout.authority.key),
-        **_client_limits(options),
+        **_build_rate_limit_flags(options),
     }
     grace = options.node_monitor_grace_period_s
     if grace is not None:
         flags["node-monitor-grace-period"] = f"{grace}s"
         flags["node-monitor-period"] = "1s" if grace < 20 else "5s"
-    return _command(binary, flags, options.flags.get("controller-manager", {}))
+    return _build_command(binary, flags, options.flags.get("controller-manager", {}))
 
 
-def scheduler(binary: Path, layout: Layout, options: Options) -> list[str]:
-    """The scheduler."""
-    flags = {**_component(layout, "scheduler"), **_client_limits(options)}
-    return _command(binary, flags, options.flags.get("scheduler", {}))
+def build_scheduler_command(
+    binary: Path, layout: ControlPlaneLayout, options: Options
+) -> list[str]:
+    """Return the command line of kube-scheduler."""
+    flags = {**_build_component_flags(layout, "scheduler"), **_build_rate_limit_flags(options)}
+    return _build_command(binary, flags, options.flags.get("scheduler", {}))
 
 
-def kwok(binary: Path, layout: Layout, options: Options) -> list[str]:
-    """KWOK as the kubelet of the nodes that are annotated for it."""
+def build_kwok_command(binary: Path, layout: ControlPlaneLayout, options: Options) -> list[str]:
+    """Return the command line of KWOK, which simulates the kubelets of annotated nodes."""
     grace = options.node_monitor_grace_period_s
     lease_s = options.node_lease_s or (40 if grace is None else max(1, min(40, grace * 2 // 3)))
     flags = {
         "kubeconfig": str(layout.kubeconfigs["kwok"]),
         "manage-all-nodes": "false",
-        "manage-nodes-with-annotation-selector": ",".join(f"{k}={v}" for k, v in MANAGED.items()),
+        "manage-nodes-with-annotation-selector": ",".join(
+            f"{k}={v}" for k, v in KWOK_ANNOTATION.items()
+        ),
         "node-lease-duration-seconds": str(lease_s),
         "cidr": options.pod_cidr,
         "node-ip": layout.address,
         "server-address": f"{layout.address}:{layout.ports['kwok']}",
     }
-    command = _command(binary, flags, options.flags.get("kwok", {}))
+    command = _build_command(binary, flags, options.flags.get("kwok", {}))
     return [*command, *(f"--config={path}" for path in sorted(_KWOK_FOLDER.glob("*.yaml")))]
 
 
-def _component(layout: Layout, process: str) -> dict[str, str]:
+def _build_component_flags(layout: ControlPlaneLayout, process: str) -> dict[str, str]:
+    """Return the flags that the controller manager and the scheduler have in common."""
     kubeconfig = str(layout.kubeconfigs[process])
     return {
         "kubeconfig": kubeconfig,
@@ -156,11 +199,12 @@ def _component(layout: Layout, process: str) -> dict[str, str]:
         "secure-port": str(layout.ports[process]),
         "tls-cert-file": str(layout.server.certificate),
         "tls-private-key-file": str(layout.server.key),
-        "leader-elect": "false",  # one instance each; a Lease would delay a restart
+        # There is only one instance, and waiting for the old Lease would delay a restart.
+        "leader-elect": "false",
     }
 
 
-def _client_limits(options: Options) -> dict[str, str]:
+def _build_rate_limit_flags(options: Options) -> dict[str, str]:
     if options.client_qps is None:
         return {}
     return {
@@ -169,5 +213,10 @@ def _client_limits(options: Options) -> dict[str, str]:
     }
 
 
-def _command(binary: Path, ours: Mapping[str, str], extra: Mapping[str, str]) -> list[str]:
-    return [str(binary), *(f"--{name}={value}" for name, value in {**ours, **extra}.items())]
+def _build_command(
+    binary: Path, defaults: Mapping[str, str], overrides: Mapping[str, str]
+) -> list[str]:
+    return [
+        str(binary),
+        *(f"--{name}={value}" for name, value in {**defaults, **overrides}.items()),
+    ]

@@ -1,8 +1,8 @@
-"""Starts a real Kubernetes control plane, in seconds.
+"""A real Kubernetes control plane that starts in seconds.
 
-etcd, kube-apiserver (with RBAC and service-account tokens), the controller manager, the scheduler,
-and KWOK in the place of kubelets: only the containers are simulated. Each process can be killed,
-paused and restarted on its port with its data, to test outages.
+It consists of etcd, kube-apiserver (with RBAC and ServiceAccount tokens), the controller manager,
+the scheduler, and KWOK in place of kubelets. Only the containers are simulated. To test outages,
+you can kill or pause each process, and restart it with the same port and data.
 
     async with ControlPlane("c1") as plane:
         await plane.add_nodes(3)
@@ -10,7 +10,8 @@ paused and restarted on its port with its data, to test outages.
         await plane.api.wait_pod("a", "Running")
         plane.processes["apiserver"].kill()
 
-With `node=NodeOptions()` the cluster has a machine of its own, with a real kubelet and containers.
+With `node=NodeOptions()`, the cluster runs in its own Linux namespaces (a `Machine`), with a real
+kubelet and real containers.
 """
 
 import asyncio
@@ -22,16 +23,16 @@ from pathlib import Path
 
 from tools.cluster import commands, kubelet
 from tools.cluster.api import Api, Object
-from tools.cluster.certificates import Authority, signing_key
-from tools.cluster.commands import Layout, Options
+from tools.cluster.certificates import Authority, create_signing_key
+from tools.cluster.commands import ControlPlaneLayout, Options
 from tools.cluster.kubeconfig import write_kubeconfig
 from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
-from tools.cluster.nodes import MANAGED, node
+from tools.cluster.nodes import KWOK_ANNOTATION, build_node
 from tools.installation import parts
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.processes import Process
-from tools.process.started import Started
+from tools.process.started import ManagedResource
 
 __all__ = ["ControlPlane", "KubectlFailed", "NodeOptions", "Options"]
 
@@ -42,16 +43,24 @@ _USERS = {
     "scheduler": ("system:kube-scheduler", ()),
 }
 _CONCURRENT_CREATES = 16
-_SILENCED = "silenced"
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_SILENCED_HOLDER = "silenced"
+_LEASES_PATH = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
 class KubectlFailed(RuntimeError):
-    """kubectl failed; the message is its stderr."""
+    """A kubectl command failed. The message is its standard error."""
 
 
-class ControlPlane(Started):
-    """One cluster; an async context manager that cleans up at the end."""
+class ControlPlane(ManagedResource):
+    """A test cluster, used as an async context manager that cleans up on exit.
+
+    Attributes:
+        machine: The Linux namespaces in which the cluster runs, or None without a real kubelet.
+        folder: A temporary folder with the certificates, logs and data.
+        processes: The processes by name, such as `etcd` and `apiserver`.
+        api: A client with administrator permissions. It is set by `start`.
+        kubeconfig: The administrator's kubeconfig. It is set by `start`.
+    """
 
     def __init__(
         self, name: str, options: Options | None = None, node: NodeOptions | None = None
@@ -59,18 +68,19 @@ class ControlPlane(Started):
         self.name = name
         self.options = options or Options()
         self._node = node
-        self.machine = None if node is None else Machine(name, _service_ip(self.options))
+        self.machine = None if node is None else Machine(name, _get_service_ip(self.options))
+        # A machine removes its folder even if this process is killed, so prefer that folder.
         self.folder = (
             Path(tempfile.mkdtemp(prefix=f"mcs-{name}-"))
             if self.machine is None
-            else self.machine.folder  # removed even if this process is killed
+            else self.machine.folder
         )
         self.processes: dict[str, Process] = {}
         self._leases: list[PortLease] = []
 
     async def start(self) -> None:
-        """Start all processes; return when pods can be created."""
-        binaries = await asyncio.to_thread(_locate)
+        """Start all processes, and wait until pods can be created."""
+        binaries = await asyncio.to_thread(_locate_binaries)
         if self.machine is not None:
             await asyncio.to_thread(kubelet.install)
             await self.machine.start()
@@ -80,16 +90,19 @@ class ControlPlane(Started):
             self._leases.append(lease)
             ports[owner] = lease.port
         if self.machine is not None:
-            ports["apiserver"] = 443  # where containers look for it
+            # Containers connect to port 443 of the `kubernetes` Service. The machine owns that
+            # Service's IP address, so this works without kube-proxy.
+            ports["apiserver"] = 443
         self.url = f"https://{self.address}:{ports['apiserver']}"
         self.etcd_url = f"http://{self.address}:{ports['etcd']}"
-        self._prepare(ports)
-        self._plan(binaries, ports)
-        for together in (("etcd", "apiserver"), ("controller-manager", "scheduler", "kwok")):
-            for name in together:
+        self._write_credentials(ports)
+        self._define_processes(binaries, ports)
+        for group in (("etcd", "apiserver"), ("controller-manager", "scheduler", "kwok")):
+            for name in group:
                 self.processes[name].spawn()
-            for name in together:
+            for name in group:
                 await self.processes[name].wait_ready()
+        # The API server rejects pods until the default ServiceAccount exists.
         await self.api.wait("/api/v1/namespaces/default/serviceaccounts/default", lambda _: True)
         self.version: str = (await self.api.get("/version"))["gitVersion"]
         if self.machine is not None and self._node is not None:
@@ -106,24 +119,28 @@ class ControlPlane(Started):
         shutil.rmtree(self.folder, ignore_errors=True)
 
     async def kubeconfig_for(self, service_account: str) -> Path:
-        """A kubeconfig with a token of the existing ServiceAccount `namespace/name`."""
+        """Write a kubeconfig for the existing ServiceAccount `namespace/name`."""
         file = self.folder / f"{service_account.replace('/', '-')}.kubeconfig"
-        token = await self._token(service_account)
+        token = await self._create_token(service_account)
         return write_kubeconfig(file, url=self.url, authority=self._authority, token=token)
 
     async def api_for(self, service_account: str) -> Api:
-        """A client that logs in with a token of the existing ServiceAccount `namespace/name`."""
-        return Api(self.url, self._authority, token=await self._token(service_account))
+        """Return a client that authenticates as the existing ServiceAccount `namespace/name`."""
+        return Api(self.url, self._authority, token=await self._create_token(service_account))
 
-    async def _token(self, service_account: str) -> str:
+    async def _create_token(self, service_account: str) -> str:
         namespace, _, account = service_account.partition("/")
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token"
-        answer = await self.api.create(path, {"spec": {"expirationSeconds": 86_400}})
-        token: str = answer["status"]["token"]
+        response = await self.api.create(path, {"spec": {"expirationSeconds": 86_400}})
+        token: str = response["status"]["token"]
         return token
 
     async def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
-        """Run kubectl as the administrator; returns its stdout."""
+        """Run kubectl as the administrator, and return its standard output.
+
+        Raises:
+            KubectlFailed: kubectl exited with an error.
+        """
         binary = parts.locate("kubernetes")["kubectl"]
         child = await asyncio.create_subprocess_exec(
             *(str(binary), f"--kubeconfig={self.kubeconfig}", *arguments),
@@ -137,7 +154,7 @@ class ControlPlane(Started):
         return output.decode()
 
     async def apply(self, objects: str | Object | Iterable[Object]) -> list[Object]:
-        """Server-side apply of YAML text, one object or many."""
+        """Server-side apply YAML text or dictionaries in order, and return the stored objects."""
         return await self.api.apply(objects)
 
     async def add_nodes(
@@ -152,12 +169,12 @@ class ControlPlane(Started):
         extended: Mapping[str, str] | None = None,
         prefix: str = "node",
     ) -> list[str]:
-        """Create nodes `<prefix>-0` … managed by KWOK; returns their names once all are Ready."""
+        """Create KWOK nodes named `<prefix>-<number>`, and return the names once they are Ready."""
         names = [f"{prefix}-{number}" for number in range(count)]
-        gate = asyncio.Semaphore(_CONCURRENT_CREATES)
+        semaphore = asyncio.Semaphore(_CONCURRENT_CREATES)
 
         async def add(name: str) -> None:
-            body = node(
+            body = build_node(
                 name,
                 cpu=cpu,
                 memory=memory,
@@ -167,30 +184,35 @@ class ControlPlane(Started):
                 extended=extended or {},
                 version=self.version,
             )
-            async with gate:
+            async with semaphore:
                 await self.api.create("/api/v1/nodes", body)
-                await self.api.wait(f"/api/v1/nodes/{name}", _usable)
+                await self.api.wait(f"/api/v1/nodes/{name}", _is_schedulable)
 
         await asyncio.gather(*map(add, names))
         return names
 
     async def silence(self, node_name: str) -> None:
-        """Make this node look dead: its Lease expires, and its pods neither start nor end.
+        """Simulate an unresponsive node, which stops sending heartbeats and updating its pods.
 
-        KWOK ignores nodes whose Lease has another holder, so this takes the Lease and does not
-        renew it. Kubernetes evicts the pods of a silent node only while another node is healthy.
+        KWOK ignores a node whose Lease has another holder, so this method takes over the Lease and
+        never
+        renews it. Kubernetes evicts the pods of an unresponsive node only if another node is
+        healthy.
         """
-        lease = {"holderIdentity": _SILENCED, "leaseDurationSeconds": 10**6}
-        await self.api.merge(f"{_LEASES}/{node_name}", {"spec": lease})
+        lease = {"holderIdentity": _SILENCED_HOLDER, "leaseDurationSeconds": 10**6}
+        await self.api.merge(f"{_LEASES_PATH}/{node_name}", {"spec": lease})
 
     async def revive(self, node_name: str) -> None:
-        """Return the node to KWOK, which checks every quarter of a Lease's duration."""
-        await self.api.delete(f"{_LEASES}/{node_name}")
+        """Undo `silence`, so that KWOK manages the node again.
+
+        KWOK notices the change within a quarter of the Lease duration.
+        """
+        await self.api.delete(f"{_LEASES_PATH}/{node_name}")
 
     async def _start_node(self, machine: Machine, options: NodeOptions, binary: Path) -> None:
-        """Start a real kubelet; return when its node takes pods."""
+        """Start a real kubelet, and wait until pods can be scheduled on its node."""
         name = f"{self.name}-node"
-        started = kubelet.processes(
+        node_processes = kubelet.define_node_processes(
             machine,
             options,
             name=name,
@@ -198,32 +220,32 @@ class ControlPlane(Started):
             kubeconfig=self.kubeconfig,
             authority=self._authority,
         )
-        for process in started.values():
+        for process in node_processes.values():
             await process.start()
-        self.processes |= started
-        await self.api.wait(f"/api/v1/nodes/{name}", _usable)
+        self.processes |= node_processes
+        await self.api.wait(f"/api/v1/nodes/{name}", _is_schedulable)
 
     @property
     def address(self) -> str:
-        """Where its processes listen."""
+        """The IP address on which the processes of this cluster listen."""
         return "127.0.0.1" if self.machine is None else self.machine.address
 
-    async def _release_nodes(self) -> None:
-        """Take the Leases from a killed KWOK: a new one would wait until they expire."""
+    async def _delete_stale_leases(self) -> None:
+        """Delete the node Leases of a killed KWOK, or its successor would wait for their expiry."""
         for item in await self.api.items("/api/v1/nodes"):
-            if not MANAGED.items() <= item["metadata"].get("annotations", {}).items():
+            if not KWOK_ANNOTATION.items() <= item["metadata"].get("annotations", {}).items():
                 continue
             name = item["metadata"]["name"]
-            lease = await self.api.get(f"{_LEASES}/{name}")
-            if lease["spec"].get("holderIdentity") != _SILENCED:
+            lease = await self.api.get(f"{_LEASES_PATH}/{name}")
+            if lease["spec"].get("holderIdentity") != _SILENCED_HOLDER:
                 await self.revive(name)
 
-    def _prepare(self, ports: Mapping[str, int]) -> None:
+    def _write_credentials(self, ports: Mapping[str, int]) -> None:
         """Write the keys, certificates and kubeconfigs."""
         authority = Authority(self.folder)
         self._authority = authority.pair.certificate
         names = ["localhost", "kubernetes", "kubernetes.default.svc"]
-        addresses = {"127.0.0.1", self.address, _service_ip(self.options)}
+        addresses = {"127.0.0.1", self.address, _get_service_ip(self.options)}
         clients = {file: authority.client(file, *user) for file, user in _USERS.items()}
         kubeconfigs = {
             file: write_kubeconfig(
@@ -236,7 +258,7 @@ class ControlPlane(Started):
         }
         self.kubeconfig = kubeconfigs["admin"]
         self.api = Api(self.url, self._authority, clients["admin"])
-        self._layout = Layout(
+        self._layout = ControlPlaneLayout(
             folder=self.folder,
             ports=ports,
             address=self.address,
@@ -244,45 +266,49 @@ class ControlPlane(Started):
             authority=authority.pair,
             server=authority.server("server", names, sorted(addresses)),
             administrator=clients["admin"],
-            service_accounts=signing_key(self.folder),
+            service_accounts=create_signing_key(self.folder),
             kubeconfigs=kubeconfigs,
         )
 
-    def _plan(self, binaries: Mapping[str, Path], ports: Mapping[str, int]) -> None:
-        """Define the processes, in the order of their start."""
+    def _define_processes(self, binaries: Mapping[str, Path], ports: Mapping[str, int]) -> None:
+        """Define the processes in their startup order, without starting them."""
         layout, options = self._layout, self.options
-        planned = {
-            "etcd": commands.etcd(binaries["etcd"], layout, options),
-            "apiserver": commands.apiserver(binaries["kube-apiserver"], layout, options),
-            "controller-manager": commands.controller_manager(
+        command_lines = {
+            "etcd": commands.build_etcd_command(binaries["etcd"], layout, options),
+            "apiserver": commands.build_apiserver_command(
+                binaries["kube-apiserver"], layout, options
+            ),
+            "controller-manager": commands.build_controller_manager_command(
                 binaries["kube-controller-manager"], layout, options
             ),
-            "scheduler": commands.scheduler(binaries["kube-scheduler"], layout, options),
-            "kwok": commands.kwok(binaries["kwok"], layout, options),
+            "scheduler": commands.build_scheduler_command(
+                binaries["kube-scheduler"], layout, options
+            ),
+            "kwok": commands.build_kwok_command(binaries["kwok"], layout, options),
         }
         enter = [] if self.machine is None else self.machine.enter_network
-        for name, command in planned.items():
+        for name, command in command_lines.items():
             self.processes[name] = Process(
                 name,
                 [*enter, *command],
                 log=self.folder / f"{name}.log",
-                ready=self._probe(name, ports[name]),
-                before_start=self._release_nodes if name == "kwok" else None,
+                ready=self._make_probe(name, ports[name]),
+                before_start=self._delete_stale_leases if name == "kwok" else None,
             )
 
-    def _probe(self, name: str, port: int) -> Callable[[], bool]:
+    def _make_probe(self, name: str, port: int) -> Callable[[], bool]:
         scheme = "http" if name in ("etcd", "kwok") else "https"
         path = {"etcd": "/health", "apiserver": "/readyz"}.get(name, "/healthz")
         api = Api(f"{scheme}://{self.address}:{port}", self._authority)
         return lambda: api.answers(path)
 
 
-def _service_ip(options: Options) -> str:
-    """The address of the Service `kubernetes`."""
+def _get_service_ip(options: Options) -> str:
+    """Return the cluster IP of the `kubernetes` Service."""
     return str(ipaddress.ip_network(options.service_cidr)[1])
 
 
-def _locate() -> dict[str, Path]:
+def _locate_binaries() -> dict[str, Path]:
     return {
         program: path
         for part in ("etcd", "kubernetes", "kwok")
@@ -290,7 +316,7 @@ def _locate() -> dict[str, Path]:
     }
 
 
-def _usable(item: Object) -> bool:
+def _is_schedulable(item: Object) -> bool:
     ready = any(
         condition["type"] == "Ready" and condition["status"] == "True"
         for condition in item["status"].get("conditions", [])

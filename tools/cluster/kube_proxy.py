@@ -1,6 +1,8 @@
-"""Runs kube-proxy for a cluster with real containers, so that addresses of Services lead somewhere.
+"""kube-proxy for a cluster with real containers, so that Service IPs are routed to pods.
 
-await kube_proxy(plane).start()  # for its pods, and for what runs with `machine.enter_network`
+The rules apply to the cluster's pods, and to commands that run with `machine.enter_network`:
+
+    await kube_proxy(plane).start()
 """
 
 from tools.cluster.api import Api
@@ -8,8 +10,10 @@ from tools.cluster.controlplane import ControlPlane
 from tools.installation import parts
 from tools.process.processes import Process
 
-_HEALTH_PORT = 10246  # free in the machine's own network
-_HOST_STAYS = (  # these settings of the kernel are not all the machine's own
+# A fixed port is safe, because each machine has its own network namespace.
+_HEALTH_PORT = 10246
+# Some of these kernel settings are shared with the host, so kube-proxy must not change them.
+_KEEP_HOST_SETTINGS = (
     "--conntrack-max-per-core=0",
     "--conntrack-tcp-timeout-established=0",
     "--conntrack-tcp-timeout-close-wait=0",
@@ -18,8 +22,11 @@ _HOST_STAYS = (  # these settings of the kernel are not all the machine's own
 
 
 def kube_proxy(plane: ControlPlane) -> Process:
-    """The process, not yet started. It changes the rules of the machine's network only."""
-    assert plane.machine is not None, "only clusters with a machine have containers"
+    """Return a kube-proxy process for a cluster, without starting it.
+
+    The process changes iptables rules only in the network namespace of the cluster's machine.
+    """
+    assert plane.machine is not None, "kube-proxy needs a cluster with a real kubelet (`node=…`)"
     address = f"{plane.address}:{_HEALTH_PORT}"
     health = Api(f"http://{address}", plane.folder / "ca.crt")
     return Process(
@@ -27,7 +34,7 @@ def kube_proxy(plane: ControlPlane) -> Process:
         [
             *plane.machine.enter,
             parts.locate("kubernetes")["kube-proxy"],
-            *_HOST_STAYS,
+            *_KEEP_HOST_SETTINGS,
             *(f"--kubeconfig={plane.kubeconfig}", f"--hostname-override={plane.name}-node"),
             *(f"--healthz-bind-address={address}", "--proxy-mode=iptables"),
         ],

@@ -1,21 +1,29 @@
-"""Writes kubeconfig files with embedded certificates."""
+"""Kubeconfig files with embedded certificates."""
 
 import base64
 import json
 from pathlib import Path
 from typing import Any
 
-from tools.cluster.certificates import Pair
+from tools.cluster.certificates import CertificateFiles
 
 
 def write_kubeconfig(
-    path: Path, *, url: str, authority: Path, client: Pair | None = None, token: str | None = None
+    path: Path,
+    *,
+    url: str,
+    authority: Path,
+    client: CertificateFiles | None = None,
+    token: str | None = None,
 ) -> Path:
-    """Write a kubeconfig for this certificate or token, as JSON, which is valid YAML."""
+    """Write a kubeconfig for a client certificate or a token, and return its path.
+
+    The file is written as JSON, which is valid YAML.
+    """
     user: dict[str, Any] = {}
     if client is not None:
-        user["client-certificate-data"] = _encoded(client.certificate)
-        user["client-key-data"] = _encoded(client.key)
+        user["client-certificate-data"] = _read_base64(client.certificate)
+        user["client-key-data"] = _read_base64(client.key)
     if token is not None:
         user["token"] = token
     content = {
@@ -24,7 +32,7 @@ def write_kubeconfig(
         "clusters": [
             {
                 "name": "plane",
-                "cluster": {"server": url, "certificate-authority-data": _encoded(authority)},
+                "cluster": {"server": url, "certificate-authority-data": _read_base64(authority)},
             }
         ],
         "users": [{"name": "user", "user": user}],
@@ -36,5 +44,5 @@ def write_kubeconfig(
     return path
 
 
-def _encoded(path: Path) -> str:
+def _read_base64(path: Path) -> str:
     return base64.b64encode(path.read_bytes()).decode()

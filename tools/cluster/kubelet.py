@@ -1,7 +1,7 @@
-"""Runs a real kubelet with containerd in a machine: the node of a cluster that starts containers.
+"""A real kubelet with containerd, which runs in a `Machine` and starts real containers.
 
-Images come from `tools.cluster.registry`, which has every image. Containers write their logs to the
-machine's `folder/log/pods/<namespace>_<pod>_<uid>/<container>/<restart>.log`.
+Images come from `tools.cluster.registry`, which serves an image for any name. Container logs are in
+`log/pods/<namespace>_<pod>_<uid>/<container>/<restart>.log` in the machine's folder.
 """
 
 import json
@@ -13,7 +13,7 @@ from typing import Any
 
 from tools.cluster import registry
 from tools.cluster.api import Api, Object
-from tools.cluster.machine import Machine, obstacle
+from tools.cluster.machine import Machine, find_missing_prerequisite
 from tools.installation import debian_packages
 from tools.installation.debian_packages import NotInstalled
 from tools.process.processes import Process
@@ -27,7 +27,8 @@ _PACKAGES = {
     "iptables": "iptables",
     str(_CNI / "ptp"): "containernetworking-plugins",
 }
-_REGISTRY_PORT, _HEALTH_PORT = 5000, 10248  # free in the machine's own network
+# Fixed ports are safe, because each machine has its own network namespace.
+_REGISTRY_PORT, _HEALTH_PORT = 5000, 10248
 _SOCKET = "run/containerd/containerd.sock"
 
 _CONTAINERD = """
@@ -61,27 +62,37 @@ server = "{url}"
 
 @dataclass(frozen=True, kw_only=True)
 class NodeOptions:
-    """What differs between real nodes."""
+    """The settings of a node with a real kubelet.
 
-    programs: Mapping[str, Path] = field(default_factory=dict)  # see tools.cluster.registry
-    reserved: Mapping[str, str] = field(default_factory=dict)  # {"cpu": "1"} is not allocatable
+    Attributes:
+        programs: Executables or layers to add to images, by image name. See
+            `tools.cluster.registry`.
+        reserved: Resources that are not allocatable (`systemReserved`), such as `{"cpu": "1"}`.
+    """
+
+    programs: Mapping[str, Path] = field(default_factory=dict)
+    reserved: Mapping[str, str] = field(default_factory=dict)
 
 
 class NoKubelet(RuntimeError):
-    """Containers cannot run here; the message gives the reason."""
+    """A kubelet cannot run on this host. The message gives the reason."""
 
 
 def install() -> None:
-    """Install Debian's packages for a node if they are missing. Raises NoKubelet."""
+    """Install any missing Debian packages that a real node needs.
+
+    Raises:
+        KubeletUnavailable: A package cannot be installed, or this process cannot create namespaces.
+    """
     try:
         debian_packages.install(_PACKAGES)
     except NotInstalled as error:
         raise NoKubelet(str(error)) from error
-    if reason := obstacle():
+    if reason := find_missing_prerequisite():
         raise NoKubelet(reason)
 
 
-def processes(
+def define_node_processes(
     machine: Machine,
     options: NodeOptions,
     *,
@@ -90,31 +101,43 @@ def processes(
     kubeconfig: Path,
     authority: Path,
 ) -> dict[str, Process]:
-    """The processes of a node, in the order of their start."""
+    """Return the registry, containerd and kubelet processes of a node, in their startup order.
+
+    This function writes their configuration files, but does not start them.
+    """
     folder = machine.folder
     mirror = f"http://{machine.address}:{_REGISTRY_PORT}"
-    runtime = folder / "containerd.toml"
-    runtime.write_text(_CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET))
+    containerd_config = folder / "containerd.toml"
+    containerd_config.write_text(_CONTAINERD.format(folder=folder, cni=_CNI, socket=_SOCKET))
     _write(folder / "registries/_default/hosts.toml", _MIRROR.format(url=mirror))
-    _write(folder / "cni/pods.conflist", json.dumps(_network(machine)))
+    _write(folder / "cni/pods.conflist", json.dumps(_build_cni_config(machine)))
     _write(folder / "resolv.conf", f"nameserver {machine.host}\n")
-    settings = folder / "kubelet.json"
-    _write(settings, json.dumps(_settings(machine, options, authority)))
+    kubelet_config = folder / "kubelet.json"
+    _write(kubelet_config, json.dumps(_settings(machine, options, authority)))
     programs = [f"{program}={path}" for program, path in options.programs.items()]
-    images = [sys.executable, registry.__file__, machine.address, _REGISTRY_PORT, *programs]
-    kubelet = [
-        *(binary, f"--config={settings}", f"--kubeconfig={kubeconfig}"),
+    registry_command = [
+        sys.executable,
+        registry.__file__,
+        machine.address,
+        _REGISTRY_PORT,
+        *programs,
+    ]
+    kubelet_command = [
+        *(binary, f"--config={kubelet_config}", f"--kubeconfig={kubeconfig}"),
         *(f"--root-dir={folder}/kubelet", f"--hostname-override={name}"),
         f"--node-ip={machine.address}",
     ]
     health = f"http://{machine.address}:{_HEALTH_PORT}"
     commands: dict[str, tuple[list[Any], Callable[[], bool]]] = {
-        "registry": ([*machine.enter_network, *images], _answers(mirror, "/v2/", authority)),
+        "registry": (
+            [*machine.enter_network, *registry_command],
+            _make_probe(mirror, "/v2/", authority),
+        ),
         "containerd": (
-            [*machine.enter, "containerd", f"--config={runtime}"],
+            [*machine.enter, "containerd", f"--config={containerd_config}"],
             (machine.root / _SOCKET).exists,
         ),
-        "kubelet": ([*machine.enter, *kubelet], _answers(health, "/healthz", authority)),
+        "kubelet": ([*machine.enter, *kubelet_command], _make_probe(health, "/healthz", authority)),
     }
     return {
         process: Process(
@@ -124,7 +147,7 @@ def processes(
     }
 
 
-def _answers(url: str, path: str, authority: Path) -> Callable[[], bool]:
+def _make_probe(url: str, path: str, authority: Path) -> Callable[[], bool]:
     api = Api(url, authority)
     return lambda: api.answers(path)
 
@@ -134,8 +157,8 @@ def _write(path: Path, text: str) -> None:
     path.write_text(text)
 
 
-def _network(machine: Machine) -> Object:
-    """The CNI configuration: a link between each pod and the machine."""
+def _build_cni_config(machine: Machine) -> Object:
+    """Return the CNI configuration, which gives each pod a point-to-point link to the machine."""
     addresses = {
         "type": "host-local",
         "dataDir": str(machine.folder / "addresses"),
@@ -146,8 +169,9 @@ def _network(machine: Machine) -> Object:
     return {"cniVersion": "0.4.0", "name": "pods", "plugins": plugins}
 
 
+# Scripts outside of this repository replace `_settings` and `_CONTAINERD`.
 def _settings(machine: Machine, options: NodeOptions, authority: Path) -> Object:
-    """The kubelet's configuration; all else is Kubernetes' default."""
+    """Return the kubelet configuration. Omitted settings keep the Kubernetes defaults."""
     return {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -158,16 +182,20 @@ def _settings(machine: Machine, options: NodeOptions, authority: Path) -> Object
         "containerRuntimeEndpoint": f"unix:///{_SOCKET}",
         "cgroupDriver": "cgroupfs",
         "cgroupRoot": f"/{machine.cgroup}",
-        "cgroupsPerQOS": False,  # the host's cgroups may belong to others
+        # Other software may manage the host's cgroups.
+        "cgroupsPerQOS": False,
         "enforceNodeAllocatable": [],
         "failCgroupV1": False,
         "failSwapOn": False,
-        "singleProcessOOMKill": True,  # alike with both versions of cgroups
+        # This makes the OOM killer behave the same with cgroup v1 and v2.
+        "singleProcessOOMKill": True,
         "clusterDomain": "cluster.local",
-        "clusterDNS": [machine.host],  # nothing answers there
+        # No DNS server listens on this address unless a test starts `cluster_dns`.
+        "clusterDNS": [machine.host],
         "resolvConf": str(machine.folder / "resolv.conf"),
         "systemReserved": dict(options.reserved),
-        "containerLogMaxSize": "2Gi",  # kubectl logs shows one file
+        # Avoid log rotation, because `kubectl logs` shows only the newest file.
+        "containerLogMaxSize": "2Gi",
         "serializeImagePulls": False,
         "registryPullQPS": 0,
         "eventRecordQPS": 0,

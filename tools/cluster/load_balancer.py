@@ -1,7 +1,7 @@
-"""Gives the Services of a cluster load balancers, as a cloud provider's controller does.
+"""Load balancers for the Services of a test cluster, in place of a cloud controller.
 
-A Service of type LoadBalancer gets an address of this host, at which each of its ports leads to a
-ready pod. Other clusters with a machine of their own reach that address, too.
+Each Service of type LoadBalancer gets an address of this host, and connections to its ports are
+forwarded to a ready pod. Clusters that run in other machines can reach that address too.
 """
 
 import asyncio
@@ -16,9 +16,12 @@ _POLL_S = 0.2
 _READ_BYTES = 64 * 1024
 
 
-class LoadBalancers:
-    """A context manager; ``address`` belongs to this host. It has a thread and an event loop of its
-    own, since clusters may outlive the loop of the test that started them.
+class LoadBalancerController:
+    """A context manager that serves a cluster's LoadBalancer Services at an address of this host.
+
+    It runs in its own thread and event loop, because a cluster may outlive the event loop of the
+    test
+    that started it.
     """
 
     def __init__(self, api: Api, address: str) -> None:
@@ -48,61 +51,68 @@ class LoadBalancers:
                     if service["spec"]["type"] == "LoadBalancer" and not service["status"].get(
                         "loadBalancer"
                     ):
-                        await self._balance(service)
+                        await self._expose(service)
                 await asyncio.sleep(_POLL_S)
         finally:
             for server in self._servers.values():
                 server.close()
 
-    async def _balance(self, service: Object) -> None:
-        """Listen on the ports of a Service, and publish the address."""
+    async def _expose(self, service: Object) -> None:
+        """Listen on the ports of a Service, and publish the address in its status."""
         metadata = service["metadata"]
-        place = f"/api/v1/namespaces/{metadata['namespace']}/services/{metadata['name']}"
+        path = f"/api/v1/namespaces/{metadata['namespace']}/services/{metadata['name']}"
 
-        for each in service["spec"]["ports"]:
-            port: int = each["port"]
+        for service_port in service["spec"]["ports"]:
+            port: int = service_port["port"]
 
             async def forward(
                 reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int = port
             ) -> None:
                 with contextlib.suppress(OSError, ApiError):
-                    await _forward(reader, writer, await self._endpoint(metadata), port)
+                    await _forward(reader, writer, await self._find_endpoint(metadata), port)
                 writer.close()
 
             if port not in self._servers:
                 self._servers[port] = await asyncio.start_server(forward, self._address, port)
         status = {"loadBalancer": {"ingress": [{"ip": self._address}]}}
-        await self._api.merge(f"{place}/status", {"status": status})
+        await self._api.merge(f"{path}/status", {"status": status})
 
-    async def _endpoint(self, metadata: Object) -> str:
-        """The address of a ready pod behind the Service. Raises OSError."""
+    async def _find_endpoint(self, metadata: Object) -> str:
+        """Return the IP address of a ready pod of the Service.
+
+        Raises:
+            ConnectionRefusedError: The Service has no ready pod.
+        """
         slices = await self._api.items(
             f"/apis/discovery.k8s.io/v1/namespaces/{metadata['namespace']}/endpointslices"
         )
-        for found in slices:
-            if found["metadata"]["labels"]["kubernetes.io/service-name"] != metadata["name"]:
+        for endpoint_slice in slices:
+            if (
+                endpoint_slice["metadata"]["labels"]["kubernetes.io/service-name"]
+                != metadata["name"]
+            ):
                 continue
-            for endpoint in found["endpoints"] or []:
+            for endpoint in endpoint_slice["endpoints"] or []:
                 if endpoint["conditions"]["ready"]:
                     address: str = endpoint["addresses"][0]
                     return address
-        raise ConnectionRefusedError(f"no pod behind {metadata['name']} is ready")
+        raise ConnectionRefusedError(f"Service {metadata['name']} has no ready pod")
 
 
 async def _forward(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, host: str, port: int
 ) -> None:
-    """Copy in both directions until one side closes."""
-    there, back = await asyncio.open_connection(host, port)
+    """Connect to a pod, and copy data in both directions until one side closes."""
+    pod_reader, pod_writer = await asyncio.open_connection(host, port)
     try:
-        pairs = ((reader, back), (there, writer))
+        pairs = ((reader, pod_writer), (pod_reader, writer))
         copies = [asyncio.create_task(_copy(*pair)) for pair in pairs]
         await asyncio.wait(copies, return_when=asyncio.FIRST_COMPLETED)
         for copy in copies:
             copy.cancel()
         await asyncio.gather(*copies, return_exceptions=True)
     finally:
-        back.close()
+        pod_writer.close()
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,8 +1,8 @@
-"""Packs mcs, as it is in this folder, with this Python into the layer of an image.
+"""An image layer with the mcs code of this checkout and the running Python interpreter.
 
-No builder of images is needed, nor a base image. `tools.cluster.registry` serves the layer:
+It needs neither an image builder nor a base image. `tools.cluster.registry` serves the layer:
 
-    programs = {"mcs": mcs_image.write(folder / "mcs.tar")}
+    programs = {"mcs": mcs_image.write_layer(folder / "mcs.tar")}
 """
 
 import importlib.metadata
@@ -21,70 +21,75 @@ _UNUSED = {
     *("config", "ensurepip", "idlelib", "lib2to3", "site", "test", "tests"),
     *("_tkinter.cpython", "tkinter"),
 }
-"""Folders and files of Python without which mcs runs, up to a dash in their names."""
-_START = f"""#!/bin/sh
+"""Python's folders and files that mcs does not need. Names are compared up to the first dash."""
+_START_SCRIPT = f"""#!/bin/sh
 export LD_LIBRARY_PATH=/lib64 PYTHONDONTWRITEBYTECODE=1
 exec /{_PYTHON}/bin/{_VERSION} -m mcs "$@"
 """
 
 
-def write(path: Path) -> Path:
-    """Write the layer, some 180 MB, as a tar file; returns its path."""
-    files = dict(_files())
+def write_layer(path: Path) -> Path:
+    """Write the image layer as a tar file of about 180 MB, and return its path."""
+    files = dict(_list_files())
     libraries = [Path(sys.executable).resolve(), *(p for p in files.values() if ".so" in p.name)]
-    for library in _linked(libraries):
+    for library in _find_shared_libraries(libraries):
         files[f"lib64/{library.name}"] = library
     start = path.with_suffix(".sh")
-    start.write_text(_START)
+    start.write_text(_START_SCRIPT)
     start.chmod(0o755)
     files["bin/mcs"] = start
     with tarfile.open(path, "w") as tar:
         for name, file in files.items():
-            tar.add(file.resolve(), name)  # with its time, or compiled modules would not be used
+            # Keep the modification time, or Python would treat the cached bytecode as stale.
+            tar.add(file.resolve(), name)
     return path
 
 
-def _files() -> Iterator[tuple[str, Path]]:
-    """All files of Python and of the packages that mcs needs, by their names in the image."""
+def _list_files() -> Iterator[tuple[str, Path]]:
+    """Yield the image path and local path of each file of Python, mcs and its dependencies."""
     library = _PYTHON / "lib" / _VERSION
     yield str(_PYTHON / "bin" / _VERSION), Path(sys.executable).resolve()
     standard = Path(sysconfig.get_path("stdlib"))
-    yield from _below(standard, library)
-    yield from _below(_ROOT / "mcs", library / "site-packages" / "mcs")
-    for name in sorted(_needed("mcs", set())):
+    yield from _list_folder(standard, library)
+    yield from _list_folder(_ROOT / "mcs", library / "site-packages" / "mcs")
+    for name in sorted(_collect_dependencies("mcs", set())):
         for file in importlib.metadata.files(name) or ():
             if "tests" not in file.parts and ".." not in file.parts:
                 yield str(library / "site-packages" / file), Path(str(file.locate()))
 
 
-def _below(folder: Path, place: Path) -> Iterator[tuple[str, Path]]:
+def _list_folder(folder: Path, destination: Path) -> Iterator[tuple[str, Path]]:
     for file in folder.rglob("*"):
         relative = file.relative_to(folder)
         names = {part.partition("-")[0] for part in relative.parts}
         if file.is_file() and not _UNUSED & names and ".opt-" not in file.name:
-            yield str(place / relative), file
+            yield str(destination / relative), file
 
 
-def _needed(name: str, found: set[str]) -> set[str]:
-    """The installed packages that this one needs, without extras."""
+def _collect_dependencies(name: str, seen: set[str]) -> set[str]:
+    """Add the installed transitive dependencies of a package to `seen`, and return that set.
+
+    Extras are ignored.
+    """
     for requirement in importlib.metadata.requires(name) or ():
         match = re.match(r"[\w.-]+", requirement)
         assert match
-        other = re.sub(r"[-_.]+", "-", match[0]).lower()
-        if other in found or "extra ==" in requirement:
+        dependency = re.sub(r"[-_.]+", "-", match[0]).lower()
+        if dependency in seen or "extra ==" in requirement:
             continue
         try:
-            importlib.metadata.distribution(other)
+            importlib.metadata.distribution(dependency)
         except importlib.metadata.PackageNotFoundError:
-            continue  # for another version of Python
-        found.add(other)
-        _needed(other, found)
-    return found
+            # The requirement applies only to another Python version or platform.
+            continue
+        seen.add(dependency)
+        _collect_dependencies(dependency, seen)
+    return seen
 
 
-def _linked(programs: Iterable[Path]) -> set[Path]:
-    """The shared libraries that these load, with the loader."""
+def _find_shared_libraries(programs: Iterable[Path]) -> set[Path]:
+    """Return the shared libraries that these programs load, including the dynamic loader."""
     command = ["ldd", *map(str, programs)]
     output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    found = map(Path, re.findall(r"(/\S+\.so\S*) \(0x", output))
-    return {path for path in found if not path.is_relative_to(sys.prefix)}
+    libraries = map(Path, re.findall(r"(/\S+\.so\S*) \(0x", output))
+    return {path for path in libraries if not path.is_relative_to(sys.prefix)}

@@ -1,10 +1,10 @@
-"""Clusters as a new user has them: with real kubelets, storage and load balancers, without mcs.
+"""Clusters for testing the installation: real kubelets, storage and load balancers, but no mcs.
 
-    async with NewClusters("c1", "c2") as clusters:
+    async with FreshClusters("c1", "c2") as clusters:
         await clusters.run("mcs install kind-c1 kind-c2")
 
-`run` is the user's shell: PATH has mcs and kubectl, and the kubeconfig a context for each cluster,
-called as kind does it. The kubelets find images of mcs and NATS.
+`run` simulates the user's shell. Its PATH has mcs and kubectl, and its kubeconfig has a context
+named `kind-<name>` for each cluster. The kubelets can pull working images of mcs and NATS.
 """
 
 import asyncio
@@ -23,17 +23,18 @@ import yaml
 from tools.cluster import mcs_image
 from tools.cluster.controlplane import ControlPlane
 from tools.cluster.kubelet import NodeOptions, install
-from tools.cluster.load_balancer import LoadBalancers
+from tools.cluster.load_balancer import LoadBalancerController
 from tools.installation import parts
-from tools.servers.nats import nats_server_binary
+from tools.servers.nats import locate_nats_server
 
 _ROOT = Path(__file__).parents[2]
-_OBJECT = r'{.kind} {.metadata.namespace}/{.metadata.name} {.metadata.labels}{"\n"}'
-_VOLUMES = 3  # each is used once
+_OBJECT_JSONPATH = r'{.kind} {.metadata.namespace}/{.metadata.name} {.metadata.labels}{"\n"}'
+# A released PersistentVolume cannot be bound again, so each installation needs a new one.
+_VOLUMES = 3
 
 
 class NewClusters:
-    """An async context manager that cleans up at the end."""
+    """Clusters without mcs and a shell to install it from, used as an async context manager."""
 
     def __init__(self, *names: str) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-new-clusters-"))
@@ -60,7 +61,7 @@ class NewClusters:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     async def run(self, command: str) -> tuple[int, str]:
-        """Run a shell command; returns its exit code, and its output with the errors."""
+        """Run a shell command, and return its exit code and its combined stdout and stderr."""
         child = await asyncio.create_subprocess_shell(
             command,
             env=self.environment,
@@ -74,20 +75,20 @@ class NewClusters:
         return child.returncode, output.decode()
 
     async def objects(self) -> dict[str, set[str]]:
-        """Kind, name and labels of all objects of each cluster, but for Events."""
-        found = {}
+        """Return the kind, name and labels of all objects except Events, by cluster."""
+        by_cluster = {}
         for name, plane in self.planes.items():
             kinds = (await plane.kubectl("api-resources", "--verbs=list", "--output=name")).split()
-            wanted = ",".join(kind for kind in kinds if not kind.startswith("events"))
-            listed = f"--output=jsonpath={{range .items[*]}}{_OBJECT}{{end}}"
-            text = await plane.kubectl("get", wanted, "--all-namespaces", listed)
-            found[name] = set(text.splitlines())
-        return found
+            resources = ",".join(kind for kind in kinds if not kind.startswith("events"))
+            output_option = f"--output=jsonpath={{range .items[*]}}{_OBJECT_JSONPATH}{{end}}"
+            text = await plane.kubectl("get", resources, "--all-namespaces", output_option)
+            by_cluster[name] = set(text.splitlines())
+        return by_cluster
 
     async def _start(self) -> None:
         await asyncio.to_thread(install)
-        image = await asyncio.to_thread(mcs_image.write, self.folder / "mcs.tar")
-        node = NodeOptions(programs={"mcs": image, "nats": Path(nats_server_binary())})
+        image = await asyncio.to_thread(mcs_image.write_layer, self.folder / "mcs.tar")
+        node = NodeOptions(programs={"mcs": image, "nats": Path(locate_nats_server())})
         for name in self._names:
             self.planes[name] = ControlPlane(name, node=node)
         await asyncio.gather(
@@ -101,13 +102,13 @@ class NewClusters:
             )
             await plane.kubectl("wait", "--for=create", "--timeout=60s", *lease)
             volumes = (plane.machine.folder / f"volume-{number}" for number in range(_VOLUMES))
-            await plane.apply(map(_volume, volumes))
-            balancers = LoadBalancers(plane.api, plane.machine.host)
+            await plane.apply(map(_create_volume, volumes))
+            balancers = LoadBalancerController(plane.api, plane.machine.host)
             self._stack.enter_context(balancers)
-        self.environment = self._shell()
+        self.environment = self._set_up_shell()
 
-    def _shell(self) -> dict[str, str]:
-        """The environment of the user's shell."""
+    def _set_up_shell(self) -> dict[str, str]:
+        """Create the programs and kubeconfig of the user's shell, and return its environment."""
         programs = self.folder / "bin"
         programs.mkdir()
         (programs / "kubectl").symlink_to(parts.locate("kubernetes")["kubectl"])
@@ -115,33 +116,37 @@ class NewClusters:
         mcs.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mcs "$@"\n')
         mcs.chmod(0o755)
         kubeconfig = self.folder / "kubeconfig"
-        kubeconfig.write_text(yaml.safe_dump(_kubeconfig(self.planes)))
+        kubeconfig.write_text(yaml.safe_dump(_merge_kubeconfigs(self.planes)))
         return {
             "PATH": f"{programs}:{os.environ['PATH']}",
             "PYTHONPATH": str(_ROOT),
             "HOME": str(self.folder),
             "KUBECONFIG": str(kubeconfig),
-            "MCS_REPLICAS": "1",  # the machine may be small
+            # The host may have too few resources for more replicas.
+            "MCS_REPLICAS": "1",
         }
 
 
-def _kubeconfig(planes: dict[str, ControlPlane]) -> dict[str, Any]:
-    """One kubeconfig with a context for each cluster."""
+def _merge_kubeconfigs(planes: dict[str, ControlPlane]) -> dict[str, Any]:
+    """Return a kubeconfig with a context for each cluster."""
     merged: dict[str, Any] = {"apiVersion": "v1", "kind": "Config"}
     merged |= {"clusters": [], "users": [], "contexts": []}
     for name, plane in planes.items():
-        theirs = yaml.safe_load(plane.kubeconfig.read_text())
-        ours = f"kind-{name}"
-        merged["clusters"].append({"name": ours, "cluster": theirs["clusters"][0]["cluster"]})
-        merged["users"].append({"name": ours, "user": theirs["users"][0]["user"]})
-        merged["contexts"].append({"name": ours, "context": {"cluster": ours, "user": ours}})
+        original = yaml.safe_load(plane.kubeconfig.read_text())
+        context = f"kind-{name}"
+        merged["clusters"].append({"name": context, "cluster": original["clusters"][0]["cluster"]})
+        merged["users"].append({"name": context, "user": original["users"][0]["user"]})
+        merged["contexts"].append(
+            {"name": context, "context": {"cluster": context, "user": context}}
+        )
     return merged
 
 
-def _volume(folder: Path) -> dict[str, Any]:
-    """A volume for a claim of at most 5 GiB."""
+def _create_volume(folder: Path) -> dict[str, Any]:
+    """Create a folder, and return a PersistentVolume of 5 GiB that is backed by it."""
     folder.mkdir()
-    folder.chmod(0o777)  # kubelets do not give folders of the host to a pod's group
+    # The kubelet does not apply a pod's `fsGroup` to hostPath volumes.
+    folder.chmod(0o777)
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",

@@ -4,13 +4,15 @@ from collections.abc import Mapping, Sequence
 
 from tools.cluster.api import Object
 
-MANAGED = {"kwok.x-k8s.io/node": "fake"}
-"""The annotation that marks nodes for KWOK. A label would not do: mcs copies labels that all nodes
-of a cluster share to virtual nodes, and KWOK must ignore those.
+KWOK_ANNOTATION = {"kwok.x-k8s.io/node": "fake"}
+"""The annotation that marks a node as managed by KWOK.
+
+A label would not work. mcs copies the labels that all nodes of a cluster share to its virtual node,
+and KWOK must ignore virtual nodes.
 """
 
 
-def node(
+def build_node(
     name: str,
     *,
     cpu: str,
@@ -21,9 +23,9 @@ def node(
     extended: Mapping[str, str],
     version: str,
 ) -> Object:
-    """A node as a kubelet registers it."""
+    """Return a Node object for KWOK, with the fields that a kubelet sets at registration."""
     capacity = {"cpu": cpu, "memory": memory, "pods": str(pods), **extended}
-    usual = {
+    standard_labels = {
         "kubernetes.io/hostname": name,
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": "amd64",
@@ -31,7 +33,11 @@ def node(
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "labels": {**usual, **labels}, "annotations": dict(MANAGED)},
+        "metadata": {
+            "name": name,
+            "labels": {**standard_labels, **labels},
+            "annotations": dict(KWOK_ANNOTATION),
+        },
         "spec": {"taints": [dict(taint) for taint in taints]},
         "status": {
             "capacity": capacity,

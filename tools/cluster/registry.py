@@ -1,12 +1,15 @@
-"""An image registry that has every image: a static busybox that starts whatever is asked of it.
+"""An image registry that serves a small busybox image for any name and tag.
 
-`python -m tools.cluster.registry 127.0.0.1 5000 argoexec=/path/of/program` serves until it is
-killed. Any name and tag gives the same small image, so manifests from anywhere start something:
+This lets any manifest start a container without internet access. To serve until killed, run
+`python -m tools.cluster.registry 127.0.0.1 5000 argoexec=/path/of/program`.
 
-- a command that the image lacks and a missing command both start a web server on port 80;
-- names with `missing` do not exist, names with `private` need the user `puller`, password `secret`;
-- a name that ends in that of a given program (`argoexec`) has it in /bin, as its entrypoint; a tar
-  file in place of the program is a whole layer (`tools.cluster.mcs_image`).
+- If a container has no arguments, or they name a program that the image lacks, the container starts
+  a web server on port 80.
+- An image whose name contains `missing` does not exist.
+- An image whose name contains `private` requires the user `puller` with the password `secret`.
+- If the last part of the image name matches a given program (`argoexec` above), the image has that
+  program in /bin as its entrypoint. If the path is a tar file, it is added as a complete layer
+  (see `tools.cluster.mcs_image`).
 """
 
 import hashlib
@@ -22,12 +25,14 @@ from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+# Scripts outside of this repository subclass `Registry` and `_Handler`, and use private names of
+# this module.
 _CREDENTIALS = "Basic " + b64encode(b"puller:secret").decode()
 _MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 _CONFIG = "application/vnd.oci.image.config.v1+json"
 _LAYER = "application/vnd.oci.image.layer.v1.tar"
 _INTERPRETERS = ("curl", "java", "node", "perl", "python", "python3", "ruby")
-_START = """#!/bin/sh
+_START_SCRIPT = """#!/bin/sh
 command -v "$1" >/dev/null && exec "$@"
 trap 'exit 0' TERM INT
 httpd -f -p 80 -h / &
@@ -35,7 +40,7 @@ sleep 2147483647 &
 wait
 """
 _FILES = {
-    "bin/start": _START,
+    "bin/start": _START_SCRIPT,
     "bin/bash": '#!/bin/sh\nexec /bin/sh "$@"\n',
     **{f"bin/{name}": '#!/bin/sh\necho "$0 $*"\n' for name in _INTERPRETERS},
     "etc/passwd": "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n",
@@ -47,33 +52,37 @@ _FOLDERS = {"root": 0o700, "tmp": 0o1777, "var": 0o755, "var/run": 0o755}
 
 @dataclass(frozen=True)
 class Image:
-    """A manifest and its blobs, by digest."""
+    """An OCI image: its manifest, and its blobs by digest."""
 
     manifest: bytes
     blobs: Mapping[str, bytes]
 
 
 class Registry(ThreadingHTTPServer):
-    """Serves the part of the OCI distribution API that a pull needs."""
+    """An HTTP server for the part of the OCI distribution API that is needed to pull images."""
 
     def __init__(self, address: str, port: int, programs: Mapping[str, Path]) -> None:
         super().__init__((address, port), _Handler)
-        self._base = _layer(_busybox())
-        self._programs = {name: _program(name, path) for name, path in programs.items()}
+        self._base = _layer(_list_busybox_entries())
+        self._programs = {name: _build_program_layer(name, path) for name, path in programs.items()}
         self._images: dict[str, Image] = {}
 
     def image(self, name: str) -> Image:
-        """The image of this name. Each is another one, or kubelets would confuse their names."""
+        """Return the image with this name, and create it on first use.
+
+        Each name gets a different digest, because the kubelet would otherwise mix up the image
+        names.
+        """
         if name not in self._images:
             program = name.rpartition("/")[2]
             layers, entrypoint = [self._base], "/bin/start"
             if program in self._programs:
                 layers, entrypoint = [self._base, self._programs[program]], program
-            self._images[name] = _image(name, layers, entrypoint)
+            self._images[name] = _build_image(name, layers, entrypoint)
         return self._images[name]
 
     def blob(self, digest: str) -> bytes | None:
-        """The blob with this digest, of any image that was asked for."""
+        """Return the blob with this digest from any image requested so far, or None."""
         for image in list(self._images.values()):
             if digest in image.blobs:
                 return image.blobs[digest]
@@ -88,7 +97,8 @@ class _Handler(BaseHTTPRequestHandler):
         path, _, query = self.path.partition("?")
         name, _, reference = path.removeprefix("/v2/").rpartition("/")
         name, _, kind = name.rpartition("/")
-        name = f"{query}/{name}"  # the image's own registry, for which this one answers
+        # containerd uses this server as a mirror, and passes the original registry as `?ns=`.
+        name = f"{query}/{name}"
         if "private" in name and self.headers.get("Authorization") != _CREDENTIALS:
             self._answer(401, b"", {"WWW-Authenticate": 'Basic realm="registry"'})
         elif "missing" in name:
@@ -104,7 +114,7 @@ class _Handler(BaseHTTPRequestHandler):
     do_HEAD = do_GET  # noqa: N815 (the name that http.server looks for)
 
     def log_message(self, format: str, *arguments: object) -> None:
-        """Log nothing."""
+        """Suppress the request log."""
 
     def _answer(self, status: int, body: bytes, headers: Mapping[str, str]) -> None:
         self.send_response(status)
@@ -117,7 +127,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(body)
 
 
-def _image(name: str, layers: list[bytes], entrypoint: str) -> Image:
+def _build_image(name: str, layers: list[bytes], entrypoint: str) -> Image:
     config = {
         "architecture": "amd64",
         "os": "linux",
@@ -148,15 +158,16 @@ def _digest(blob: bytes) -> str:
     return f"sha256:{hashlib.sha256(blob).hexdigest()}"
 
 
-def _busybox() -> list[tuple[tarfile.TarInfo, bytes]]:
-    """The files of the base layer."""
+def _list_busybox_entries() -> list[tuple[tarfile.TarInfo, bytes]]:
+    """Return the tar entries of the base layer."""
     path = shutil.which("busybox")
     if path is None:
-        raise FileNotFoundError("no busybox: install Debian's busybox-static")
+        raise FileNotFoundError("busybox is not on PATH: install the Debian package busybox-static")
     applets = subprocess.run([path, "--list"], capture_output=True, text=True, check=True).stdout
     entries = [_entry("bin", type=tarfile.DIRTYPE), _entry("etc", type=tarfile.DIRTYPE)]
     entries += [_entry(name, type=tarfile.DIRTYPE, mode=mode) for name, mode in _FOLDERS.items()]
-    entries.append(_entry("ko-app", type=tarfile.SYMTYPE, linkname="bin"))  # where ko puts programs
+    # Images that are built with ko, such as Tekton's, have their programs in /ko-app.
+    entries.append(_entry("ko-app", type=tarfile.SYMTYPE, linkname="bin"))
     entries.append(_entry("bin/busybox", Path(path).read_bytes()))
     entries += [
         _entry(f"bin/{name}", type=tarfile.SYMTYPE, linkname="busybox")
@@ -166,7 +177,7 @@ def _busybox() -> list[tuple[tarfile.TarInfo, bytes]]:
     return [*entries, *(_entry(name, text.encode()) for name, text in _FILES.items())]
 
 
-def _program(name: str, path: Path) -> bytes:
+def _build_program_layer(name: str, path: Path) -> bytes:
     if path.suffix == ".tar":
         return path.read_bytes()
     return _layer([_entry(f"bin/{name}", path.read_bytes())])
@@ -189,9 +200,9 @@ def _layer(entries: list[tuple[tarfile.TarInfo, bytes]]) -> bytes:
 
 
 def main() -> None:
-    """Serve until killed."""
+    """Run the registry until the process is killed."""
     address, port, *programs = sys.argv[1:]
-    pairs = (each.partition("=") for each in programs)
+    pairs = (argument.partition("=") for argument in programs)
     Registry(address, int(port), {name: Path(path) for name, _, path in pairs}).serve_forever()
 
 

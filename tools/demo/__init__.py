@@ -1,1 +1,1 @@
-"""Runs the demos that use real control planes."""
+"""Demos that use real control planes."""

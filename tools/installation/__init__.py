@@ -1,1 +1,1 @@
-"""Installs the programs that tests need, and caches them."""
+"""Installation and caching of the programs that tests need."""

@@ -1,4 +1,4 @@
-"""Chromium for tests of the page: Debian's package, installed on first use."""
+"""Chromium for tests of the web UI. The Debian package is installed on first use."""
 
 from __future__ import annotations
 
@@ -13,8 +13,12 @@ from tools.installation.debian_packages import install
 _NAMES = ("chromium", "chromium-browser", "google-chrome")
 
 
-def chromium() -> str:
-    """The path of a Chromium. Raises NotInstalled if there is none, and apt-get installs none."""
+def locate_chromium() -> str:
+    """Return the path of Chromium or Chrome, and install Chromium if neither is on PATH.
+
+    Raises:
+        NotInstalled: apt-get could not install Chromium.
+    """
     if not any(map(shutil.which, _NAMES)):
         install({"chromium": "chromium"})
     return next(filter(None, map(shutil.which, _NAMES)))
@@ -22,11 +26,12 @@ def chromium() -> str:
 
 @asynccontextmanager
 async def browser() -> AsyncGenerator[Browser, None]:
-    """A headless browser."""
+    """Run a headless Chromium for the duration of a `with` block."""
     async with async_playwright() as playwright:
         started = await playwright.chromium.launch(
-            executable_path=chromium(),
-            args=["--no-sandbox"],  # which Chromium refuses to root
+            executable_path=locate_chromium(),
+            # Chromium refuses to run as root with its sandbox enabled.
+            args=["--no-sandbox"],
         )
         yield started
         await started.close()

@@ -1,4 +1,4 @@
-"""Downloads prebuilt programs from conda-forge with micromamba."""
+"""Download of prebuilt programs from conda-forge with micromamba."""
 
 import shutil
 import subprocess
@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 class DownloadFailed(RuntimeError):
-    """micromamba is not installed, or it could not provide the packages."""
+    """A download from conda-forge failed, or micromamba is not installed."""
 
 
 def download(packages: Iterable[str], version: str, programs: Iterable[str], folder: Path) -> None:

@@ -1,8 +1,10 @@
-"""Writes the go.mod that builds Kubernetes: `python -m tools.installation.kubernetes_module
-v1.34.3`.
+"""Generation of the go.mod that builds the Kubernetes binaries.
 
-Kubernetes' own go.mod replaces its staging modules with folders of its repository, which other
-modules cannot use. So each k8s.io/X is replaced with its published version, v0.34.3 for v1.34.3.
+    python -m tools.installation.kubernetes_module v1.34.3
+
+The upstream go.mod replaces the staging modules with folders in the Kubernetes repository, which
+other modules cannot use. The generated go.mod replaces each k8s.io/X with its published version
+instead, such as v0.34.3 for Kubernetes v1.34.3.
 """
 
 import json
@@ -12,16 +14,18 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tools.installation.go_toolchain import go_command
-from tools.installation.parts import MODULES, PARTS, cache_folder
+from tools.installation.go_toolchain import locate_go
+from tools.installation.parts import MODULES, PARTS, get_cache_folder
 
 
-def go_mod(version: str, upstream: str) -> str:
-    """Our go.mod, from the text of Kubernetes' own."""
+def generate_go_mod(version: str, upstream: str) -> str:
+    """Return a go.mod that builds this Kubernetes version, given the upstream go.mod."""
     staging = re.findall(r"^\s+(k8s\.io/\S+) => \./staging/", upstream, re.MULTILINE)
     go = re.search(r"^go \S+$", upstream, re.MULTILINE)
     if not staging or go is None:
-        raise ValueError(f"the go.mod of Kubernetes {version} is not as it used to be")
+        raise ValueError(
+            f"the go.mod of Kubernetes {version} has no staging modules or no go directive"
+        )
     published = "v0." + version.removeprefix("v1.")
     lines = [
         "module mcs.local/tools/kubernetes\n",
@@ -37,34 +41,39 @@ def go_mod(version: str, upstream: str) -> str:
     return "\n".join(lines)
 
 
-def newest_patch(minor: str) -> str:
-    """The newest version of this minor one (v1.33) that the module proxy has."""
-    listed = _go(["list", "-m", "-versions", "-json", "k8s.io/kubernetes"], Path("/"))
-    found = [each for each in json.loads(listed)["Versions"] if re.match(rf"{minor}\.\d+$", each)]
-    if not found:
-        raise ValueError(f"there is no Kubernetes {minor}")
-    return str(found[-1])  # they are in order
+def find_newest_patch(minor: str) -> str:
+    """Look up the newest patch release of a minor version, such as `v1.33`."""
+    listed = _run_go(["list", "-m", "-versions", "-json", "k8s.io/kubernetes"], Path("/"))
+    patches = [
+        version
+        for version in json.loads(listed)["Versions"]
+        if re.match(rf"{minor}\.\d+$", version)
+    ]
+    if not patches:
+        raise ValueError(f"the Go module proxy has no release of Kubernetes {minor}")
+    # `go list` sorts the versions in ascending order.
+    return str(patches[-1])
 
 
 def write_module(version: str, folder: Path) -> None:
-    """Write go.mod and let Go complete it and go.sum."""
-    answer = _go(["mod", "download", "-json", f"k8s.io/kubernetes@{version}"], Path("/"))
-    upstream = Path(json.loads(answer)["GoMod"]).read_text()
+    """Write the go.mod for a Kubernetes version, and complete it and go.sum with `go mod tidy`."""
+    download = _run_go(["mod", "download", "-json", f"k8s.io/kubernetes@{version}"], Path("/"))
+    upstream = Path(json.loads(download)["GoMod"]).read_text()
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / "go.mod").write_text(go_mod(version, upstream))
-    _go(["mod", "tidy"], folder)
+    (folder / "go.mod").write_text(generate_go_mod(version, upstream))
+    _run_go(["mod", "tidy"], folder)
 
 
-def _go(arguments: list[str], folder: Path) -> str:
+def _run_go(arguments: list[str], folder: Path) -> str:
     environment = {**os.environ, "GOFLAGS": "-mod=mod", "GOWORK": "off"}
-    command = [str(go_command(cache_folder())), *arguments]
+    command = [str(locate_go(get_cache_folder())), *arguments]
     return subprocess.run(
         command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=True
     ).stdout
 
 
 def main() -> None:
-    """Write the module that the tests use."""
+    """Update `tools/go/kubernetes` to the version given on the command line."""
     write_module(sys.argv[1], MODULES / "kubernetes")
 
 

@@ -1,4 +1,4 @@
-"""Provides the Go programs that tests need, and keeps them in a cache.
+"""Download, compilation and caching of the Go programs that tests need.
 
 A part is a Go module under `tools/go/`. Its `tool` lines list the programs, and its go.mod pins
 their version. `locate("kubernetes")` returns the paths of the programs. It takes each program from
@@ -28,8 +28,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tools.installation import conda_forge
-from tools.installation.go_toolchain import go_command
-from tools.process.locks import exclusively
+from tools.installation.go_toolchain import locate_go
+from tools.process.locks import lock_exclusively
 
 MODULES = Path(__file__).parents[1] / "go"
 _PROGRESS_INTERVAL_S = 15.0
@@ -40,14 +40,29 @@ _KUBERNETES_STAMPS = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/ver
 
 @dataclass(frozen=True, kw_only=True)
 class Part:
-    """Programs to build from one module: program name → Go package."""
+    """A Go module and the programs to build from it.
+
+    The `repr` of a part enters its cache key. Renaming this class or one of its fields therefore
+    invalidates every cached build.
+
+    Attributes:
+        module: The path of the Go module.
+        packages: The Go package of each program, by program name.
+        stamps: The linker's `-X` values that embed the version. They may contain `{version}`,
+            `{major}` and `{minor}`.
+        version_arguments: The arguments that make each program print its version. Only the programs
+            listed here can be taken from PATH.
+        links: The target of each symbolic link to restore, because Go module archives omit links.
+        edits: The old and the new text for each source file to patch before the build.
+        conda_packages: The conda-forge packages that contain the same programs.
+    """
 
     module: str
     packages: dict[str, str]
     stamps: tuple[str, ...] = ()
     version_arguments: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    links: dict[str, str] = field(default_factory=dict, repr=False)  # which modules lack
-    edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)  # file → old, new
+    links: dict[str, str] = field(default_factory=dict, repr=False)
+    edits: dict[str, tuple[str, str]] = field(default_factory=dict, repr=False)
     conda_packages: tuple[str, ...] = field(default=(), repr=False)
 
 
@@ -61,8 +76,9 @@ PARTS = {
         module="sigs.k8s.io/kwok",
         packages={"kwok": "sigs.k8s.io/kwok/cmd/kwok"},
         stamps=("sigs.k8s.io/kwok/pkg/consts.Version={version}",),
-        # Go's maps have no order. If pods come first, KWOK ends those of a node whose Lease
-        # another process holds, in every second process.
+        # KWOK sets up its controllers by iterating over a Go map, so their order is random. If the
+        # pod controller comes first, which happens in half of all starts, KWOK terminates pods
+        # even on nodes whose Lease has another holder. This patch puts the nodes first.
         edits={
             "pkg/kwok/controllers/controller.go": (
                 "for ref, stage := range c.conf.LocalStages {",
@@ -150,9 +166,8 @@ PARTS = {
             "nop": "github.com/tektoncd/pipeline/cmd/nop",
         },
     ),
-    "github-runners": Part(  # for its chart: the controller needs GitHub
-        module="github.com/actions/actions-runner-controller", packages={}
-    ),
+    # Tests use only the Helm chart of this module, because its controller needs access to GitHub.
+    "github-runners": Part(module="github.com/actions/actions-runner-controller", packages={}),
     "jobset": Part(module="sigs.k8s.io/jobset", packages={"jobset": "sigs.k8s.io/jobset"}),
     "kuberay": Part(
         module="github.com/ray-project/kuberay/ray-operator",
@@ -164,51 +179,55 @@ PARTS = {
     ),
 }
 
-# What clusters may have; built by name only, since it takes long.
+# These third-party controllers are slow to compile, so `main` builds them only if they are named.
 CONTROLLERS = ("kueue", "karpenter", "tekton", "jobset", "kuberay", "trainer")
 
 
 class BuildFailed(RuntimeError):
-    """The Go compiler or a download failed; the message shows the output."""
+    """Downloading or compiling a Go module failed. The message includes the output."""
 
 
 def locate(name: str) -> dict[str, Path]:
-    """Paths of this part's programs, by name; missing ones are installed first."""
-    part, minor = PARTS[name], _other_kubernetes(name) or version_of(name)
-    offered = {program: _offered(program, part, minor) for program in part.packages}
-    found = {program: path for program, path in offered.items() if path is not None}
-    if len(found) < len(part.packages):
-        folder = _folder(name)
-        found = {program: found.get(program, folder / program) for program in part.packages}
-        if not all(path.exists() for path in found.values()):
-            with exclusively(folder):
-                absent = [program for program, path in found.items() if not path.exists()]
-                if absent and not _download(name, absent, folder):
-                    _build(name, absent, folder)
-    return found
+    """Return the path of each program of a part, and install missing programs first."""
+    part, minor = PARTS[name], _get_kubernetes_override(name) or get_version(name)
+    preinstalled = {program: _find_preinstalled(program, part, minor) for program in part.packages}
+    paths = {program: path for program, path in preinstalled.items() if path is not None}
+    if len(paths) < len(part.packages):
+        folder = _get_build_folder(name)
+        paths = {program: paths.get(program, folder / program) for program in part.packages}
+        if not all(path.exists() for path in paths.values()):
+            with lock_exclusively(folder):
+                # Check again, because another process may have installed the programs while this
+                # process waited for the lock.
+                missing = [program for program, path in paths.items() if not path.exists()]
+                if missing and not _download(name, missing, folder):
+                    _build(name, missing, folder)
+    return paths
 
 
 def is_built(name: str) -> bool:
-    """Whether the cache has all programs of this part."""
-    return all((_folder(name) / program).exists() for program in PARTS[name].packages)
+    """Return whether the cache has all programs of a part."""
+    return all((_get_build_folder(name) / program).exists() for program in PARTS[name].packages)
 
 
 def source(name: str) -> Path:
-    """The folder with the source of a part's module, which may have manifests, too."""
+    """Download the Go module of a part and return its folder, which may include manifests."""
     part = PARTS[name]
-    query = [str(go_command(cache_folder())), "mod", "download", "-json", part.module]
-    answer = subprocess.run(query, cwd=_module(name), capture_output=True, text=True, check=False)
-    if answer.returncode != 0:
-        raise BuildFailed(f"downloading {part.module} failed:\n{answer.stderr}{answer.stdout}")
-    return Path(json.loads(answer.stdout)["Dir"])
+    command = [str(locate_go(get_cache_folder())), "mod", "download", "-json", part.module]
+    result = subprocess.run(
+        command, cwd=_get_module_folder(name), capture_output=True, text=True, check=False
+    )
+    if result.returncode != 0:
+        raise BuildFailed(f"downloading {part.module} failed:\n{result.stderr}{result.stdout}")
+    return Path(json.loads(result.stdout)["Dir"])
 
 
-def version_of(name: str) -> str:
-    """The version of a part in its go.mod."""
-    return _version_in(_module(name), name)
+def get_version(name: str) -> str:
+    """Return the version of a part that its go.mod pins."""
+    return _read_pinned_version(_get_module_folder(name), name)
 
 
-def _version_in(module: Path, name: str) -> str:
+def _read_pinned_version(module: Path, name: str) -> str:
     text = (module / "go.mod").read_text()
     match = re.search(
         rf"^(?:require)?\s*{re.escape(PARTS[name].module)} (v\S+)", text, re.MULTILINE
@@ -219,37 +238,43 @@ def _version_in(module: Path, name: str) -> str:
 
 
 def kubernetes_minor() -> tuple[int, int]:
-    """The version of Kubernetes that is used, such as (1, 36)."""
-    version = _other_kubernetes("kubernetes") or version_of("kubernetes")
+    """Return the major and minor version of Kubernetes that tests use, such as `(1, 36)`."""
+    version = _get_kubernetes_override("kubernetes") or get_version("kubernetes")
     major, minor = version.removeprefix("v").split(".")[:2]
     return int(major), int(minor)
 
 
-def _other_kubernetes(name: str) -> str:
-    """The minor version, such as v1.33, that the environment selects in place of the pinned one."""
-    wanted = os.environ.get("MCS_KUBERNETES", "")
-    if not wanted or name != "kubernetes":
+def _get_kubernetes_override(name: str) -> str:
+    """Return the minor version that `MCS_KUBERNETES` selects, such as `v1.33`.
+
+    The result is empty for other parts, and if the variable is unset or names the pinned version.
+    """
+    selected = os.environ.get("MCS_KUBERNETES", "")
+    if not selected or name != "kubernetes":
         return ""
-    minor = f"v{wanted.removeprefix('v')}"
-    return "" if _version_in(MODULES / name, name).startswith(f"{minor}.") else minor
+    minor = f"v{selected.removeprefix('v')}"
+    return "" if _read_pinned_version(MODULES / name, name).startswith(f"{minor}.") else minor
 
 
-def _module(name: str) -> Path:
-    """The folder with a part's go.mod and go.sum; those of another Kubernetes are written first."""
-    minor = _other_kubernetes(name)
+def _get_module_folder(name: str) -> Path:
+    """Return the folder with the go.mod and go.sum of a part.
+
+    If `MCS_KUBERNETES` selects another version, these files are first generated in the cache.
+    """
+    minor = _get_kubernetes_override(name)
     if not minor:
         return MODULES / name
-    from tools.installation.kubernetes_module import newest_patch, write_module
+    from tools.installation.kubernetes_module import find_newest_patch, write_module
 
-    folder = cache_folder() / "modules" / f"kubernetes-{minor}"
-    with exclusively(folder):
+    folder = get_cache_folder() / "modules" / f"kubernetes-{minor}"
+    with lock_exclusively(folder):
         if not (folder / "go.sum").exists():
-            write_module(newest_patch(minor), folder)
+            write_module(find_newest_patch(minor), folder)
     return folder
 
 
-def cache_folder() -> Path:
-    """The folder of built programs."""
+def get_cache_folder() -> Path:
+    """Return the folder in which installed programs are cached."""
     if explicit := os.environ.get("MCS_CACHE"):
         return Path(explicit)
     if general := os.environ.get("XDG_CACHE_HOME"):
@@ -257,14 +282,14 @@ def cache_folder() -> Path:
     return Path.home() / ".cache" / "mcs"
 
 
-def _folder(name: str) -> Path:
-    """The folder of a part's programs."""
-    return cache_folder() / f"{name}-{version_of(name)}-{_fingerprint(name)}"
+def _get_build_folder(name: str) -> Path:
+    """Return the cache folder for the programs of a part."""
+    return get_cache_folder() / f"{name}-{get_version(name)}-{_compute_fingerprint(name)}"
 
 
-def _fingerprint(name: str) -> str:
+def _compute_fingerprint(name: str) -> str:
     digest = hashlib.sha256()
-    for file in sorted(_module(name).iterdir()):
+    for file in sorted(_get_module_folder(name).iterdir()):
         digest.update(file.read_bytes())
     digest.update(repr(PARTS[name]).encode())
     for edit in PARTS[name].edits.items():
@@ -272,8 +297,8 @@ def _fingerprint(name: str) -> str:
     return digest.hexdigest()[:12]
 
 
-def _offered(program: str, part: Part, version: str) -> Path | None:
-    """An installed program of the same minor version, if any."""
+def _find_preinstalled(program: str, part: Part, version: str) -> Path | None:
+    """Return the path of a preinstalled program with the same minor version, or None."""
     if program not in part.version_arguments:
         return None
     folders = [os.environ.get("KUBEBUILDER_ASSETS", ""), os.environ.get("PATH", "")]
@@ -281,46 +306,47 @@ def _offered(program: str, part: Part, version: str) -> Path | None:
     if path is None:
         return None
     command = [path, *part.version_arguments[program]]
-    answer = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    match = re.search(r"\bv?(\d+\.\d+)\.\d+", answer)
+    output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    match = re.search(r"\bv?(\d+\.\d+)\.\d+", output)
     return Path(path) if match and f"{version}.".startswith(f"v{match.group(1)}.") else None
 
 
 def _download(name: str, programs: list[str], folder: Path) -> bool:
     """Download the programs from conda-forge, and return whether that succeeded."""
-    packages, version = PARTS[name].conda_packages, version_of(name)
+    packages, version = PARTS[name].conda_packages, get_version(name)
     if not packages:
         return False
-    _say(f"downloading {name} {version} from conda-forge")
+    _print_progress(f"downloading {name} {version} from conda-forge")
     folder.mkdir(parents=True, exist_ok=True)
     try:
         conda_forge.download(packages, version.removeprefix("v"), programs, folder)
     except conda_forge.DownloadFailed as error:
-        _say(f"compiling {name} from source instead, because {error}")
+        _print_progress(f"compiling {name} from source instead, because {error}")
         return False
     return True
 
 
 def _build(name: str, programs: list[str], folder: Path) -> None:
-    part, version = PARTS[name], version_of(name)
+    part, version = PARTS[name], get_version(name)
     folder.mkdir(parents=True, exist_ok=True)
-    go = str(go_command(cache_folder()))
+    go = str(locate_go(get_cache_folder()))
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix=f".{name}-") as scratch:
-        module = _module(name)
-        changed = _change_source(name, module, Path(scratch))
+        module = _get_module_folder(name)
+        source_flags = _patch_source(name, module, Path(scratch))
         for program in programs:
             target = Path(scratch) / program
             command = [
-                *(go, "build", "-trimpath", _NO_DEBUG_INFO, *changed),
-                *("-ldflags", _linker_flags(part, version), "-o", str(target)),
+                *(go, "build", "-trimpath", _NO_DEBUG_INFO, *source_flags),
+                *("-ldflags", _format_linker_flags(part, version), "-o", str(target)),
                 part.packages[program],
             ]
             _run_build(f"{program} {version}", command, module)
-            target.rename(folder / program)  # atomic
+            # The rename is atomic, so other processes never see a partly written program.
+            target.rename(folder / program)
 
 
-def _change_source(name: str, module: Path, scratch: Path) -> list[str]:
-    """Copy the part's source with its links and edits; returns the flags that build the copy."""
+def _patch_source(name: str, module: Path, scratch: Path) -> list[str]:
+    """Copy the source of a part, apply its links and edits, and return the flags to build it."""
     part = PARTS[name]
     if not part.links and not part.edits:
         return []
@@ -332,7 +358,9 @@ def _change_source(name: str, module: Path, scratch: Path) -> list[str]:
     for file, (old, new) in part.edits.items():
         text = (copy / file).read_text()
         if old not in text:
-            raise BuildFailed(f"{part.module} {version_of(module.name)}: no {old!r} in {file}")
+            raise BuildFailed(
+                f"cannot patch {part.module} {get_version(module.name)}: {file} lacks {old!r}"
+            )
         (copy / file).write_text(text.replace(old, new))
     text = (module / "go.mod").read_text()
     (scratch / "go.mod").write_text(f"{text}\nreplace {part.module} => {copy}\n")
@@ -340,14 +368,14 @@ def _change_source(name: str, module: Path, scratch: Path) -> list[str]:
     return [f"-modfile={scratch / 'go.mod'}"]
 
 
-def _linker_flags(part: Part, version: str) -> str:
+def _format_linker_flags(part: Part, version: str) -> str:
     major, minor = version.removeprefix("v").split(".")[:2]
     values = {"version": version, "major": major, "minor": minor}
     return " ".join(["-s -w", *(f"-X {stamp.format(**values)}" for stamp in part.stamps)])
 
 
 def _run_build(title: str, command: list[str], folder: Path) -> None:
-    # readonly: an incomplete go.sum fails the build instead of being completed
+    # With `-mod=readonly`, an incomplete go.sum fails the build and is not silently updated.
     settings = {"CGO_ENABLED": "0", "GOFLAGS": "-mod=readonly", "GOWORK": "off"}
     # A higher GOGC makes the compiler faster at the cost of memory.
     environment = {"GOGC": "400", **os.environ, **settings, "GOTOOLCHAIN": "local"}
@@ -357,7 +385,7 @@ def _run_build(title: str, command: list[str], folder: Path) -> None:
             command, cwd=folder, env=environment, stdout=output, stderr=subprocess.STDOUT
         )
         while True:
-            _say(f"building {title} … {time.monotonic() - started:.0f} s")
+            _print_progress(f"building {title} … {time.monotonic() - started:.0f} s")
             try:
                 status = child.wait(_PROGRESS_INTERVAL_S)
                 break
@@ -367,22 +395,22 @@ def _run_build(title: str, command: list[str], folder: Path) -> None:
         if status != 0:
             text = output.read()[-8_000:].decode(errors="replace")
             raise BuildFailed(f"building {title} failed:\n{text}")
-    _say(f"built {title} in {time.monotonic() - started:.0f} s")
+    _print_progress(f"built {title} in {time.monotonic() - started:.0f} s")
 
 
-def _say(text: str) -> None:
+def _print_progress(text: str) -> None:
     print(f"parts: {text}", file=sys.stderr, flush=True)
 
 
 def main() -> None:
-    """Build the named parts, or all but the controllers, and print their paths."""
+    """Install the named parts and print their paths. The default is all except `CONTROLLERS`."""
     for name in sys.argv[1:] or [name for name in PARTS if name not in CONTROLLERS]:
         if name not in PARTS:
             sys.exit(f"parts: unknown part {name!r}: choose from {', '.join(PARTS)}")
         if not is_built(name):
-            _say(f"{name} is not in the cache yet")
+            _print_progress(f"{name} is not in the cache yet")
         for program, path in locate(name).items():
-            print(f"{program}\t{version_of(name)}\t{path}")
+            print(f"{program}\t{get_version(name)}\t{path}")
 
 
 if __name__ == "__main__":

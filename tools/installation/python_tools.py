@@ -1,7 +1,9 @@
-"""Python programs that tests run beside mcs, each with packages of its own, installed on first use.
+"""Third-party Python programs for tests, each installed in its own virtualenv on first use.
 
-They are no requirements of the tests: most tests need none of them, and some want other versions of
-the packages that mcs uses. `python("airflow")` returns the interpreter that has them.
+They are not among the test dependencies, because most tests do not need them, and some require
+other
+versions of packages that mcs uses. `locate_python("airflow")` returns the interpreter of the
+virtualenv with Airflow.
 """
 
 import hashlib
@@ -9,11 +11,13 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tools.installation.parts import cache_folder
-from tools.process.locks import exclusively
+from tools.installation.parts import get_cache_folder
+from tools.process.locks import lock_exclusively
 
-_AS_OF = "2026-12-23"  # no package is newer: all installations are the same
-_WHOLE = "installed"  # a file that exists once all packages do
+# Releases after this date are ignored, so that every installation gets the same versions.
+_CUTOFF_DATE = "2026-12-23"
+# This file is created last, so an interrupted installation is not mistaken for a complete one.
+_MARKER_FILE = "installed"
 PACKAGES = {
     "airflow": ("apache-airflow-providers-cncf-kubernetes==12.0.0", "apache-airflow-core==3.3.2"),
     "dask": ("dask-kubernetes==2026.3.0", "distributed==2026.11.0"),
@@ -28,35 +32,39 @@ PACKAGES = {
 
 
 def python(tool: str) -> Path:
-    """The interpreter with the packages of this tool."""
-    wanted, folder = _wanted(tool), _folder(tool)
-    program, whole = folder / "bin" / "python", folder / _WHOLE
-    with exclusively(folder):
+    """Return the interpreter of a tool's virtualenv, and install the tool first if necessary."""
+    arguments, folder = _get_install_arguments(tool), _get_venv_folder(tool)
+    program, marker = folder / "bin" / "python", folder / _MARKER_FILE
+    with lock_exclusively(folder):
         if not is_installed(tool):
             module = [str(program), "-m"]
             for command in (
                 [sys.executable, "-m", "venv", "--clear", str(folder)],
-                [*module, "pip", "install", "--quiet", "uv"],  # in a tenth of pip's time
-                [*module, "uv", "pip", "install", "--quiet", f"--python={program}", *wanted],
+                # uv installs the packages about ten times as fast as pip.
+                [*module, "pip", "install", "--quiet", "uv"],
+                [*module, "uv", "pip", "install", "--quiet", f"--python={program}", *arguments],
             ):
                 subprocess.run(command, check=True)
-            whole.touch()
+            marker.touch()
     return program
 
 
 def is_installed(tool: str) -> bool:
     """Return whether the cache has all packages of this tool."""
-    return (_folder(tool) / _WHOLE).exists()
+    return (_get_venv_folder(tool) / _MARKER_FILE).exists()
 
 
-def _wanted(tool: str) -> list[str]:
-    # Containers cannot write here, so each would compile again what it imports.
-    return ["--compile-bytecode", f"--exclude-newer={_AS_OF}", *PACKAGES[tool]]
+def _get_install_arguments(tool: str) -> list[str]:
+    # Containers cannot write to the virtualenv. Without precompiled bytecode, each container would
+    # recompile every module that it imports.
+    return ["--compile-bytecode", f"--exclude-newer={_CUTOFF_DATE}", *PACKAGES[tool]]
 
 
-def _folder(tool: str) -> Path:
-    digest = hashlib.sha256(repr((sys.version_info[:2], _wanted(tool))).encode()).hexdigest()[:12]
-    return cache_folder() / f"{tool}-{digest}"
+def _get_venv_folder(tool: str) -> Path:
+    digest = hashlib.sha256(
+        repr((sys.version_info[:2], _get_install_arguments(tool))).encode()
+    ).hexdigest()[:12]
+    return get_cache_folder() / f"{tool}-{digest}"
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Installs the tools that tests need beyond Python packages.
+"""Installation of the tools that tests need beyond Python packages.
 
 A test declares a tool with `@pytest.mark.needs("helm")`, and `tests/tiers.py` installs it before
 the first test starts. `python -m tools.installation.requirements` installs the tools of the
@@ -14,7 +14,7 @@ from tools.cluster import kubelet
 from tools.installation import browser, debian_packages, parts, python_tools
 from tools.servers import docker_engine, prometheus
 
-# The Debian package of each program.
+# This maps each program to the Debian package that provides it.
 _DEBIAN_PACKAGES = {
     "busybox": "busybox-static",
     "cc": "build-essential",
@@ -33,9 +33,9 @@ _INSTALLERS: dict[str, Callable[[], object]] = {
         program: partial(debian_packages.install, {program: package})
         for program, package in _DEBIAN_PACKAGES.items()
     },
-    "chromium": browser.chromium,
+    "chromium": browser.locate_chromium,
     "containerd": kubelet.install,
-    "docker": docker_engine.up,
+    "docker": docker_engine.ensure_running,
     "prometheus": partial(prometheus.locate, "prometheus"),
 }
 

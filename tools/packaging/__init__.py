@@ -1,1 +1,1 @@
-"""Builds the files of a release: the Helm chart, the Krew plugin and the checksums."""
+"""Tools that build the release files: the Helm chart, the Krew plugin and the checksums."""

@@ -1,7 +1,10 @@
-"""Builds `kubectl mcs` for Krew: `python -m tools.packaging.krew_plugin URL`.
+"""The build of `kubectl mcs` as a Krew plugin.
 
-PyInstaller puts mcs and Python into one archive, for the platform that it runs on. The manifest,
-`dist/mcs.yaml`, has every archive in `dist`, so run it on each platform, and upload all to URL.
+    python -m tools.packaging.krew_plugin URL
+
+PyInstaller bundles mcs and Python into one archive for the current platform. The Krew manifest,
+`dist/mcs.yaml`, lists every archive in `dist`. Run this command on each platform, and upload all
+archives to URL.
 """
 
 import hashlib
@@ -16,43 +19,49 @@ from typing import Any, Final
 import yaml
 
 from mcs import __version__
-from tools.packaging.archives import pack
+from tools.packaging.archives import write_archive
 
 DIST: Final = Path(__file__).parents[2] / "dist"
 PROGRAM: Final = "kubectl-mcs"
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
-_COLLECTED: Final = ("mcs", "kubernetes_asyncio.config", "rich")
-"""Packages that import modules by name, which PyInstaller does not see."""
+_COLLECTED_PACKAGES: Final = ("mcs", "kubernetes_asyncio.config", "rich")
+"""Packages that import modules dynamically, which PyInstaller cannot detect."""
 
 
-def build(folder: Path) -> Path:
-    """Write the archive for this platform into ``folder``; returns its path."""
+def build_plugin_archive(folder: Path) -> Path:
+    """Build the plugin archive for the current platform in `folder`, and return its path."""
     system, machine = platform.system().lower(), platform.machine()
-    start = folder / "build" / f"{PROGRAM}.py"
-    start.parent.mkdir(parents=True, exist_ok=True)
-    start.write_text("from mcs.cli import main\n\nmain()\n")
+    entry_script = folder / "build" / f"{PROGRAM}.py"
+    entry_script.parent.mkdir(parents=True, exist_ok=True)
+    entry_script.write_text("from mcs.cli import main\n\nmain()\n")
     subprocess.run(
         [
             *(sys.executable, "-m", "PyInstaller"),
             *("--noconfirm", "--log-level=WARN", f"--name={PROGRAM}"),
-            *(f"--collect-all={each}" for each in _COLLECTED),
-            "--exclude-module=PIL",  # Pygments draws pictures with it
-            "--exclude-module=pyarrow",  # larger than all the rest
-            start.name,
+            *(f"--collect-all={package}" for package in _COLLECTED_PACKAGES),
+            # Pygments imports PIL only to render images, which mcs does not do.
+            "--exclude-module=PIL",
+            # pyarrow is larger than everything else together.
+            "--exclude-module=pyarrow",
+            entry_script.name,
         ],
-        cwd=start.parent,  # mcs is the installed one, with what its wheel compiled
-        env={**os.environ, "PYTHONHASHSEED": "0"},  # or sets change the order of bytecode
+        # Run outside the source tree to bundle the installed mcs, with its compiled extension.
+        cwd=entry_script.parent,
+        # Without a fixed seed, the order of sets would change the bytecode between builds.
+        env={**os.environ, "PYTHONHASHSEED": "0"},
         check=True,
     )
-    for record in start.parent.glob("dist/**/*.dist-info/RECORD"):
-        record.unlink()  # it has the hashes of scripts, which name the folder of the build
+    for record in entry_script.parent.glob("dist/**/*.dist-info/RECORD"):
+        # RECORD is not reproducible, because it has hashes of scripts that contain the build path.
+        record.unlink()
     path = folder / f"{PROGRAM}_{system}_{_ARCHITECTURES.get(machine, machine)}.tar.gz"
-    pack(start.parent / "dist" / PROGRAM, path)  # Krew knows no links
+    # Krew does not support symbolic links, so the archive contains their targets instead.
+    write_archive(entry_script.parent / "dist" / PROGRAM, path)
     return path
 
 
-def manifest(folder: Path, url: str) -> dict[str, Any]:
-    """The manifest for all archives in ``folder``, which users download from below ``url``."""
+def build_krew_manifest(folder: Path, url: str) -> dict[str, Any]:
+    """Return the Krew manifest for all archives in `folder`, with downloads under `url`."""
     return {
         "apiVersion": "krew.googlecontainertools.github.com/v1alpha2",
         "kind": "Plugin",
@@ -62,12 +71,12 @@ def manifest(folder: Path, url: str) -> dict[str, Any]:
             "homepage": url,
             "shortDescription": "Run pods in other clusters",
             "description": "Installs mcs, a multi-cluster scheduler, and shows what it does.\n",
-            "platforms": list(_platforms(folder, url)),
+            "platforms": list(_list_platforms(folder, url)),
         },
     }
 
 
-def _platforms(folder: Path, url: str) -> Iterator[dict[str, Any]]:
+def _list_platforms(folder: Path, url: str) -> Iterator[dict[str, Any]]:
     for path in sorted(folder.glob(f"{PROGRAM}_*.tar.gz")):
         _, system, architecture = path.name.removesuffix(".tar.gz").split("_")
         yield {
@@ -79,10 +88,10 @@ def _platforms(folder: Path, url: str) -> Iterator[dict[str, Any]]:
 
 
 def main() -> None:
-    """Build, and write the manifest."""
+    """Build the plugin archive for the current platform, and write the Krew manifest."""
     url = sys.argv[1]
-    print(build(DIST))
-    (DIST / "mcs.yaml").write_text(yaml.safe_dump(manifest(DIST, url), sort_keys=False))
+    print(build_plugin_archive(DIST))
+    (DIST / "mcs.yaml").write_text(yaml.safe_dump(build_krew_manifest(DIST, url), sort_keys=False))
     print(DIST / "mcs.yaml")
 
 

@@ -1,1 +1,1 @@
-"""Manages child processes, and the ports and file locks that they use."""
+"""Child processes, and the ports and file locks that they use."""

@@ -1,9 +1,9 @@
-"""Reserves loopback ports that stay reserved while a process is down.
+"""Reservation of loopback ports that stay reserved while a process is down.
 
-A free port chosen by the kernel can be taken by another process before it is bound, or while a
-killed process restarts. So this picks a port below the kernel's ephemeral range, which outgoing
-connections do not use, and locks a file named after it. The lock ends with this process, so nothing
-needs cleaning up.
+If the kernel chooses a free port, another process can take it before it is bound, or while a killed
+process restarts. This module therefore picks a port below the kernel's ephemeral range, which
+outgoing connections do not use, and locks a file that is named after the port. The kernel releases
+the lock when this process exits, so no cleanup is needed.
 """
 
 import fcntl
@@ -13,43 +13,52 @@ import socket
 import tempfile
 from pathlib import Path
 
-FIRST, _LAST = 18_000, 31_999  # below 32,768, where Linux starts handing out ephemeral ports
+# Linux allocates ephemeral ports from 32,768 upwards, so this range stays below that.
+FIRST_PORT, _LAST_PORT = 18_000, 31_999
 _ATTEMPTS = 500
 
 
 class NoFreePort(RuntimeError):
-    """All ports that were tried are in use."""
+    """Every port that `reserve_port` tried is in use."""
 
 
 class PortLease:
-    """One reserved port; keep the object while you need the port."""
+    """A reservation of one TCP port. Keep this object for as long as you need the port."""
 
     def __init__(self, port: int, descriptor: int) -> None:
         self.port = port
         self._descriptor: int | None = descriptor
 
     def release(self) -> None:
-        """Release the port; may be called twice."""
+        """Release the port. Calling this again has no effect."""
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None
 
 
 def reserve_port() -> PortLease:
-    """Reserve one free loopback port."""
+    """Reserve a free loopback port.
+
+    Raises:
+        NoFreePort: All ports that were tried are reserved or in use.
+    """
     folder = Path(tempfile.gettempdir()) / f"mcs-ports-{os.getuid()}"
     folder.mkdir(mode=0o700, exist_ok=True)
-    chance = random.Random(os.urandom(8))  # parallel test runs start at different ports
+    # Use a private generator, so that parallel test runs try different ports even if they have
+    # seeded the global one.
+    rng = random.Random(os.urandom(8))
     for _ in range(_ATTEMPTS):
-        port = chance.randint(FIRST, _LAST)
+        port = rng.randint(FIRST_PORT, _LAST_PORT)
         descriptor = os.open(folder / str(port), os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600)
-        if _locked(descriptor) and _bindable(port):
+        if _try_lock(descriptor) and _can_bind(port):
             return PortLease(port, descriptor)
         os.close(descriptor)
-    raise NoFreePort(f"no free port between {FIRST} and {_LAST} in {_ATTEMPTS} attempts")
+    raise NoFreePort(
+        f"found no free port from {FIRST_PORT} to {_LAST_PORT} in {_ATTEMPTS} attempts"
+    )
 
 
-def _locked(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -57,7 +66,7 @@ def _locked(descriptor: int) -> bool:
     return True
 
 
-def _bindable(port: int) -> bool:
+def _can_bind(port: int) -> bool:
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

@@ -1,4 +1,4 @@
-"""A file lock between processes, released when its holder ends."""
+"""A file lock between processes, which is released when its holder exits."""
 
 import fcntl
 import sys
@@ -8,14 +8,17 @@ from pathlib import Path
 
 
 @contextmanager
-def exclusively(target: Path) -> Iterator[None]:
-    """Hold the lock of this path, in a file beside it; print a line if that means waiting."""
+def lock_exclusively(target: Path) -> Iterator[None]:
+    """Hold an exclusive lock on a path, and print a message if another process holds it first.
+
+    The lock is on a separate file, `<target>.lock`, so the target itself need not exist.
+    """
     target.parent.mkdir(parents=True, exist_ok=True)
     with target.with_name(target.name + ".lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            text = f"{target.name}: waiting for another process that installs it"
+            text = f"{target.name}: waiting for another process to finish installing it"
             print(text, file=sys.stderr, flush=True)
             fcntl.flock(lock, fcntl.LOCK_EX)
         yield

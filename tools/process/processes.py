@@ -1,12 +1,12 @@
 """A child process that a test can kill, pause and restart.
 
-- It never outlives its parent: the kernel kills it when the thread that started it ends
-  (PR_SET_PDEATHSIG), and an exit handler does the same on a normal exit.
-- `start` returns once a probe succeeds, or fails with the last lines of the process's log.
+- The child never outlives its parent. The kernel kills it when the thread that started it exits
+  (PR_SET_PDEATHSIG), and an exit handler kills it on a normal exit.
+- `start` returns once the readiness probe succeeds, or fails with the last lines of the log.
 - `start` after `kill` runs the same command again, with the same ports and data.
 
-It uses `subprocess` instead of asyncio, since a control plane may serve many tests, each with an
-event loop of its own.
+This module uses `subprocess` instead of asyncio, because one control plane may serve many tests,
+and each test has its own event loop.
 """
 
 import asyncio
@@ -23,16 +23,16 @@ from tools.polling import WaitTimeout, eventually
 
 _PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None, use_errno=True)
-_live: "weakref.WeakSet[Process]" = weakref.WeakSet()
+_spawned_processes: "weakref.WeakSet[Process]" = weakref.WeakSet()
 _TAIL_BYTES = 4_000
 
 
 class StartFailed(RuntimeError):
-    """A process ended or was not ready in time; the message shows its log."""
+    """A process exited or did not become ready in time. The message includes the end of its log."""
 
 
 class Process:
-    """One program with its command line, log file and readiness probe."""
+    """A child process with its command line, log file and readiness probe."""
 
     def __init__(
         self,
@@ -56,23 +56,23 @@ class Process:
 
     @property
     def pid(self) -> int:
-        """The process id; raises ProcessLookupError if it does not run."""
+        """The process ID. Raises `ProcessLookupError` if the process is not running."""
         if self._child is None or self._child.poll() is not None:
             raise ProcessLookupError(f"{self.name} is not running")
         return self._child.pid
 
     @property
     def running(self) -> bool:
-        """Whether the process exists, even if paused."""
+        """Whether the process is alive. A paused process counts as running."""
         return self._child is not None and self._child.poll() is None
 
     @property
     def exit_code(self) -> int | None:
-        """The exit code, negative for a signal; None if it runs or never ran."""
+        """The exit code (negative after a signal), or None if the process has not exited."""
         return None if self._child is None else self._child.poll()
 
     async def start(self) -> None:
-        """Start or restart the process; return when the probe succeeds."""
+        """Start the process unless it is running, and wait until it is ready."""
         if self.running:
             return
         if self._before_start is not None:
@@ -81,12 +81,13 @@ class Process:
         await self.wait_ready()
 
     def spawn(self) -> None:
-        """Start without waiting, so that several processes start in parallel."""
+        """Start the process without waiting until it is ready."""
         parent = os.getpid()
 
         def die_with_parent() -> None:
             _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-            if os.getppid() != parent:  # the parent died before the line above
+            # If the parent exited before the `prctl` call, the signal will never arrive.
+            if os.getppid() != parent:
                 os._exit(1)
 
         with self.log.open("ab") as log:
@@ -96,18 +97,23 @@ class Process:
                 stdout=log,
                 stderr=log,
                 env={**os.environ, **self.environment},
-                start_new_session=True,  # Ctrl-C goes to the test only, which stops its children
+                # Ctrl-C must reach only the test, which then stops its children.
+                start_new_session=True,
                 preexec_fn=die_with_parent,  # noqa: PLW1509 (one system call, no locks)
             )
-        _live.add(self)
+        _spawned_processes.add(self)
 
     async def wait_ready(self) -> None:
-        """Return when the probe succeeds."""
+        """Wait until the readiness probe succeeds.
+
+        Raises:
+            StartFailed: The process exited, or it did not become ready in time.
+        """
 
         async def probe() -> bool:
             ready = await asyncio.to_thread(self._ready)
             if not ready and not self.running:
-                raise StartFailed(f"{self.name} ended with {self.exit_code}:\n{self.tail()}")
+                raise StartFailed(f"{self.name} exited with code {self.exit_code}:\n{self.tail()}")
             return ready
 
         try:
@@ -117,47 +123,51 @@ class Process:
             raise StartFailed(f"{text}:\n{self.tail()}") from None
 
     def kill(self) -> None:
-        """Send SIGKILL. What the process wrote stays in the kernel's cache."""
-        self._end(signal.SIGKILL, timeout_s=10.0)
+        """Send SIGKILL and wait for the exit. Unsynced writes survive in the page cache."""
+        self._terminate(signal.SIGKILL, timeout_s=10.0)
 
     def stop(self, timeout_s: float = 30.0) -> None:
-        """Send SIGTERM, then SIGKILL after the timeout."""
-        self._end(signal.SIGTERM, timeout_s)
+        """Send SIGTERM and wait for the exit, then send SIGKILL if the timeout expires."""
+        self._terminate(signal.SIGTERM, timeout_s)
 
     def pause(self) -> None:
-        """Send SIGSTOP; return when all threads have stopped. The ports still accept connections,
-        but nothing answers.
+        """Send SIGSTOP and wait until all threads have stopped.
+
+        The ports of the process still accept connections, but requests get no response.
         """
         os.kill(self.pid, signal.SIGSTOP)
         os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self) -> None:
-        """Send SIGCONT."""
+        """Resume a paused process with SIGCONT."""
         os.kill(self.pid, signal.SIGCONT)
 
     def cpu_seconds(self) -> float:
-        """User and system CPU time of the current run, in seconds."""
+        """Return the user and system CPU time that the process has used since its last start."""
+        # The command name may contain spaces, so count the fields from its closing parenthesis.
+        # Fields 11 and 12 are then utime and stime.
         fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def rss_bytes(self) -> int:
-        """Resident memory, in bytes."""
+        """Return the resident memory of the process, in bytes."""
         pages = int(Path(f"/proc/{self.pid}/statm").read_text().split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE")
 
     def tail(self) -> str:
-        """The last lines of the log."""
+        """Return the last lines of the log file."""
         if not self.log.exists():
             return "(no log)"
         return self.log.read_bytes()[-_TAIL_BYTES:].decode(errors="replace")
 
-    def _end(self, signal_number: signal.Signals, timeout_s: float) -> None:
+    def _terminate(self, signal_number: signal.Signals, timeout_s: float) -> None:
         child = self._child
         if child is None or child.poll() is not None:
             return
         child.send_signal(signal_number)
         if signal_number != signal.SIGKILL:
-            child.send_signal(signal.SIGCONT)  # a paused process does not handle SIGTERM
+            # A paused process cannot handle SIGTERM until it is resumed.
+            child.send_signal(signal.SIGCONT)
         try:
             child.wait(timeout_s)
         except subprocess.TimeoutExpired:
@@ -167,5 +177,5 @@ class Process:
 
 @atexit.register
 def _kill_all() -> None:
-    for process in list(_live):
+    for process in list(_spawned_processes):
         process.kill()

@@ -1,20 +1,23 @@
-"""What runs beside a test: started on entry, and closed on exit or if its start fails."""
+"""The base class of test resources that are started and closed by `async with`."""
 
 from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import Self
 
 
-class Started(ABC):
-    """An async context manager around ``start`` and ``close``."""
+class ManagedResource(ABC):
+    """An async context manager that calls `start` on entry and `close` on exit.
+
+    `close` is also called if `start` fails.
+    """
 
     @abstractmethod
     async def start(self) -> None:
-        """Start it; return when it can be used."""
+        """Start the resource and wait until it is ready for use."""
 
     @abstractmethod
     def close(self) -> None:
-        """End it, wherever its start came to."""
+        """Release the resource. This must also work after a failed or partial start."""
 
     async def __aenter__(self) -> Self:
         try:

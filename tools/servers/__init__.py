@@ -1,1 +1,1 @@
-"""Runs NATS, Prometheus and other servers outside of a cluster."""
+"""NATS, Prometheus and other servers that run outside of a cluster."""

@@ -1,7 +1,7 @@
-"""Credentials for NATS of a federation under test, made as by `mcs nats init`.
+"""NATS credentials for a test federation, created in the same way as by `mcs nats init`.
 
-Tests themselves connect as a user that may do everything, as none of a real federation may: they
-observe each message, and send forged ones.
+Tests connect as an additional user with unrestricted permissions, which a real federation does not
+have. They need it to observe all messages and to send forged ones.
 """
 
 import datetime as dt
@@ -15,34 +15,41 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.deployment.nats_accounts import LOG, Member, Role
 from mcs.deployment.nats_server import CONFIGURATION, DEFAULT
 
-_TESTS = Member(Role.ADMIN, "tests")
+_TEST_USER = Member(Role.ADMIN, "tests")
 
 
 class Members:
-    """The folder of `mcs nats init` for these clusters; `hosts`: more addresses of the server."""
+    """A credentials folder with a NATS user for each process of a test federation."""
 
     def __init__(self, folder: Path, clusters: Iterable[str], hosts: Sequence[str] = ()) -> None:
+        """Create the credentials.
+
+        Args:
+            folder: The folder to write them to.
+            clusters: The clusters whose agents need credentials.
+            hosts: Additional addresses for the certificate of the NATS server.
+        """
         self.folder = CredentialsFolder(folder)
         processes = [Member(role, DEFAULT) for role in Role if role is not Role.CLUSTER]
         agents = [Member(Role.CLUSTER, name) for name in clusters]
         self.folder.update(
-            dt.datetime.now(dt.UTC), add=[_TESTS, *processes, *agents], server_hosts=hosts
+            dt.datetime.now(dt.UTC), add=[_TEST_USER, *processes, *agents], server_hosts=hosts
         )
 
     @property
     def credentials(self) -> Credentials:
-        """For a test."""
-        return self.folder.login(_TESTS).credentials
+        """The credentials of the unrestricted test user."""
+        return self.folder.login(_TEST_USER).credentials
 
     def configuration(self) -> dict[str, Any]:
-        """For `NatsServer`, which stores its data elsewhere."""
-        found = json.loads((self.folder.server / CONFIGURATION).read_text())
+        """Return the TLS and account configuration for `NatsServer`, without storage settings."""
+        generated = json.loads((self.folder.server / CONFIGURATION).read_text())
         files = {
             key: str(self.folder.server / value) if key.endswith("_file") else value
-            for key, value in found["tls"].items()
+            for key, value in generated["tls"].items()
         }
-        for user in found["accounts"][LOG]["users"]:
-            if f"{_TESTS.name}.{_TESTS.role}" in user["user"]:
+        for user in generated["accounts"][LOG]["users"]:
+            if f"{_TEST_USER.name}.{_TEST_USER.role}" in user["user"]:
                 del user["permissions"]
-        kept = ("accounts", "system_account", "max_payload")
-        return {"tls": files, **{key: found[key] for key in kept}}
+        kept_keys = ("accounts", "system_account", "max_payload")
+        return {"tls": files, **{key: generated[key] for key in kept_keys}}

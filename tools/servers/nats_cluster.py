@@ -1,11 +1,12 @@
-"""Starts several real nats-servers as one JetStream cluster, as in production.
+"""Several real nats-servers that form one JetStream cluster, as in production.
 
     async with NatsCluster(tmp_path) as cluster:
         client = await nats.connect(cluster.url.split(","))
-        cluster.servers[0].kill()  # the others continue
-        await cluster.servers[0].start()  # same ports, same store
+        cluster.servers[0].kill()  # The other servers keep running.
+        await cluster.servers[0].start()  # Uses the same ports and store.
 
-It has the methods of one server too (``kill``, ``pause``, …), which apply to all of them.
+The cluster also has the methods of a single server, such as `kill` and `pause`. They apply to all
+servers.
 """
 
 from collections.abc import Mapping
@@ -17,11 +18,18 @@ from tools.process.free_ports import reserve_port
 from tools.servers.nats import NatsServer
 from tools.servers.silent_link import SilentLink
 
-_NOBODY = "127.0.0.1:1"
+_UNREACHABLE_ADDRESS = "127.0.0.1:1"
 
 
 class NatsCluster:
-    """`url` lists all servers; `servers` are the processes, `store` has their data."""
+    """A cluster of nats-server processes, used as an async context manager.
+
+    Attributes:
+        url: The comma-separated client URLs of all servers.
+        servers: The server processes.
+        store: The folder with the data of all servers.
+        links: The proxies between the servers, by name. Empty unless `linked` is set.
+    """
 
     def __init__(
         self,
@@ -31,8 +39,15 @@ class NatsCluster:
         configuration: Mapping[str, Any] | None = None,
         linked: bool = False,
     ) -> None:
-        """`configuration` is merged into that of each server, as for `NatsServer`. `linked`: two
-        servers reach each other by one of `links` only.
+        """Configure the servers without starting them.
+
+        Args:
+            folder: The folder for the data of all servers.
+            size: The number of servers.
+            configuration: Settings to merge into the configuration of each server, as for
+                `NatsServer`.
+            linked: Whether to connect each pair of servers through a proxy in `links`, so that
+                tests can partition them.
         """
         self.store = folder
         self.links: dict[str, SilentLink] = {}
@@ -40,15 +55,16 @@ class NatsCluster:
         self.servers = []
         for number, route in enumerate(self._routes):
             name, listen = f"nats-{number}", f"127.0.0.1:{route.port}"
-            ports = [each.port for each in self._routes]
-            given = (configuration or {}).get("cluster", {})
-            cluster: dict[str, Any] = {**given, "name": "nats", "listen": listen}
+            ports = [lease.port for lease in self._routes]
+            overrides = (configuration or {}).get("cluster", {})
+            cluster: dict[str, Any] = {**overrides, "name": "nats", "listen": listen}
             if linked:
-                links = [SilentLink(port) for port in ports[:number]]  # the others connect to it
+                # Each server dials only the servers before it, so each pair has exactly one link.
+                links = [SilentLink(port) for port in ports[:number]]
                 self.links |= {f"{name}-nats-{other}": link for other, link in enumerate(links)}
                 ports = [*(link.port for link in links), route.port]
-                # Clients and servers shall not learn of addresses that go round the links.
-                cluster |= {"no_advertise": True, "advertise": _NOBODY}
+                # Clients and servers must not discover addresses that bypass the links.
+                cluster |= {"no_advertise": True, "advertise": _UNREACHABLE_ADDRESS}
             cluster["routes"] = [f"nats://127.0.0.1:{port}" for port in ports]
             self.servers.append(
                 NatsServer(
@@ -72,7 +88,11 @@ class NatsCluster:
         self.close()
 
     async def start(self) -> None:
-        """Start all that do not run; they become ready once a majority runs."""
+        """Start all servers that are not running, and wait until they are ready.
+
+        A server becomes ready only when a majority is running, so all are spawned before the first
+        wait.
+        """
         for link in self.links.values():
             link.start()
         for server in self.servers:
@@ -82,27 +102,27 @@ class NatsCluster:
             await server.wait_ready()
 
     def kill(self) -> None:
-        """Kill all of them."""
+        """Kill all servers with SIGKILL."""
         for server in self.servers:
             server.kill()
 
     def stop(self) -> None:
-        """Stop all of them with SIGTERM."""
+        """Stop all servers with SIGTERM."""
         for server in self.servers:
             server.stop()
 
     def pause(self) -> None:
-        """Pause all of them."""
+        """Pause all servers with SIGSTOP."""
         for server in self.servers:
             server.pause()
 
     def resume(self) -> None:
-        """Resume all of them."""
+        """Resume all paused servers."""
         for server in self.servers:
             server.resume()
 
     def close(self) -> None:
-        """Kill them and release the ports; the stores are kept."""
+        """Kill all servers and release their ports, but keep the stores."""
         for server in self.servers:
             server.close()
         for link in self.links.values():

@@ -1,4 +1,4 @@
-"""Runs an S3 server for tests: moto."""
+"""An S3 server for tests, based on moto."""
 
 import asyncio
 import tempfile
@@ -16,7 +16,7 @@ BUCKET = "artifacts"
 
 
 class ObjectStore:
-    """A server on all addresses of this host, with one bucket; it accepts any credentials."""
+    """An S3 server with one bucket, which listens on all addresses and accepts any credentials."""
 
     def __init__(self) -> None:
         self._lease = reserve_port()
@@ -27,7 +27,7 @@ class ObjectStore:
         interpreter = await asyncio.to_thread(python, "moto")
         self._process = Process(
             "object store",
-            # On all addresses, since machines cannot reach loopback.
+            # Listen on all addresses, because a `Machine` cannot reach the host's loopback.
             [interpreter, "-m", "moto.server", "-H", "0.0.0.0", "-p", str(self.port)],
             log=Path(self._folder.name) / "moto.log",
             ready=self._make_bucket,

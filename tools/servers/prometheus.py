@@ -1,6 +1,6 @@
-"""Runs Prometheus, to check alerts and dashboards: the one on PATH, else Debian's.
+"""Prometheus for testing alerts and dashboards, taken from PATH or from the Debian package.
 
-Debian's package is unpacked into the cache and not installed, so no service starts.
+The Debian package is only unpacked into the cache, because installing it would start a service.
 """
 
 import asyncio
@@ -18,31 +18,39 @@ import urllib3
 import yaml
 
 from tools.installation.debian_packages import LOCK
-from tools.installation.parts import cache_folder
+from tools.installation.parts import get_cache_folder
 from tools.process.free_ports import reserve_port
-from tools.process.locks import exclusively
+from tools.process.locks import lock_exclusively
 from tools.process.processes import Process
 
 _PACKAGE = "prometheus"
 
 
-class NoPrometheus(RuntimeError):
-    """There is no Prometheus, and no package of it; the message says why."""
+class PrometheusUnavailable(RuntimeError):
+    """Prometheus is not on PATH, and downloading it failed. The message gives the reason."""
 
 
 def locate(program: str) -> Path:
-    """The path of `prometheus` or `promtool`. Raises NoPrometheus."""
-    if found := shutil.which(program):
-        return Path(found)
-    folder = cache_folder() / _PACKAGE
-    with exclusively(folder):
+    """Return the path of `prometheus` or `promtool`, and download it first if necessary.
+
+    Raises:
+        PrometheusUnavailable: The program is not on PATH, and the download failed.
+    """
+    if on_path := shutil.which(program):
+        return Path(on_path)
+    folder = get_cache_folder() / _PACKAGE
+    with lock_exclusively(folder):
         if not folder.exists():
             _unpack(folder)
     return folder / "usr/bin" / program
 
 
 def promtool(*arguments: str | Path) -> str:
-    """Run promtool; returns its output. Raises AssertionError with the output if a check fails."""
+    """Run promtool and return its standard output.
+
+    Raises:
+        AssertionError: promtool failed. The message is its output.
+    """
     command = [str(locate("promtool")), *map(str, arguments)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
@@ -50,7 +58,7 @@ def promtool(*arguments: str | Path) -> str:
 
 
 class Prometheus:
-    """A server that scrapes these ports of this machine each second."""
+    """A Prometheus server that scrapes the given loopback ports every second."""
 
     def __init__(self, folder: Path, ports: Iterable[int], rules: Path) -> None:
         self._lease = reserve_port()
@@ -86,12 +94,16 @@ class Prometheus:
         self._lease.release()
 
     async def get(self, path: str, **parameters: object) -> Any:
-        """The data of an answer of Prometheus' HTTP API. Raises AssertionError on an error."""
+        """Query an endpoint of the Prometheus HTTP API, and return the `data` of the response.
+
+        Raises:
+            AssertionError: Prometheus returned an error.
+        """
         url = f"{self.url}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
         response = await asyncio.to_thread(self._pool.request, "GET", url)
-        answer = json.loads(response.data)
-        assert answer["status"] == "success", f"{path} {parameters}: {answer}"
-        return answer["data"]
+        body = json.loads(response.data)
+        assert body["status"] == "success", f"{path} {parameters}: {body}"
+        return body["data"]
 
     def _is_ready(self) -> bool:
         try:
@@ -102,22 +114,25 @@ class Prometheus:
 
 def _unpack(folder: Path) -> None:
     if not shutil.which("apt-get"):
-        raise NoPrometheus("install Prometheus: it is not on PATH, and there is no apt-get")
+        raise PrometheusUnavailable(
+            "install Prometheus manually: neither it nor apt-get is on PATH"
+        )
     scratch_folder = tempfile.TemporaryDirectory(dir=folder.parent, prefix=".prometheus-")
-    with exclusively(LOCK), scratch_folder as scratch:
+    with lock_exclusively(LOCK), scratch_folder as scratch:
         download = ["apt-get", "download", "-qq", _PACKAGE]
-        if _fails(download, scratch):
-            _fails(["apt-get", "update", "-qq"], scratch)
-            if reason := _fails(download, scratch):
-                raise NoPrometheus(f"{' '.join(download)} failed:\n{reason}")
+        if _run_for_error(download, scratch):
+            # The package lists may be missing or outdated, so update them and try again.
+            _run_for_error(["apt-get", "update", "-qq"], scratch)
+            if reason := _run_for_error(download, scratch):
+                raise PrometheusUnavailable(f"{' '.join(download)} failed:\n{reason}")
         (package,) = Path(scratch).glob("*.deb")
-        if reason := _fails(["dpkg", "-x", package.name, "unpacked"], scratch):
-            raise NoPrometheus(f"{package.name} cannot be unpacked:\n{reason}")
+        if reason := _run_for_error(["dpkg", "-x", package.name, "unpacked"], scratch):
+            raise PrometheusUnavailable(f"{package.name} cannot be unpacked:\n{reason}")
         (Path(scratch) / "unpacked").rename(folder)
 
 
-def _fails(command: list[str], folder: str) -> str:
-    """Run a command; returns its output if it failed, else nothing."""
+def _run_for_error(command: list[str], folder: str) -> str:
+    """Run a command, and return its output if it failed or an empty string if it succeeded."""
     result = subprocess.run(
         command, cwd=folder, env=dict(os.environ), capture_output=True, text=True, check=False
     )

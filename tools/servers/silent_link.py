@@ -1,11 +1,11 @@
-"""A TCP proxy on loopback whose connections can go silent, as if a network dropped all packets.
+"""A TCP proxy on loopback that can simulate a network that drops all packets.
 
-    async with SilentLink(server.port) as link:  # connect to link.port
+    async with PartitionableLink(server.port) as link:  # Clients connect to link.port.
         link.silence()
         link.heal()
 
-Neither end notices: connections stay open, and new ones are accepted but not answered. So senders
-block once the buffers are full.
+During a partition, neither end gets an error. Connections stay open, and new connections are
+accepted but get no response. Senders block once their buffers are full.
 """
 
 import asyncio
@@ -17,15 +17,15 @@ from typing import Any, Self
 
 
 class SilentLink:
-    """A link to ``to``, a port of this machine, at its own ``port``."""
+    """A TCP proxy from its own `port` to the loopback port `to`, which tests can partition."""
 
     def __init__(self, to: int) -> None:
-        self._to = to
+        self._upstream_port = to
         self._socket = socket.create_server(("127.0.0.1", 0), backlog=64)
         self.port: int = self._socket.getsockname()[1]
         self._tasks: set[asyncio.Task[None]] = set()
-        self._heard = asyncio.Event()
-        self._heard.set()
+        self._forwarding = asyncio.Event()
+        self._forwarding.set()
 
     async def __aenter__(self) -> Self:
         self.start()
@@ -42,64 +42,74 @@ class SilentLink:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def start(self) -> None:
-        """Accept connections, in the running event loop."""
+        """Start accepting connections in the running event loop."""
         if not self._tasks:
-            self._begin(self._accept())
+            self._spawn(self._accept())
 
     def close(self) -> None:
-        """Break all connections, and accept no more."""
+        """Abort all connections and stop accepting new ones."""
         for task in self._tasks:
             task.cancel()
-        if not self._tasks:  # else the event loop closes it
+        # Once the proxy has started, the cancelled accept task closes the socket.
+        if not self._tasks:
             self._socket.close()
 
     def silence(self) -> None:
-        """Carry nothing more, in both directions."""
-        self._heard.clear()
+        """Start a partition: stop forwarding data in both directions, but keep connections open."""
+        self._forwarding.clear()
 
     def heal(self, *, forget: bool = False) -> None:
-        """Carry everything again, also what waited, as TCP does. With ``forget``, earlier
-        connections stay silent for ever, as behind a firewall that lost its table.
+        """End the partition and deliver the delayed data, as TCP retransmission would.
+
+        Args:
+            forget: Whether existing connections stay blocked forever, as they do behind a firewall
+                that has lost its connection table.
         """
         if forget:
-            self._heard = asyncio.Event()
-        self._heard.set()
+            # Existing connections keep waiting for the old event, which is never set again.
+            self._forwarding = asyncio.Event()
+        self._forwarding.set()
 
-    def _begin(self, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     async def _accept(self) -> None:
         server = await asyncio.start_server(
-            lambda reader, writer: self._begin(self._carry(reader, writer)), sock=self._socket
+            lambda reader, writer: self._spawn(self._forward(reader, writer)), sock=self._socket
         )
         try:
             await asyncio.get_running_loop().create_future()
         finally:
             server.close()
 
-    async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        heard, writers = self._heard, [writer]
+    async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        forwarding, writers = self._forwarding, [writer]
         try:
-            await heard.wait()
-            with contextlib.suppress(OSError):  # one side broke the connection: so does the other
-                far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._to)
-                writers.append(far_writer)
+            await forwarding.wait()
+            # If either side closes or fails, the `finally` block aborts both connections.
+            with contextlib.suppress(OSError):
+                upstream_reader, upstream_writer = await asyncio.open_connection(
+                    "127.0.0.1", self._upstream_port
+                )
+                writers.append(upstream_writer)
                 await asyncio.gather(
-                    _copy(reader, far_writer, heard), _copy(far_reader, writer, heard)
+                    _copy(reader, upstream_writer, forwarding),
+                    _copy(upstream_reader, writer, forwarding),
                 )
         finally:
-            for each in writers:
-                each.transport.abort()
+            for stream in writers:
+                stream.transport.abort()
 
 
 async def _copy(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, heard: asyncio.Event
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, forwarding: asyncio.Event
 ) -> None:
     while data := await reader.read(1 << 16):
-        await heard.wait()
+        await forwarding.wait()
         writer.write(data)
         await writer.drain()
-    await heard.wait()
+    # The peer must not see the end of the connection during a partition.
+    await forwarding.wait()
     raise ConnectionResetError

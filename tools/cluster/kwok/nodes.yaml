@@ -1,5 +1,5 @@
-# A node that KWOK manages becomes Ready, and stays so by its lease. Capacity, addresses and versions
-# are those it was created with.
+# A node that KWOK manages becomes Ready, and its Lease keeps it Ready. It keeps the capacity,
+# addresses and versions that it was created with.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata: {name: node-ready}

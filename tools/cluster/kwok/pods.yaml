@@ -1,21 +1,24 @@
-# How a pod lives on a node that KWOK plays the kubelet for. Annotations of the pod steer it; all are
-# optional, and all work on mcs delegates too, because mcs copies annotations of others.
+# The lifecycle of a pod on a node that KWOK manages. These optional pod annotations control it.
+# They also work for delegates, because mcs copies third-party annotations.
 #
-#   kwok.mcs/start-after: "2s"      Pending (ContainerCreating) for so long; else 20 ms
-#   kwok.mcs/run-for: "10s"         ends after this time; without it (and without exit-code) it runs on
-#   kwok.mcs/exit-code: "3"         how it ends: 0 is Succeeded, else Failed; alone: at once
-#   kwok.mcs/reason: "OOMKilled"    of the terminated container, else Completed or Error
-#   kwok.mcs/message: "disk full"   its termination message
-#   kwok.mcs/stop-after: "5s"       how long it takes to stop once deleted, at most its grace; else 20 ms
-#   kwok.mcs/stop-code: "0"         the exit code when it is deleted, else 143
+#   kwok.mcs/start-after: "2s"      How long the pod stays Pending. The default is 20 ms.
+#   kwok.mcs/run-for: "10s"         How long the pod runs. Without this and exit-code, it never ends.
+#   kwok.mcs/exit-code: "3"         0 means Succeeded, and any other code means Failed. Without
+#                                   run-for, the pod ends immediately.
+#   kwok.mcs/reason: "OOMKilled"    The termination reason. The default is Completed or Error.
+#   kwok.mcs/message: "disk full"   The termination message.
+#   kwok.mcs/stop-after: "5s"       How long a deleted pod takes to stop, at most its grace period.
+#                                   The default is 20 ms.
+#   kwok.mcs/stop-code: "0"         The exit code of a deleted pod. The default is 143.
 #
-# Durations of run-for and start-after are Go's ("1m30s", "250ms"), stop-after takes whole seconds.
-# A pod with an end ends whatever its restartPolicy; nothing is ever restarted.
-# The code, reason and message are those of the container that the annotation
-# kubectl.kubernetes.io/default-container names, else of the first; the others end with 0.
+# run-for and start-after take Go durations ("1m30s", "250ms"), and stop-after takes whole seconds.
+# The restartPolicy is ignored, so containers are never restarted.
+# The exit code, reason and message apply to the container that the annotation
+# kubectl.kubernetes.io/default-container names, or else to the first. The others exit with 0.
 #
-# kwok.mcs/finish-at is ours: written when the pod starts, so that neither later changes of the pod nor
-# a restart of KWOK move its end. A test may set it on a running pod, to end it at that time.
+# The first stage writes kwok.mcs/finish-at when the pod starts, so that neither a later update of
+# the pod nor a restart of KWOK moves its end. A test may set it on a running pod to end the pod at
+# that time.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata: {name: pod-run}
@@ -90,9 +93,9 @@ spec:
             state: {running: {startedAt: {{ $time }}}}
           {{ end }}
 ---
-# The end that the annotations ask for; or a deletion, which a kubelet carries out in two steps: first
-# the containers end and the status says so, then (pod-remove) the object goes. Containers that never
-# ran have no times, and the code 137.
+# This stage terminates a pod when it reaches kwok.mcs/finish-at or is deleted. Like a kubelet, KWOK
+# handles a deletion in two steps. This stage reports the terminated containers, and pod-remove then
+# removes the object. Containers that never ran have no timestamps and the exit code 137.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata: {name: pod-end}
@@ -186,9 +189,10 @@ spec:
               {{ end }}
         {{ end }}
 ---
-# A kubelet does not wait for finalizers: the grace is over, and the object stays until they are gone.
-# One without finalizers whose grace is over is there only because its deletion was cut off half-way (its
-# client went away, or the API server died); a kubelet asks again.
+# Like a kubelet, this stage deletes a terminated pod with a grace period of zero, without waiting
+# for finalizers. The object then remains until its finalizers are removed. If a pod has neither a
+# grace period nor finalizers, its deletion was interrupted, because the client disconnected or the
+# API server crashed. A kubelet repeats the deletion in that case, and so does this stage.
 apiVersion: kwok.x-k8s.io/v1alpha1
 kind: Stage
 metadata: {name: pod-remove}

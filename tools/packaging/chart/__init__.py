@@ -1,4 +1,5 @@
-"""Writes the Helm chart in `deploy/helm/mcs` from the code behind `mcs manifests`.
+"""The generator of the Helm chart in `deploy/helm/mcs`, which `make chart` runs.
 
-`make chart` runs it. Templates come from the printed objects, values from the commands' options.
+The templates are derived from the objects that `mcs manifests` prints, and the values from the
+command-line options.
 """

@@ -1,7 +1,8 @@
-"""Writes Kubernetes objects as a Helm template, whose conditions it finds by comparison.
+"""Conversion of Kubernetes objects into a Helm template with `if` blocks.
 
-The objects are made once with all settings on, and once without each setting. What is missing then
-stands between `{{- if }}` and `{{- end }}`.
+The caller generates the objects once with all settings enabled, and once for each setting with only
+that setting disabled. A field or list item that disappears when a setting is disabled is wrapped in
+`{{- if }}` and `{{- end }}`.
 """
 
 import re
@@ -12,7 +13,7 @@ from typing import Any, NamedTuple
 import yaml
 
 Variants = Mapping[str, Any]
-"""The condition of a setting → the objects without it."""
+"""The objects as generated with one setting disabled, by the Helm condition of that setting."""
 
 _LINE = re.compile(r"^( *)(?:- )?'(#\d+)'(?:: null)?$", re.MULTILINE)
 _VALUE = re.compile(r"(?<=: )'(#\d+)'$", re.MULTILINE)
@@ -20,8 +21,14 @@ _SETTING = re.compile(r"\{\{(\.\S*?)\}\}")
 _STRING = re.compile(rf"^( *(?:- )*(?:[\w./-]+: )?)'{_SETTING.pattern}'$", re.MULTILINE)
 
 
-class Document(NamedTuple):
-    """One object of a template."""
+class TemplateDocument(NamedTuple):
+    """One YAML document of a Helm template.
+
+    Attributes:
+        object: The Kubernetes object.
+        condition: The Helm condition under which the object is rendered, or empty for always.
+        text: The template text of the object, without that condition.
+    """
 
     object: Any
     condition: str
@@ -29,7 +36,7 @@ class Document(NamedTuple):
 
 
 class _Item(NamedTuple):
-    """A field of an object, or an item of a list."""
+    """A dictionary field or list item, with the condition under which it exists."""
 
     condition: str
     key: str
@@ -37,91 +44,109 @@ class _Item(NamedTuple):
     variants: Variants
 
 
-class Template:
-    """A template in the making.
+class TemplateBuilder:
+    """A builder that renders Kubernetes objects as Helm template text.
 
-    An action such as ``{{.Values.nats}}``, without spaces, may be a part of any string. Others are
-    short marks until PyYAML is done, which would quote and break them.
+    A simple action without spaces, such as `{{.Values.nats}}`, can be part of any string. PyYAML
+    would
+    quote and wrap other actions, so they are represented by short placeholders until the YAML has
+    been
+    written.
     """
 
     def __init__(self) -> None:
         self._actions: dict[str, str] = {}
         self._numbers = count()
 
-    def mark(self, action: str) -> str:
-        """A value, or a line of its own if ``action`` begins with ``{{-``. INDENT in such a line
-        is its indentation.
+    def add_placeholder(self, action: str) -> str:
+        """Register a Helm action, and return the placeholder to use for it in an object.
+
+        An action that starts with `{{-` gets its own line, and the word INDENT in it is replaced by
+        the
+        indentation of that line. Any other action is used as a value.
         """
-        mark = f"#{next(self._numbers)}"
-        self._actions[mark] = action
-        return mark
+        placeholder = f"#{next(self._numbers)}"
+        self._actions[placeholder] = action
+        return placeholder
 
-    def documents(self, objects: list[Any], variants: Variants) -> Iterator[Document]:
-        """Each object with its text in the template."""
-        for condition, _, value, rest in _items(objects, variants):
-            yield Document(value, condition, self._text(self._merged(value, rest)))
+    def render_documents(
+        self, objects: list[Any], variants: Variants
+    ) -> Iterator[TemplateDocument]:
+        """Yield a template document for each object, with `if` blocks derived from the variants."""
+        for condition, _, value, rest in _list_items(objects, variants):
+            yield TemplateDocument(
+                value, condition, self._render(self._merge_variants(value, rest))
+            )
 
-    def _merged(self, whole: Any, variants: Variants) -> Any:
-        """``whole``, with marks around what depends on a setting."""
-        if not isinstance(whole, dict | list):
-            different = [condition for condition, each in variants.items() if each != whole]
-            assert not different, f"{whole!r} has another value without {different}"
-            return whole
+    def _merge_variants(self, node: Any, variants: Variants) -> Any:
+        """Return a copy of `node` with `if` and `end` placeholders around its conditional parts."""
+        if not isinstance(node, dict | list):
+            different = [condition for condition, variant in variants.items() if variant != node]
+            assert not different, f"the value {node!r} changes if {different} is false"
+            return node
         fields: list[tuple[str, Any]] = []
-        for condition, items in groupby(_items(whole, variants), lambda item: item.condition):
-            found = [(item.key, self._merged(item.value, item.variants)) for item in items]
-            begin, end = self.mark(f"{{{{- if {condition} }}}}"), self.mark("{{- end }}")
-            fields += [(begin, begin), *found, (end, end)] if condition else found
-        if isinstance(whole, list):
+        for condition, items in groupby(_list_items(node, variants), lambda item: item.condition):
+            merged = [(item.key, self._merge_variants(item.value, item.variants)) for item in items]
+            begin, end = (
+                self.add_placeholder(f"{{{{- if {condition} }}}}"),
+                self.add_placeholder("{{- end }}"),
+            )
+            fields += [(begin, begin), *merged, (end, end)] if condition else merged
+        if isinstance(node, list):
             return [value for _, value in fields]
+        # A placeholder in a dictionary becomes a key with a null value, which `_LINE` matches.
         return {key: None if key in self._actions else value for key, value in fields}
 
-    def _text(self, found: Any) -> str:
-        text = yaml.dump(found, Dumper=_Dumper, sort_keys=False, width=100, explicit_start=True)
-        text = _VALUE.sub(lambda match: self._actions[match[1]], _LINE.sub(self._line, text))
+    def _render(self, node: Any) -> str:
+        text = yaml.dump(node, Dumper=_Dumper, sort_keys=False, width=100, explicit_start=True)
+        text = _VALUE.sub(lambda match: self._actions[match[1]], _LINE.sub(self._render_line, text))
         return _SETTING.sub(r"{{ \1 }}", _STRING.sub(r"\1{{ \2 | quote }}", text))
 
-    def _line(self, match: re.Match[str]) -> str:
-        indent, mark = match.groups()
-        return indent + self._actions[mark].replace("INDENT", str(len(indent)))
+    def _render_line(self, match: re.Match[str]) -> str:
+        indent, placeholder = match.groups()
+        return indent + self._actions[placeholder].replace("INDENT", str(len(indent)))
 
 
-def joined(documents: Iterable[Document]) -> str:
-    """The text of several documents; neighbours with one condition share it."""
+def join_documents(documents: Iterable[TemplateDocument]) -> str:
+    """Concatenate documents, with one `if` block for consecutive ones that share a condition."""
     parts = []
-    for condition, group in groupby(documents, lambda each: each.condition):
-        text = "".join(each.text for each in group)
+    for condition, group in groupby(documents, lambda document: document.condition):
+        text = "".join(document.text for document in group)
         parts.append(f"{{{{- if {condition} }}}}\n{text}{{{{- end }}}}\n" if condition else text)
     return "".join(parts)
 
 
-def _items(whole: Any, variants: Variants) -> Iterator[_Item]:
-    """The items of ``whole``, then those that only a variant has."""
-    present, others = _keyed(whole), {name: _keyed(each) for name, each in variants.items()}
+def _list_items(node: Any, variants: Variants) -> Iterator[_Item]:
+    """Yield the items of `node`, followed by the items that exist only in a variant."""
+    present, others = (
+        _index_by_key(node),
+        {name: _index_by_key(variant) for name, variant in variants.items()},
+    )
     for key, value in present.items():
-        lacking = [condition for condition, each in others.items() if key not in each]
-        rest = {condition: each[key] for condition, each in others.items() if key in each}
-        yield _Item(_all(lacking), key, value, rest)
-    for condition, each in others.items():
-        for key in [key for key in each if key not in present]:
-            yield _Item(_not(condition), key, each[key], {})
+        lacking = [condition for condition, variant in others.items() if key not in variant]
+        rest = {condition: variant[key] for condition, variant in others.items() if key in variant}
+        yield _Item(_conjoin(lacking), key, value, rest)
+    for condition, variant in others.items():
+        for key in [key for key in variant if key not in present]:
+            yield _Item(_negate(condition), key, variant[key], {})
 
 
-def _all(conditions: list[str]) -> str:
+def _conjoin(conditions: list[str]) -> str:
     if len(conditions) < 2:
         return "".join(conditions)
-    return " ".join(["and", *(f"({each})" for each in conditions)])
+    return " ".join(["and", *(f"({condition})" for condition in conditions)])
 
 
-def _not(condition: str) -> str:
+def _negate(condition: str) -> str:
     return condition[4:] if condition.startswith("not ") else f"not ({condition})"
 
 
-def _keyed(items: Any) -> dict[str, Any]:
-    return items if isinstance(items, dict) else {_identity(item): item for item in items}
+def _index_by_key(items: Any) -> dict[str, Any]:
+    return items if isinstance(items, dict) else {_identify(item): item for item in items}
 
 
-def _identity(item: Any) -> str:
+def _identify(item: Any) -> str:
+    """Return a key that identifies the same list item in all variants."""
     match item:
         case {"kind": kind, "metadata": {"name": name, **rest}}:
             return f"{kind} {rest.get('namespace')}/{name}"
@@ -134,12 +159,12 @@ def _identity(item: Any) -> str:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Writes lists of words on one line."""
+    """A YAML dumper that writes lists of plain strings on one line."""
 
 
-def _list(dumper: yaml.SafeDumper, items: list[Any]) -> yaml.Node:
-    words = all(isinstance(each, str) and not re.search("[{#]", each) for each in items)
-    return dumper.represent_sequence("tag:yaml.org,2002:seq", items, flow_style=words)
+def _represent_list(dumper: yaml.SafeDumper, items: list[Any]) -> yaml.Node:
+    is_plain = all(isinstance(item, str) and not re.search("[{#]", item) for item in items)
+    return dumper.represent_sequence("tag:yaml.org,2002:seq", items, flow_style=is_plain)
 
 
-_Dumper.add_representer(list, _list)
+_Dumper.add_representer(list, _represent_list)

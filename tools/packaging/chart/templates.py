@@ -1,4 +1,4 @@
-"""The chart's templates: what `mcs manifests` prints, with values in the place of options."""
+"""The Helm templates: the output of `mcs manifests`, with chart values in place of options."""
 
 from collections.abc import Callable, Iterator
 from typing import Any, Final
@@ -18,14 +18,14 @@ from mcs.deployment.rights import AGENT
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.json_data import Json
 from mcs.settings import SOURCE, TARGET
-from tools.packaging.chart.conditional import Document, Template, joined
+from tools.packaging.chart.conditional import TemplateBuilder, TemplateDocument, join_documents
 
-_HEAD: Final = "{{- /* `make chart` writes this file. */}}\n"
+_HEADER: Final = "{{- /* `make chart` writes this file. */}}\n"
 _CLUSTER: Final = (
     '{{ required "set agent.cluster to the name of this cluster in the federation" '
     ".Values.agent.cluster | quote }}"
 )
-_FILES: Final = {
+_FILE_BY_KIND: Final = {
     "ClusterRole": "rbac",
     "ClusterRoleBinding": "rbac",
     "CustomResourceDefinition": "delegate-sets",
@@ -35,34 +35,37 @@ _FILES: Final = {
     "ValidatingAdmissionPolicy": "admission-policies",
     "ValidatingAdmissionPolicyBinding": "admission-policies",
 }
-"""Kinds with a template of their own; the others are in that of their process."""
+"""The template file of each kind that has its own. Other kinds go into their process's file."""
 
 
 def templates() -> dict[str, str]:
-    """The text of each template by its file name."""
-    files: dict[tuple[str, str], list[Document]] = {}
+    """Return the text of each Helm template, by file name."""
+    files: dict[tuple[str, str], list[TemplateDocument]] = {}
     processes = {
-        "agent": _agent(),
-        "scheduler": _without_kubernetes("scheduler", scheduler_objects),
-        "ui": _without_kubernetes("ui", ui_objects),
+        "agent": _render_agent(),
+        "scheduler": _render_nats_client("scheduler", scheduler_objects),
+        "ui": _render_nats_client("ui", ui_objects),
     }
     for process, documents in processes.items():
-        for each in documents:
-            name = each.object["metadata"]["name"]
-            own = "cert-controller" if name == CERT_CONTROLLER else process
-            file = _FILES.get(each.object["kind"], own)
-            files.setdefault((process, file), []).append(each)
+        for document in documents:
+            name = document.object["metadata"]["name"]
+            default_file = "cert-controller" if name == CERT_CONTROLLER else process
+            file = _FILE_BY_KIND.get(document.object["kind"], default_file)
+            files.setdefault((process, file), []).append(document)
     return {
-        f"{file}.yaml": f"{_HEAD}{{{{- if .Values.{process}.enabled }}}}\n{joined(found)}"
+        f"{file}.yaml": f"{_HEADER}{{{{- if .Values.{process}.enabled }}}}\n{join_documents(docs)}"
         "{{- end }}\n"
-        for (process, file), found in files.items()
+        for (process, file), docs in files.items()
     }
 
 
-def _agent() -> Iterator[Document]:
-    template = Template()
-    marks, cluster = _marks(template, "agent"), template.mark(_CLUSTER)
-    each = template.mark("{{- range .Values.agent.apiServer }}"), template.mark("{{- end }}")
+def _render_agent() -> Iterator[TemplateDocument]:
+    template = TemplateBuilder()
+    placeholders, cluster = _add_placeholders(template, "agent"), template.add_placeholder(_CLUSTER)
+    loop = (
+        template.add_placeholder("{{- range .Values.agent.apiServer }}"),
+        template.add_placeholder("{{- end }}"),
+    )
 
     def objects(
         *,
@@ -72,30 +75,32 @@ def _agent() -> Iterator[Document]:
         refuse_while_away: bool = False,
         **settings: Any,
     ) -> list[Any]:
-        made = agent_manifests(
-            _settings("agent", **settings),
+        manifests = agent_manifests(
+            _build_settings("agent", **settings),
             cluster=cluster,
             roles=roles,
             own_certificate=own,
             api_servers=["{{.}}"] if limited else [],
             refuse_while_away=refuse_while_away,
         )
-        found = _objects(made, marks)
+        items = _load_objects(manifests, placeholders)
         for condition in [
             condition
-            for each in found
-            for hook in each.get("webhooks", ())
+            for item in items
+            for hook in item.get("webhooks", ())
             for condition in hook.get("matchConditions", ())
-        ]:  # a part of a string cannot be an action
-            named = condition["expression"].replace(cluster, "{{.Values.agent.cluster}}")
-            condition["expression"] = named
-        for policy in found:
+        ]:
+            # A placeholder can only stand for a whole value, so use a simple action inside the
+            # CEL expression.
+            expression = condition["expression"].replace(cluster, "{{.Values.agent.cluster}}")
+            condition["expression"] = expression
+        for policy in items:
             for rule in policy["spec"].get("ingress", ()) if "spec" in policy else ():
                 if "from" in rule:
-                    rule["from"] = [each[0], *rule["from"], each[1]]
-        return found
+                    rule["from"] = [loop[0], *rule["from"], loop[1]]
+        return items
 
-    return template.documents(
+    return template.render_documents(
         objects(),
         {
             f'has "{SOURCE}" .Values.agent.roles': objects(roles=(TARGET,)),
@@ -109,17 +114,19 @@ def _agent() -> Iterator[Document]:
     )
 
 
-def _without_kubernetes(
-    process: str, made: Callable[[DeploymentSettings], list[Json]]
-) -> Iterator[Document]:
-    """A process that connects to NATS only."""
-    template = Template()
-    marks = _marks(template, process)
+def _render_nats_client(
+    process: str, build_objects: Callable[[DeploymentSettings], list[Json]]
+) -> Iterator[TemplateDocument]:
+    """Return the documents of a process that connects only to NATS and not to Kubernetes."""
+    template = TemplateBuilder()
+    placeholders = _add_placeholders(template, process)
 
     def objects(**settings: Any) -> list[Any]:
-        return _objects(to_yaml(made(_settings(process, **settings))), marks)
+        return _load_objects(
+            to_yaml(build_objects(_build_settings(process, **settings))), placeholders
+        )
 
-    return template.documents(
+    return template.render_documents(
         objects(),
         {
             f".Values.{process}.natsSecret": objects(nats_secret=""),
@@ -128,8 +135,8 @@ def _without_kubernetes(
     )
 
 
-def _settings(process: str, **changes: Any) -> DeploymentSettings:
-    """All settings on, with values of the chart."""
+def _build_settings(process: str, **changes: Any) -> DeploymentSettings:
+    """Return deployment settings that refer to chart values, with all optional features enabled."""
     return DeploymentSettings(
         **{
             "image": "{{.Values.image}}",
@@ -143,8 +150,8 @@ def _settings(process: str, **changes: Any) -> DeploymentSettings:
     )
 
 
-def _marks(template: Template, process: str) -> dict[str, str]:
-    """What users of a chart expect to set beyond the options of `mcs manifests`."""
+def _add_placeholders(template: TemplateBuilder, process: str) -> dict[str, str]:
+    """Return placeholders for the usual chart values that `mcs manifests` has no options for."""
     values = f".Values.{process}"
     actions = {
         "replicas": f"{{{{ {values}.replicas }}}}",
@@ -152,21 +159,22 @@ def _marks(template: Template, process: str) -> dict[str, str]:
         "options": f'{{{{- include "mcs.options" {values}.options | nindent INDENT }}}}',
         "pod": "{{- with .Values.pod }}{{ toYaml . | nindent INDENT }}{{ end }}",
     }
-    return {name: template.mark(action) for name, action in actions.items()}
+    return {name: template.add_placeholder(action) for name, action in actions.items()}
 
 
-def _objects(manifests: str, marks: dict[str, str]) -> list[Any]:
-    """Printed objects, without the namespace, which Helm creates."""
-    found = [each for each in yaml.safe_load_all(manifests) if each["kind"] != "Namespace"]
-    for each in found:
-        if each["kind"] != "Deployment":
+def _load_objects(manifests: str, placeholders: dict[str, str]) -> list[Any]:
+    """Parse manifests, insert the placeholders, and drop the Namespace, which Helm creates."""
+    items = [item for item in yaml.safe_load_all(manifests) if item["kind"] != "Namespace"]
+    for item in items:
+        if item["kind"] != "Deployment":
             continue
-        pod = each["spec"]["template"]["spec"]
-        pod[marks["pod"]] = None
-        if each["metadata"]["name"] in {AGENT, SCHEDULER, UI}:
+        pod = item["spec"]["template"]["spec"]
+        pod[placeholders["pod"]] = None
+        if item["metadata"]["name"] in {AGENT, SCHEDULER, UI}:
             (container,) = pod["containers"]
-            if each["metadata"]["name"] != UI:  # one is enough
-                each["spec"]["replicas"] = marks["replicas"]
-            container["resources"] = marks["resources"]
-            container["env"].append(marks["options"])
-    return found
+            # The web UI always has one replica.
+            if item["metadata"]["name"] != UI:
+                item["spec"]["replicas"] = placeholders["replicas"]
+            container["resources"] = placeholders["resources"]
+            container["env"].append(placeholders["options"])
+    return items
