@@ -1,9 +1,9 @@
-"""Runs all benchmarks, or the named ones, each in its own process, and prints a table of figures.
+"""Run all benchmarks or the named ones, each in its own process, and print a table of results.
 
-python -m bench [--short] [--keep] [name …]
+    python -m bench [--short] [--keep] [name …]
 
-``--keep`` writes the figures to ``docs/performance``; ``python -m bench.performance_page`` updates
-``docs/performance.md`` from them.
+`--keep` saves the results in `docs/performance`. `python -m bench.performance_page` then updates
+`docs/performance.md` from them.
 """
 
 from __future__ import annotations
@@ -16,28 +16,28 @@ from pathlib import Path
 
 import msgspec
 
-from bench.machine import machine
-from bench.report import Figure, progress, show
+from bench.machine import describe_machine
+from bench.report import Figure, print_results, progress
 from bench.saved_runs import SavedRun, save_run
 
 _FOLDER = Path(__file__).parent
 
 
 def benchmarks() -> list[str]:
-    """Names of the scripts that are benchmarks: those that create a report of their own name."""
+    """Return the names of all benchmarks. A module is one if it creates `Report("<its name>")`."""
     return sorted(
         file.stem for file in _FOLDER.glob("*.py") if f'Report("{file.stem}")' in file.read_text()
     )
 
 
-def run(name: str, *, short: bool) -> tuple[list[Figure], bool]:
-    """Run one benchmark; returns its figures, and whether it succeeded."""
+def run_benchmark(name: str, *, short: bool) -> tuple[list[Figure], bool]:
+    """Run one benchmark in a child process, and return its results and whether it succeeded."""
     progress(f"bench.{name}")
     figures = []
     command = [sys.executable, "-m", f"bench.{name}", *(["--short"] if short else [])]
     began = time.monotonic()
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=_FOLDER.parent) as child:
-        assert child.stdout is not None, "it is a pipe"
+        assert child.stdout is not None, "stdout was opened as a pipe"
         for line in child.stdout:
             print(line, end="", flush=True)
             figures.append(msgspec.json.decode(line, type=Figure))
@@ -46,25 +46,27 @@ def run(name: str, *, short: bool) -> tuple[list[Figure], bool]:
 
 
 def main() -> int:
-    """Run them; the exit code is 1 if one failed."""
+    """Run the selected benchmarks, and return the exit code, which is 1 if any of them failed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", choices=[[], *benchmarks()], default=[])
-    parser.add_argument("--short", action="store_true", help="small sizes, for a first look")
-    parser.add_argument("--keep", action="store_true", help="write docs/performance/NAME.jsonl")
-    chosen = parser.parse_args()
+    parser.add_argument("--short", action="store_true", help="use small sizes for a quick run")
+    parser.add_argument(
+        "--keep", action="store_true", help="save the results as docs/performance/NAME.jsonl"
+    )
+    options = parser.parse_args()
     figures: list[Figure] = []
     failed = []
-    for name in chosen.names or benchmarks():
-        before = machine()
-        found, well = run(name, short=chosen.short)
-        figures += found
-        if not well:
+    for name in options.names or benchmarks():
+        machine_before = describe_machine()
+        results, succeeded = run_benchmark(name, short=options.short)
+        figures += results
+        if not succeeded:
             failed.append(name)
-        elif chosen.keep:
-            save_run(name, SavedRun(machine=before, short=chosen.short, figures=found))
-    show(figures)
+        elif options.keep:
+            save_run(name, SavedRun(machine=machine_before, short=options.short, figures=results))
+    print_results(figures)
     if failed:
-        progress(f"failed: {', '.join(failed)}")
+        progress(f"these benchmarks failed: {', '.join(failed)}")
     return bool(failed)
 
 

@@ -1,16 +1,16 @@
-"""Measures long queues: the cost of an idle cycle, of free room, and the delay of other users'
-pods.
+"""Measure the cost of long queues of pending pods, and how much they delay other users' pods.
 
     python -m bench.backlog [--short] [--waiting 100000] [--clusters 100] [--nodes 50]
 
-The federation is full: local pods use the CPU of all nodes, and the queue asks for more than is
-left. Then a cluster frees room for some pods, which must go to the first pods of the queue, in its
-order.
+The federation is full. Local pods use the CPU of all nodes, and each queued pod requests more than
+is left. The benchmark first measures an idle cycle. Then one cluster frees capacity for a few pods,
+which must go to the oldest pods in the queue, in order.
 
-Fairness is measured as the delay of another user's pod (the "stranger"), which has room in a
-cluster of its own and arrives right behind many difficult pods, in cycles and milliseconds. The
-loop is that of the scheduler: fold a slice, decide a cycle. The floor is the same pod with nothing
-before it. Milliseconds are CPU time.
+Fairness is measured as the delay of another user's pod, called the "stranger" in the results. This
+pod fits in one cluster, and arrives right behind many pods that are expensive to schedule. Its
+delay is reported in cycles and in milliseconds of CPU time. Like the scheduler, the benchmark
+alternates between folding a batch of observations and running a cycle. The floor (baseline) is the
+delay of the same pod with an empty queue.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from bench.cycles import Core, Cycle
-from bench.observation_writer import ObservationWriter, chunks, cluster_names, proxy, uid
+from bench.cycles import Core, TimedCycle
+from bench.observation_writer import ObservationWriter, chunks, cluster_names, make_uid, proxy
 from bench.report import Report, arguments
 from bench.shapes import Shape, node, node_name, shapes
 from mcs.events import subjects
@@ -31,33 +31,48 @@ from mcs.events.observations import NodeObserved, PodGone, PodObserved, ProxyObs
 from mcs.ports import Stored
 from mcs.settings import SchedulerSettings
 
-_FRAME: Final = 100
-_FULL: Final = {"cpu": 63_000, "memory": 1 << 30}
-_ASKED: Final = Shape({"cpu": 33_000, "memory": 1 << 28})  # one to a node
-_STRANGER: Final = Shape({"cpu": 500, "strangers.example/device": 1})
-_SLICE: Final = SchedulerSettings().slice_messages
-_MOST_STEPS: Final = 10_000
-_STRANGER_SERIAL: Final = 0xF0000000  # higher than all others, so it is the youngest
+_EVENTS_PER_FRAME: Final = 100
+_FILLER_REQUESTS: Final = {"cpu": 63_000, "memory": 1 << 30}
+# A node has 64 cores, so exactly one such pod fits on an empty node.
+_QUEUED_SHAPE: Final = Shape({"cpu": 33_000, "memory": 1 << 28})
+_OTHER_USER_SHAPE: Final = Shape({"cpu": 500, "strangers.example/device": 1})
+_BATCH_MESSAGES: Final = SchedulerSettings().slice_messages
+_MAX_STEPS: Final = 10_000
+# This is higher than all other serial numbers, which gives the pod the highest UID.
+_OTHER_USER_SERIAL: Final = 0xF0000000
 
 
-class Freed(NamedTuple):
-    """The result of freeing room; ``first``: uids of the pods that waited longest."""
+class FreedCapacity(NamedTuple):
+    """The result of freeing capacity in a full federation.
+
+    Attributes:
+        first: The UIDs of the oldest pending pods, which should get the capacity.
+        cycles: The scheduling cycles that followed.
+    """
 
     first: list[str]
-    cycles: list[Cycle]
+    cycles: list[TimedCycle]
 
 
-class Delay(NamedTuple):
-    """How long a stranger's pod waited for its placement; ``longest_s``: the longest step."""
+class PlacementDelay(NamedTuple):
+    """The time that another user's pod waited for its placement.
+
+    Attributes:
+        cycles: The number of scheduling cycles.
+        seconds: The total CPU time.
+        longest_s: The CPU time of the slowest step.
+    """
 
     cycles: int
     seconds: float
     longest_s: float
 
 
-class Queue:
-    """A full federation with waiting pods; the stranger's cluster is the last one. New observations
-    wait in an inbox until they are folded.
+class FullFederation:
+    """A simulated federation without free capacity, in which pods queue up.
+
+    New observations are buffered in an inbox until they are folded. Only the last cluster has the
+    device that the other user's pod requests.
     """
 
     def __init__(self, clusters: int, nodes: int) -> None:
@@ -67,150 +82,167 @@ class Queue:
         self.names = cluster_names(clusters)
         self.nodes = nodes
         self._submitted = self._freed = self._flaps = 0
-        for place, name in enumerate(self.names):
+        for index, name in enumerate(self.names):
             self.feed.join(name)
-            self._resync(place, ready=True)
+            self._resync(index, ready=True)
         self.settle()
 
-    def settle(self) -> list[Cycle]:
-        """Fold everything, and decide until nothing changes."""
+    def settle(self) -> list[TimedCycle]:
+        """Fold all buffered observations, and run cycles until one makes no decisions."""
         self._fold(len(self._inbox))
         return self.core.settle()
 
-    def step(self) -> Cycle:
-        """One step of the scheduler: fold a slice, decide a cycle."""
-        self._fold(_SLICE)
+    def step(self) -> TimedCycle:
+        """Fold one batch of observations and run one cycle, as the scheduler's main loop does."""
+        self._fold(_BATCH_MESSAGES)
         return self.core.cycle()
 
     def submit(
-        self, pods: int, asked: list[Shape], *, settled: bool = False, **changed: str
+        self, pods: int, pod_shapes: list[Shape], *, settled: bool = False, **overrides: str
     ) -> None:
-        """Submit pods of all shapes in turn in the first cluster; ``settled``: also decide."""
+        """Submit pods in the first cluster.
+
+        Args:
+            pods: The number of pods.
+            pod_shapes: The shapes to use, round-robin.
+            settled: Whether to also run cycles until one makes no decisions.
+            **overrides: Fields to replace in each `ProxyObserved` event.
+        """
         events = []
         for number in range(pods):
-            event = proxy(self._submitted, asked[number % len(asked)])
+            event = proxy(self._submitted, pod_shapes[number % len(pod_shapes)])
             self._submitted += 1
-            events.append(_changed(event, changed) if changed else event)
-        for part in chunks(events, _FRAME):
-            self.feed.observe(self.names[0], subjects.PROXY, *part)
+            events.append(_replace_fields(event, overrides) if overrides else event)
+        for batch in chunks(events, _EVENTS_PER_FRAME):
+            self.feed.observe(self.names[0], subjects.PROXY, *batch)
         if settled:
             self.settle()
 
-    def free(self, pods: int) -> Freed:
-        """Remove the local pod of some nodes of the second cluster: each then fits one pod."""
+    def free_capacity(self, pods: int) -> FreedCapacity:
+        """Free capacity for this many pods by deleting local pods in the second cluster."""
         first = self._freed
-        gone = [PodGone(uid=uid(self.nodes + first + number)) for number in range(pods)]
+        gone = [PodGone(uid=make_uid(self.nodes + first + number)) for number in range(pods)]
         self._freed += pods
         self.feed.observe(self.names[1], subjects.CAPACITY, *gone)
-        return Freed([uid(first + number) for number in range(pods)], self.settle())
+        return FreedCapacity([make_uid(first + number) for number in range(pods)], self.settle())
 
-    def stranger(self, nuisance: Callable[[], None]) -> Delay:
-        """Submit a stranger's pod behind the inbox, and step until it is placed. Calls ``nuisance``
-        before each step.
+    def measure_other_user_delay(self, before_step: Callable[[], None]) -> PlacementDelay:
+        """Submit another user's pod behind the buffered observations, and measure its delay.
+
+        Args:
+            before_step: A function to call before each step, which can generate more load.
         """
-        event = proxy(_STRANGER_SERIAL, _STRANGER, namespace="stranger")
+        event = proxy(_OTHER_USER_SERIAL, _OTHER_USER_SHAPE, namespace="stranger")
         self.feed.observe(self.names[-1], subjects.PROXY, event)
         longest_s, began = 0.0, time.process_time()
-        for number in range(1, _MOST_STEPS):
-            nuisance()
+        for number in range(1, _MAX_STEPS):
+            before_step()
             stepped = time.process_time()
             cycle = self.step()
             longest_s = max(longest_s, time.process_time() - stepped)
             if any(placed.uid == event.uid for placed in cycle.placed):
-                return Delay(number, time.process_time() - began, longest_s)
-        raise AssertionError(f"the stranger's pod was not placed in {_MOST_STEPS} steps")
+                return PlacementDelay(number, time.process_time() - began, longest_s)
+        raise AssertionError(f"the other user's pod was not placed in {_MAX_STEPS} steps")
 
-    def flap(self) -> None:
-        """Change the readiness of all nodes of the third cluster."""
+    def flap_cluster(self) -> None:
+        """Toggle the readiness of all nodes in the third cluster."""
         self._flaps += 1
         self._resync(2, ready=self._flaps % 2 == 0)
 
-    def _fold(self, most: int) -> None:
-        for _ in range(min(most, len(self._inbox))):
+    def _fold(self, limit: int) -> None:
+        for _ in range(min(limit, len(self._inbox))):
             self.core.take(self._inbox.popleft())
 
-    def _resync(self, place: int, *, ready: bool) -> None:
-        """Add a cluster's full resync: its nodes, and a local pod that fills each."""
-        last = place == len(self.names) - 1
-        nodes = (_node(number, last=last, ready=ready) for number in range(self.nodes))
-        fill = (_filler(place * self.nodes + number, number) for number in range(self.nodes))
-        self.feed.resync(self.names[place], subjects.CAPACITY, (*nodes, *fill))
+    def _resync(self, index: int, *, ready: bool) -> None:
+        """Write a full resync of a cluster, with a local pod that fills each node."""
+        last = index == len(self.names) - 1
+        nodes = (_build_node(number, last=last, ready=ready) for number in range(self.nodes))
+        fill = (
+            _build_filler_pod(index * self.nodes + number, number) for number in range(self.nodes)
+        )
+        self.feed.resync(self.names[index], subjects.CAPACITY, (*nodes, *fill))
 
 
-def _node(number: int, *, last: bool = False, ready: bool = True) -> NodeObserved:
-    offered = node(number, ready=ready)
-    more = {"strangers.example/device": 4} if last else {}
+def _build_node(number: int, *, last: bool = False, ready: bool = True) -> NodeObserved:
+    base = node(number, ready=ready)
+    extra = {"strangers.example/device": 4} if last else {}
     return NodeObserved(
-        name=offered.name,
-        allocatable=offered.allocatable | more,
-        labels=offered.labels,
+        name=base.name,
+        allocatable=base.allocatable | extra,
+        labels=base.labels,
         ready=ready,
     )
 
 
-def _filler(serial: int, number: int) -> PodObserved:
+def _build_filler_pod(serial: int, number: int) -> PodObserved:
     name = f"filler-{serial}"
     return PodObserved(
-        uid=uid(serial), namespace="own", name=name, node=node_name(number), requests=_FULL
+        uid=make_uid(serial),
+        namespace="own",
+        name=name,
+        node=node_name(number),
+        requests=_FILLER_REQUESTS,
     )
 
 
-def _changed(event: ProxyObserved, fields: dict[str, str]) -> ProxyObserved:
+def _replace_fields(event: ProxyObserved, fields: dict[str, str]) -> ProxyObserved:
     kept = {name: getattr(event, name) for name in event.__struct_fields__}
     return ProxyObserved(**{**kept, **fields})
 
 
-def unchanged(report: Report, queue: Queue, count: int) -> None:
-    """Report the cost of a cycle without news, and with heartbeats only."""
-    for what, happens in (("nothing changes", _nothing), ("heartbeats", queue.feed.heartbeats)):
+def report_idle_cycles(report: Report, queue: FullFederation, count: int) -> None:
+    """Report the cost of a cycle without new observations, and of one with only heartbeats."""
+    for what, act in (("nothing changes", _do_nothing), ("heartbeats", queue.feed.heartbeats)):
         cycles = []
         gc.collect()
         for _ in range(5):
-            happens()
+            act()
             cycles.append(queue.step())
-        assert not any(cycle.events for cycle in cycles), "nothing is decided anew"
+        assert not any(cycle.events for cycle in cycles), "an idle cycle made decisions"
         took = min(cycle.schedule_s for cycle in cycles)
         report.add(f"queue of {count}, {what}: a cycle", 1000 * took, "ms")
 
 
-def freed(report: Report, queue: Queue, count: int, pods: int) -> None:
-    """Free room in a cluster, and check that the first pods of the queue get it, in order."""
-    found = queue.free(pods)
-    moved = [placed.uid for cycle in found.cycles for placed in cycle.placed]
-    assert moved == found.first, "the first of the queue move, in its order"
+def report_freed_capacity(report: Report, queue: FullFederation, count: int, pods: int) -> None:
+    """Free capacity, check that the oldest pods get it in order, and report the cost."""
+    result = queue.free_capacity(pods)
+    placed_uids = [placed.uid for cycle in result.cycles for placed in cycle.placed]
+    assert placed_uids == result.first, "the oldest pods must be placed first, in queue order"
     name = f"queue of {count}, room for {pods}"
-    took = sum(cycle.schedule_s for cycle in found.cycles)
+    took = sum(cycle.schedule_s for cycle in result.cycles)
     report.add(f"{name}: deciding", 1000 * took, "ms")
     report.add(f"{name}: deciding, each", 1e6 * took / pods, "us")
-    deferred = sum(cycle.deferred for cycle in found.cycles)
+    deferred = sum(cycle.deferred for cycle in result.cycles)
     report.add(f"{name}: others told another reason", deferred, "pods")
 
 
-def sharing(report: Report, make: Callable[[], Queue], pods: int) -> None:
-    """Report a stranger's delay behind an empty queue, and behind each kind of difficult pods."""
+def report_fairness(report: Report, make_queue: Callable[[], FullFederation], pods: int) -> None:
+    """Report how long another user's pod is delayed by each kind of expensive load."""
     small, tenth = Shape({"cpu": 10, "memory": 1 << 20}), pods // 10
-    alone = make().stranger(_nothing)
-    nuisances: dict[str, Callable[[Queue], None]] = {
+    alone = make_queue().measure_other_user_delay(_do_nothing)
+    loads: dict[str, Callable[[FullFederation], None]] = {
         "a cluster flaps": lambda _: None,
-        f"a cluster flaps, {pods} wait": lambda q: q.submit(pods, [_ASKED], settled=True),
-        f"{pods} pods of one namespace that fit nowhere": lambda q: q.submit(pods, [_ASKED]),
+        f"a cluster flaps, {pods} wait": lambda q: q.submit(pods, [_QUEUED_SHAPE], settled=True),
+        f"{pods} pods of one namespace that fit nowhere": lambda q: q.submit(pods, [_QUEUED_SHAPE]),
         f"{pods} pods of one namespace that fit": lambda q: q.submit(pods, [small]),
         f"{tenth} distinct shapes": lambda q: q.submit(tenth, shapes(tenth)),
-        f"{tenth} pods with 1,000 terms": lambda q: q.submit(tenth, [_poison()]),
+        f"{tenth} pods with 1,000 terms": lambda q: q.submit(tenth, [_build_expensive_shape()]),
         f"{tenth} invalid pods": lambda q: q.submit(tenth, [small], problem="unreadable manifest"),
     }
-    for name, begin in nuisances.items():
-        queue = make()
-        begin(queue)
-        delay = queue.stranger(queue.flap if "flaps" in name else _nothing)
+    for name, apply_load in loads.items():
+        queue = make_queue()
+        apply_load(queue)
+        delay = queue.measure_other_user_delay(
+            queue.flap_cluster if "flaps" in name else _do_nothing
+        )
         report.add(f"stranger, {name}: steps", delay.cycles, "cycles", alone.cycles)
         report.add(f"stranger, {name}: delay", 1000 * delay.seconds, "ms", 1000 * alone.seconds)
         longest_ms, floor_ms = 1000 * delay.longest_s, 1000 * alone.longest_s
         report.add(f"stranger, {name}: longest step", longest_ms, "ms", floor_ms)
 
 
-def _poison() -> Shape:
-    """The longest allowed affinity, which no node satisfies."""
+def _build_expensive_shape() -> Shape:
+    """Return a shape with the longest allowed node affinity, which no node satisfies."""
     terms = tuple(
         Term(labels=(Requirement(key=f"key-{number}", operator="In", values=("a", "b", "c")),))
         for number in range(1000)
@@ -218,29 +250,29 @@ def _poison() -> Shape:
     return Shape({"cpu": 10}, Constraints(affinity=terms))
 
 
-def _nothing() -> None:
+def _do_nothing() -> None:
     pass
 
 
 def main() -> None:
-    """Measure queues of several lengths, then the delay of strangers."""
+    """Measure queues of several lengths, and then the delay of another user's pod."""
     options = arguments(__doc__, waiting=100_000, clusters=100, nodes=50)
-    size, most = (options.clusters, options.nodes), options.waiting
-    assert options.nodes >= 41, "room for 1, 10 and 30 pods is freed"
+    size, longest = (options.clusters, options.nodes), options.waiting
+    assert options.nodes >= 41, "--nodes must be at least 41, to free 1 + 10 + 30 nodes"
     if options.short:
-        size, most = (10, 50), 5000
+        size, longest = (10, 50), 5000
     report = Report("backlog")
-    for count in (most // 100, most // 10, most):
-        queue = Queue(*size)
-        queue.submit(count, [_ASKED])
+    for count in (longest // 100, longest // 10, longest):
+        queue = FullFederation(*size)
+        queue.submit(count, [_QUEUED_SHAPE])
         cycles = queue.settle()
-        deferred, took = sum(c.deferred for c in cycles), sum(c.whole_s for c in cycles)
-        assert deferred == count, "each pod is deferred once"
+        deferred, took = sum(c.deferred for c in cycles), sum(c.total_s for c in cycles)
+        assert deferred == count, "each pod must be deferred exactly once"
         report.add(f"queue of {count}: telling each why", 1e6 * took / deferred, "us")
-        unchanged(report, queue, count)
+        report_idle_cycles(report, queue, count)
         for pods in (1, 10, 30):
-            freed(report, queue, count, pods)
-    sharing(report, lambda: Queue(*size), most)
+            report_freed_capacity(report, queue, count, pods)
+    report_fairness(report, lambda: FullFederation(*size), longest)
     report.show()
 
 

@@ -1,7 +1,7 @@
-"""Measures bursts of pods: time until all run, time until all are gone, and the cost.
+"""Benchmarks of pod bursts: the time until all pods run, the time to delete them, and the cost.
 
-Bursts of plain pods, of those that stay at home, and of those that leave alternate. Before each
-there is a pause, until kube-scheduler's request limit (50 per second, 100 at once) has recovered.
+Bursts of plain pods, local elected pods and remote pods alternate. Each burst is preceded by a
+pause, in which the rate limiter of kube-scheduler (50 requests per second, burst 100) refills.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from functools import partial
 
 import msgspec
 
-from bench.clusters import CLUSTERS, Client, Kind, Seen, Watch, pod, together
-from bench.costs import Meter, Requests, Use, total, writes
+from bench.clusters import CLUSTERS, Client, Kind, PodTimestamps, PodWatch, pod, run_concurrently
+from bench.costs import ProcessUsage, RequestCounts, UsageMeter, read_write_counts, sum_counts
 from bench.report import Report, median, progress
 from bench.stages import Trace, report_stages
 from tools.federation import Federation
@@ -23,15 +23,18 @@ from tools.federation import Federation
 NAMESPACE = "bench"
 PATH = f"/api/v1/namespaces/{NAMESPACE}/pods"
 REST_S = 4.0
-SETTLE_S = 2.0  # Events and Leases are written a little later
+# Events and Leases are written shortly after the pods, so wait this long before counting writes.
+SETTLE_S = 2.0
+# This maps each burst size to the number of repetitions.
 ROUNDS = {100: 5, 300: 3, 1000: 1}
-WARM_UP = 50
-SHORT = {100: 1, 300: 1}
-CONTAINERS = 40  # a kubelet takes 110 pods, and those of the last burst may still be ending
+WARM_UP_PODS = 50
+SHORT_ROUNDS = {100: 1, 300: 1}
+# A kubelet runs at most 110 pods, and the pods of the previous burst may still be terminating.
+CONTAINERS = 40
 
 
 class Bench:
-    """Two clusters, a client for each, and the report."""
+    """The shared state of the Kubernetes benchmarks: the federation, its clients and the report."""
 
     def __init__(self, federation: Federation, report: Report, *, short: bool) -> None:
         self.federation, self.report, self.short = federation, report, short
@@ -39,84 +42,96 @@ class Bench:
         self._serial = 0
 
     def names(self, count: int) -> list[str]:
-        """New pod names."""
+        """Return this many pod names that have not been used yet."""
         self._serial += 1
         return [f"pod-{self._serial}-{number}" for number in range(count)]
 
     @asynccontextmanager
-    async def watches(self) -> AsyncIterator[dict[str, Watch]]:
-        """Watch both clusters."""
+    async def watches(self) -> AsyncIterator[dict[str, PodWatch]]:
+        """Watch the pods in all clusters for the duration of a `with` block."""
         async with AsyncExitStack() as stack:
             yield {
-                name: await stack.enter_async_context(Watch(client, NAMESPACE))
+                name: await stack.enter_async_context(PodWatch(client, NAMESPACE))
                 for name, client in self.clients.items()
             }
 
     async def create(self, name: str, kind: Kind) -> tuple[float, float]:
-        """Create a pod in c1; returns when the request was sent and answered."""
-        asked = time.time()
+        """Create a pod in c1, and return the Unix times of the request and of its response."""
+        sent = time.time()
         await self.clients["c1"].ask("POST", PATH, pod(name, kind))
-        return asked, time.time()
+        return sent, time.time()
 
     async def delete(self, names: list[str]) -> None:
-        """Delete pods of c1 in parallel."""
-        await together(
+        """Delete these pods in c1 concurrently."""
+        await run_concurrently(
             [partial(self.clients["c1"].ask, "DELETE", f"{PATH}/{name}") for name in names]
         )
 
-    async def writes(self) -> Requests:
-        """Count the writes that both API servers have answered."""
-        return total([await writes(client) for client in self.clients.values()])
+    async def count_writes(self) -> RequestCounts:
+        """Return the write requests that all API servers have served so far."""
+        return sum_counts([await read_write_counts(client) for client in self.clients.values()])
 
 
-class Round(msgspec.Struct, frozen=True, kw_only=True):
-    """One burst: seconds until all pods ran and were gone, and the cost until then."""
+class BurstResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The measurements of one burst.
+
+    Attributes:
+        up_s: The seconds until all pods were running.
+        down_s: The seconds from the first deletion until all pods were gone.
+        creating: The API writes caused by creating the pods.
+        deleting: The API writes caused by deleting them.
+        used: The resource usage of each process until all pods were running.
+    """
 
     up_s: float
     down_s: float
-    creating: Requests
-    deleting: Requests
-    used: dict[str, Use]
+    creating: RequestCounts
+    deleting: RequestCounts
+    used: dict[str, ProcessUsage]
 
 
 async def burst(bench: Bench) -> None:
-    """Run all sizes, with plain and with elected pods."""
-    for kind in CLUSTERS:  # warm-up: connections, caches, compiled policies
-        await _round(bench, WARM_UP, kind, staged=False)
-    sizes = SHORT if bench.short else ROUNDS
+    """Measure bursts of all sizes, with plain and with elected pods."""
+    # Warm up connections, caches and compiled admission policies.
+    for kind in CLUSTERS:
+        await _run_burst(bench, WARM_UP_PODS, kind, staged=False)
+    sizes = SHORT_ROUNDS if bench.short else ROUNDS
     for size, count in sizes.items():
-        rounds: dict[Kind, list[Round]] = {kind: [] for kind in CLUSTERS}
+        rounds: dict[Kind, list[BurstResult]] = {kind: [] for kind in CLUSTERS}
         for number in range(count):
             for kind in CLUSTERS:
                 await asyncio.sleep(REST_S)
                 staged = kind == "elsewhere" and number == 0
-                done = await _round(bench, size, kind, staged=staged)
-                rounds[kind].append(done)
-                progress(f"{size} {kind}: Running {done.up_s:.2f} s, gone {done.down_s:.2f} s")
+                result = await _run_burst(bench, size, kind, staged=staged)
+                rounds[kind].append(result)
+                progress(f"{size} {kind}: Running {result.up_s:.2f} s, gone {result.down_s:.2f} s")
         plain = rounds.pop("plain")
-        for kind, ours in rounds.items():
-            _report(bench.report, f"{size} {kind}", size, ours, plain)
+        for kind, elected in rounds.items():
+            _report_bursts(bench.report, f"{size} {kind}", size, elected, plain)
             if size == max(sizes):
-                _report_use(bench.report, f"{size} {kind}", ours[-1], plain[-1])
+                _report_usage(bench.report, f"{size} {kind}", elected[-1], plain[-1])
 
 
 async def burst_of_containers(bench: Bench) -> None:
-    """Start real containers at home, of plain and of elected pods in turns."""
-    rounds: dict[Kind, list[Round]] = {"plain": [], "at home": []}
+    """Measure alternating bursts of plain pods and local elected pods with real containers."""
+    rounds: dict[Kind, list[BurstResult]] = {"plain": [], "at home": []}
     for number in range(3 if bench.short else 7):
-        for kind, done in rounds.items():
+        for kind, results in rounds.items():
             await asyncio.sleep(REST_S)
-            latest = await _round(bench, CONTAINERS, kind, staged=False)
+            latest = await _run_burst(bench, CONTAINERS, kind, staged=False)
             progress(f"{CONTAINERS} containers {kind}: Running {latest.up_s:.2f} s")
-            if number:  # the first round pulls the image
-                done.append(latest)
-    home, plain = (median([each.up_s for each in rounds[kind]]) for kind in ("at home", "plain"))
+            # Discard the first round, because it includes pulling the image.
+            if number:
+                results.append(latest)
+    local, plain = (
+        median([result.up_s for result in rounds[kind]]) for kind in ("at home", "plain")
+    )
     bench.report.add(
-        f"burst {CONTAINERS} at home, real containers: until Running", home, "s", plain
+        f"burst {CONTAINERS} at home, real containers: until Running", local, "s", plain
     )
 
 
-async def _round(bench: Bench, size: int, kind: Kind, *, staged: bool) -> Round:
+async def _run_burst(bench: Bench, size: int, kind: Kind, *, staged: bool) -> BurstResult:
     names = bench.names(size)
     answered: dict[str, tuple[float, float]] = {}
 
@@ -124,16 +139,16 @@ async def _round(bench: Bench, size: int, kind: Kind, *, staged: bool) -> Round:
         answered[name] = await bench.create(name, kind)
 
     trace = await Trace.begin(bench.federation)
-    before, meter = await bench.writes(), Meter(bench.federation)
+    before, meter = await bench.count_writes(), UsageMeter(bench.federation)
     async with bench.watches() as watches:
         pods = watches["c1"].pods
         begun = time.time()
-        await together([partial(create, name) for name in names])
+        await run_concurrently([partial(create, name) for name in names])
         await watches["c1"].until(lambda: all(n in pods and pods[n].running for n in names))
         up_s = max(pods[name].running or 0 for name in names) - begun
         used = meter.read()
         await asyncio.sleep(SETTLE_S)
-        created = await bench.writes()
+        created = await bench.count_writes()
         if staged:
             await report_stages(
                 bench.report,
@@ -151,17 +166,17 @@ async def _round(bench: Bench, size: int, kind: Kind, *, staged: bool) -> Round:
         ends = [seen.gone or 0 for watch in watches.values() for seen in watch.pods.values()]
         await asyncio.sleep(SETTLE_S)
     await trace.close()
-    return Round(
+    return BurstResult(
         up_s=up_s,
         down_s=max(ends) - begun,
         creating=created - before,
-        deleting=await bench.writes() - created,
+        deleting=await bench.count_writes() - created,
         used=used,
     )
 
 
-def delegates(watches: dict[str, Watch]) -> dict[str, Seen]:
-    """Delegates in both clusters, by the name of their proxy."""
+def delegates(watches: dict[str, PodWatch]) -> dict[str, PodTimestamps]:
+    """Return the recorded times of the delegates in all clusters, by the name of their proxy."""
     prefix = f"c1-{NAMESPACE}-"
     return {
         name.removeprefix(prefix): seen
@@ -171,27 +186,31 @@ def delegates(watches: dict[str, Watch]) -> dict[str, Seen]:
     }
 
 
-def _report(report: Report, case: str, size: int, ours: list[Round], plain: list[Round]) -> None:
-    """Report median times, and the cost of one round; plain pods are the floor."""
-    for what, ended in ((f"burst {case}: until Running", "up_s"), (f"delete {case}", "down_s")):
+def _report_bursts(
+    report: Report, case: str, size: int, elected: list[BurstResult], plain: list[BurstResult]
+) -> None:
+    """Report the median durations and the cost of the last burst, compared with plain pods."""
+    for what, field in ((f"burst {case}: until Running", "up_s"), (f"delete {case}", "down_s")):
         value, floor = (
-            median([getattr(each, ended) for each in rounds]) for rounds in (ours, plain)
+            median([getattr(result, field) for result in rounds]) for rounds in (elected, plain)
         )
         report.add(what, value, "s", floor)
-    mine, theirs = ours[-1], plain[-1]
+    last_elected, last_plain = elected[-1], plain[-1]
     for verb, kind in (("create", "creating"), ("delete", "deleting")):
-        counted, floors = getattr(mine, kind), getattr(theirs, kind)
+        counted, floors = getattr(last_elected, kind), getattr(last_plain, kind)
         for what in sorted(counted):
             if counted[what] > size / 10 and not what.endswith("leases"):
                 per_pod = f"{verb} {case}: {what} per pod"
                 report.add(per_pod, counted[what] / size, "requests", floors[what] / size)
-    spent, floor = (sum(use.cpu_s for use in each.used.values()) for each in (mine, theirs))
+    spent, floor = (
+        sum(use.cpu_s for use in result.used.values()) for result in (last_elected, last_plain)
+    )
     report.add(f"burst {case}: CPU of all", spent, "s", floor)
 
 
-def _report_use(report: Report, case: str, mine: Round, theirs: Round) -> None:
-    """Report CPU and memory of each process; plain pods leave some of them idle."""
-    for part, use in mine.used.items():
-        floor = theirs.used[part]
-        report.add(f"burst {case}: CPU of {part}", use.cpu_s, "s", floor.cpu_s)
-        report.add(f"burst {case}: memory of {part}", use.rss_mib, "MiB", floor.rss_mib)
+def _report_usage(report: Report, case: str, elected: BurstResult, plain: BurstResult) -> None:
+    """Report the CPU and memory usage of each process. Plain pods leave some processes idle."""
+    for process, usage in elected.used.items():
+        floor = plain.used[process]
+        report.add(f"burst {case}: CPU of {process}", usage.cpu_s, "s", floor.cpu_s)
+        report.add(f"burst {case}: memory of {process}", usage.rss_mib, "MiB", floor.rss_mib)

@@ -1,6 +1,7 @@
-"""Builds the logs that ``bench.fold`` folds, each with one kind of events, in the order of history.
+"""The in-memory logs that `bench.fold` folds, each dominated by one kind of event.
 
-They are written as agents write them, with decisions by the real core, and kept in memory.
+Observations are written in the format of the agents, and decisions come from the real scheduling
+code.
 """
 
 from __future__ import annotations
@@ -13,7 +14,14 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from bench.cycles import Core
-from bench.observation_writer import ObservationWriter, chunks, cluster_names, local_pod, proxy, uid
+from bench.observation_writer import (
+    ObservationWriter,
+    chunks,
+    cluster_names,
+    local_pod,
+    make_uid,
+    proxy,
+)
 from bench.recorded import Recording, recorded
 from bench.shapes import node, node_name, shapes
 from mcs.events import subjects
@@ -38,11 +46,19 @@ _STATUS: Final = msgspec.Raw(
     b'"status":"True"}],"containerStatuses":[{"name":"main","ready":true,"restartCount":0,'
     b'"state":{"running":{"startedAt":"2026-01-01T00:00:01Z"}}}]}'
 )
-_COLUMN: Final = 4000  # pods in one column event: a frame of 256 KiB
+# A columnar event with this many pods fills a frame of 256 KiB.
+_PODS_PER_EVENT: Final = 4000
 
 
-class Case(NamedTuple):
-    """Messages of both streams in the order of history; the first ``before`` ones are not timed."""
+class FoldCase(NamedTuple):
+    """A log to fold in one benchmark case.
+
+    Attributes:
+        name: The name of the case in the results.
+        messages: The messages of both streams, in fold order.
+        before: The number of leading messages that only set up the state and are not timed.
+        events: The number of events in the timed messages.
+    """
 
     name: str
     messages: Sequence[Stored]
@@ -50,143 +66,149 @@ class Case(NamedTuple):
     events: int
 
 
-class Log:
-    """Both streams as one list, in the order of history."""
+class LogBuilder:
+    """A builder that collects the messages of both streams in one list, in fold order."""
 
     def __init__(self) -> None:
         self.messages: list[Stored] = []
         self.core = Core()
         self.messages += [stored for stored, _ in self.core.written]
-        self.feed = ObservationWriter(self._take)
+        self.feed = ObservationWriter(self._append)
         self._begun = (0, 0)
 
     def begin(self) -> None:
-        """Start the timed part."""
+        """Mark the start of the timed messages."""
         self._begun = (len(self.messages), self.feed.events)
 
-    def cycle(self) -> list[PodPlaced]:
-        """Decide, and append the decisions; returns the placements."""
+    def run_cycle(self) -> list[PodPlaced]:
+        """Run a scheduling cycle, append its decisions, and return its placements."""
         placed = self.core.cycle().placed
         self.messages += [stored for stored, _ in self.core.written]
         return placed
 
-    def case(self, name: str, decisions: int = 0) -> Case:
-        """The messages written since ``begin``."""
+    def to_case(self, name: str, decisions: int = 0) -> FoldCase:
+        """Return the log as a benchmark case in which the messages since `begin` are timed."""
         before, events = self._begun
-        return Case(name, self.messages, before, self.feed.events - events + decisions)
+        return FoldCase(name, self.messages, before, self.feed.events - events + decisions)
 
-    def _take(self, stored: Stored) -> None:
+    def _append(self, stored: Stored) -> None:
         self.messages.append(stored)
         self.core.take(stored)
 
 
-def members(log: Log, clusters: int) -> list[str]:
-    """Join clusters; returns their names."""
+def join_clusters(log: LogBuilder, clusters: int) -> list[str]:
+    """Join this many clusters to the federation, and return their names."""
     names = cluster_names(clusters)
     for name in names:
         log.feed.join(name)
     return names
 
 
-def nodes(clusters: int, count: int) -> Case:
-    """A full resync of nodes."""
-    log = Log()
-    names = members(log, clusters)
+def build_node_resync(clusters: int, count: int) -> FoldCase:
+    """Return a log with a full resync of the nodes of each cluster."""
+    log = LogBuilder()
+    names = join_clusters(log, clusters)
     log.begin()
     for name in names:
         log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
-    return log.case("full resync of nodes")
+    return log.to_case("full resync of nodes")
 
 
-def pods(clusters: int, count: int, pods: int, *, columns: bool) -> Case:
-    """A full resync of nodes and pods; only the pods are timed."""
-    log = Log()
-    names = members(log, clusters)
-    each = pods // clusters
+def build_pod_resync(clusters: int, count: int, pods: int, *, columns: bool) -> FoldCase:
+    """Return a log with a full resync of nodes and pods, in which only the pods are timed."""
+    log = LogBuilder()
+    names = join_clusters(log, clusters)
+    per_cluster = pods // clusters
     for name in names:
         log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
     log.begin()
-    for place, name in enumerate(names):
-        found = (
-            local_pod(place * each + number, node_name(number % count)) for number in range(each)
+    for index, name in enumerate(names):
+        observed = (
+            local_pod(index * per_cluster + number, node_name(number % count))
+            for number in range(per_cluster)
         )
-        batch = columned(found) if columns else found
+        batch = columned(observed) if columns else observed
         log.feed.resync(name, subjects.CAPACITY, batch)
-    case = log.case(f"full resync of pods{', as columns' if columns else ''}")
-    return case._replace(events=each * clusters)
+    case = log.to_case(f"full resync of pods{', as columns' if columns else ''}")
+    return case._replace(events=per_cluster * clusters)
 
 
 def columned(pods: Iterator[PodObserved]) -> Iterator[Observation]:
-    """The same pods as columns: lists of distinct values, and indices into them."""
-    for part in chunks(pods, _COLUMN):
-        nodes, node = _numbered([pod.node for pod in part])
-        namespaces, namespace = _numbered([pod.namespace for pod in part])
-        texts, ask = _numbered([msgspec.json.encode(pod.requests) for pod in part])
+    """Convert pod observations into columnar `PodsObserved` events.
+
+    Such an event stores each distinct value once, and an index into those values for each pod.
+    """
+    for batch in chunks(pods, _PODS_PER_EVENT):
+        nodes, node = _index_values([pod.node for pod in batch])
+        namespaces, namespace = _index_values([pod.namespace for pod in batch])
+        texts, request_indices = _index_values([msgspec.json.encode(pod.requests) for pod in batch])
         yield PodsObserved(
             nodes=nodes,
             namespaces=namespaces,
             requests=tuple(msgspec.json.decode(text) for text in texts),
-            uid=tuple(pod.uid for pod in part),
-            name=tuple(pod.name for pod in part),
+            uid=tuple(pod.uid for pod in batch),
+            name=tuple(pod.name for pod in batch),
             namespace=namespace,
             node=node,
-            request=ask,
+            request=request_indices,
         )
 
 
-def _numbered(values: list[Any]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
-    """The distinct values, and the index of each value in them."""
+def _index_values(values: list[Any]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
+    """Return the distinct values, and for each input value its index among them."""
     distinct = tuple(dict.fromkeys(values))
     numbers = {value: number for number, value in enumerate(distinct)}
     return distinct, tuple(numbers[value] for value in values)
 
 
-def changes(clusters: int, count: int, events: int) -> Case:
-    """Steady changes: pods are created and deleted in small frames, nodes change, clusters beat."""
-    log, chance = Log(), random.Random(5)
-    names = members(log, clusters)
+def build_steady_changes(clusters: int, count: int, events: int) -> FoldCase:
+    """Return a log of steady churn: small frames with pod and node changes, and heartbeats."""
+    log, rng = LogBuilder(), random.Random(5)
+    names = join_clusters(log, clusters)
     running: dict[str, list[str]] = {}
     serial = 0
     for name in names:
         log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
-        found = [local_pod(serial + number, node_name(number % count)) for number in range(count)]
+        initial_pods = [
+            local_pod(serial + number, node_name(number % count)) for number in range(count)
+        ]
         serial += count
-        log.feed.observe(name, subjects.CAPACITY, *found)
-        running[name] = [pod.uid for pod in found]
+        log.feed.observe(name, subjects.CAPACITY, *initial_pods)
+        running[name] = [pod.uid for pod in initial_pods]
     log.begin()
     begun = log.feed.events
     while log.feed.events < begun + events:
         for name in names:
             batch: list[Observation] = []
-            for _ in range(chance.choice((1, 2, 6))):
+            for _ in range(rng.choice((1, 2, 6))):
                 serial += 1
-                batch.append(local_pod(serial, node_name(chance.randrange(count))))
-                at = chance.randrange(len(running[name]))
+                batch.append(local_pod(serial, node_name(rng.randrange(count))))
+                at = rng.randrange(len(running[name]))
                 batch.append(PodGone(uid=running[name][at]))
-                running[name][at] = uid(serial)
-            if chance.random() < 0.2:
-                batch.append(node(chance.randrange(count), generation=serial))
+                running[name][at] = make_uid(serial)
+            if rng.random() < 0.2:
+                batch.append(node(rng.randrange(count), generation=serial))
             log.feed.observe(name, subjects.CAPACITY, *batch)
-        if chance.random() < 0.05:
+        if rng.random() < 0.05:
             log.feed.heartbeats()
-    return log.case("steady changes")
+    return log.to_case("steady changes")
 
 
-def lives(clusters: int, count: int, events: int) -> Case:
-    """Elected pods from arrival to end, with the decisions about them."""
-    log = Log()
-    names = members(log, clusters)
+def build_pod_lifecycles(clusters: int, count: int, events: int) -> FoldCase:
+    """Return a log with the complete lifecycles of elected pods, including the decisions."""
+    log = LogBuilder()
+    names = join_clusters(log, clusters)
     for name in names:
         log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
-    asked, serial, decisions = shapes(32), 0, 0
+    pod_shapes, serial, decisions = shapes(32), 0, 0
     log.begin()
     begun = log.feed.events
     while log.feed.events + decisions < begun + events:
         for source in names[:4]:
-            batch = [proxy(serial + number, asked[number]) for number in range(32)]
+            batch = [proxy(serial + number, pod_shapes[number]) for number in range(32)]
             serial += 32
             log.feed.observe(source, subjects.PROXY, *batch)
-        placed = log.cycle()
+        placed = log.run_cycle()
         decisions += len(placed)
         for phase, bound in (
             (Phase.PENDING, False),
@@ -194,27 +216,31 @@ def lives(clusters: int, count: int, events: int) -> Case:
             (Phase.RUNNING, True),
             (Phase.SUCCEEDED, True),
         ):
-            write_events(log.feed, placed, partial(delegate, phase=phase, bound=bound))
-        for each in placed:
-            named = {"namespace": each.namespace, "name": each.name}
-            log.feed.observe(each.source, subjects.PROXY, ProxyGone(uid=each.uid, **named))
-        write_events(log.feed, placed, gone)
-    return log.case("lives of elected pods", decisions)
+            write_delegate_events(
+                log.feed, placed, partial(build_delegate_observed, phase=phase, bound=bound)
+            )
+        for placement in placed:
+            named = {"namespace": placement.namespace, "name": placement.name}
+            log.feed.observe(
+                placement.source, subjects.PROXY, ProxyGone(uid=placement.uid, **named)
+            )
+        write_delegate_events(log.feed, placed, build_delegate_gone)
+    return log.to_case("lives of elected pods", decisions)
 
 
-def write_events(
+def write_delegate_events(
     feed: ObservationWriter, placed: list[PodPlaced], event: Callable[[PodPlaced], Observation]
 ) -> None:
-    """Write an event for each placement, on its target's channel to its source."""
+    """Write one delegate observation for each placement, as the agent of its target would."""
     channels: dict[tuple[str, str], list[Observation]] = {}
-    for each in placed:
-        channels.setdefault((each.target, each.source), []).append(event(each))
+    for placement in placed:
+        channels.setdefault((placement.target, placement.source), []).append(event(placement))
     for (target, source), events in channels.items():
         feed.observe(target, subjects.delegate_channel(source), *events)
 
 
-def delegate(placed: PodPlaced, *, phase: Phase, bound: bool) -> DelegateObserved:
-    """The target's observation of a delegate."""
+def build_delegate_observed(placed: PodPlaced, *, phase: Phase, bound: bool) -> DelegateObserved:
+    """Return the observation that a placement's delegate is in the given phase."""
     return DelegateObserved(
         placement=placed.placement,
         namespace=placed.namespace,
@@ -228,8 +254,8 @@ def delegate(placed: PodPlaced, *, phase: Phase, bound: bool) -> DelegateObserve
     )
 
 
-def gone(placed: PodPlaced) -> DelegateGone:
-    """The observation that a delegate succeeded and is gone."""
+def build_delegate_gone(placed: PodPlaced) -> DelegateGone:
+    """Return the observation that a placement's delegate has succeeded and was deleted."""
     return DelegateGone(
         placement=placed.placement,
         namespace=placed.namespace,
@@ -238,20 +264,20 @@ def gone(placed: PodPlaced) -> DelegateGone:
     )
 
 
-def mixed(events: int) -> Case:
-    """The log of ``bench.recorded``, cycles in their places."""
+def build_mixed_case(events: int) -> FoldCase:
+    """Return the log of `bench.recorded`, which mixes all kinds of events."""
     recording = recorded(events)
-    return Case("mixed", list(in_order(recording)), 0, recording.events)
+    return FoldCase("mixed", list(merge_streams(recording)), 0, recording.events)
 
 
-def in_order(recording: Recording) -> Iterator[Stored]:
-    """Both streams in the order of history."""
+def merge_streams(recording: Recording) -> Iterator[Stored]:
+    """Yield the messages of both streams, each decision after the observations it is based on."""
     observed = iter(recording.messages[Stream.OBSERVATIONS])
     sequence = 0
     for stored in recording.messages[Stream.DECISIONS]:
         while sequence < _decisions.decode(stored.data).based_on:
-            each = next(observed)
-            sequence = each.sequence
-            yield each
+            observation = next(observed)
+            sequence = observation.sequence
+            yield observation
         yield stored
     yield from observed

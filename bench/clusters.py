@@ -1,7 +1,7 @@
-"""A fast Kubernetes client for benchmarks, and watches that record when pods reach each state.
+"""A fast Kubernetes client for benchmarks, and a watch that records when pods reach each state.
 
-It shares no client with mcs and uses little CPU, so that it hardly affects what is measured on a
-small machine. Times are Unix seconds, comparable with those of the log.
+The client shares no code with mcs and uses little CPU, so it barely affects measurements on a small
+machine. Times are Unix seconds, which can be compared with the timestamps in the log.
 """
 
 from __future__ import annotations
@@ -22,14 +22,16 @@ from tools.cluster.api import Object
 from tools.cluster.controlplane import ControlPlane
 
 CONCURRENT = 32
+# These values are part of the case names in the saved results, so they keep their spelling.
+# "at home" is a local elected pod, and "elsewhere" is a remote one.
 Kind = Literal["plain", "at home", "elsewhere"]
 CLUSTERS: Mapping[Kind, str] = {"plain": "", "at home": "c1", "elsewhere": "c2"}
-"""The cluster that each kind of pod names; all are created in c1."""
+"""The target cluster that each kind of pod requests. All pods are created in c1."""
 ENABLED = {"multicluster-scheduler": "enabled", "from.multicluster-scheduler/ALL": "enabled"}
 
 
 class Client:
-    """A client of one API server, as the administrator."""
+    """An HTTP client that connects to one API server as the administrator."""
 
     def __init__(self, plane: ControlPlane) -> None:
         tls = ssl.create_default_context(cafile=str(plane.folder / "ca.crt"))
@@ -54,29 +56,33 @@ class Client:
     async def ask(
         self, method: str, path: str, body: object = None, content: str = "application/json"
     ) -> bytes:
-        """Send a request; returns the body. An error contains the API server's message."""
+        """Send a request and return the response body.
+
+        Raises:
+            RuntimeError: The API server returned an error other than 404 Not Found.
+        """
         data = None if body is None else json.dumps(body)
         headers = {"Content-Type": content}
         async with self._session.request(
             method, self.url + path, data=data, headers=headers
         ) as response:
-            answer = await response.read()
+            payload = await response.read()
             if response.status >= 400 and response.status != 404:
-                raise RuntimeError(f"{method} {path}: {response.status} {answer.decode()}")
-            return answer
+                raise RuntimeError(f"{method} {path}: {response.status} {payload.decode()}")
+            return payload
 
     async def open(self, path: str) -> aiohttp.ClientResponse:
-        """Open a watch."""
+        """Start a streaming GET request, such as a watch, and return the open response."""
         return await self._session.get(self.url + path)
 
 
-async def together(work: Iterable[Callable[[], Awaitable[object]]]) -> None:
-    """Run all of these, at most ``CONCURRENT`` at a time."""
+async def run_concurrently(work: Iterable[Callable[[], Awaitable[object]]]) -> None:
+    """Call and await all of these functions, at most `CONCURRENT` at a time."""
     waiting = iter(list(work))
 
     async def worker() -> None:
-        for each in waiting:
-            await each()
+        for call in waiting:
+            await call()
 
     await asyncio.gather(*(worker() for _ in range(CONCURRENT)))
 
@@ -110,8 +116,8 @@ class _List(msgspec.Struct, frozen=True):
     metadata: _Metadata
 
 
-class Seen(msgspec.Struct):
-    """When a pod was first seen in each state; None: never."""
+class PodTimestamps(msgspec.Struct):
+    """The Unix times at which a pod was first seen in each state, or None if it never was."""
 
     created: float | None = None
     bound: float | None = None
@@ -120,11 +126,15 @@ class Seen(msgspec.Struct):
     gone: float | None = None
 
 
-class Watch:
-    """Watches the pods of one namespace; an async context manager. ``pods``: by name."""
+class PodWatch:
+    """An async context manager that watches one namespace and records the state changes of pods.
+
+    Attributes:
+        pods: The recorded times, by pod name.
+    """
 
     def __init__(self, client: Client, namespace: str) -> None:
-        self.pods: dict[str, Seen] = {}
+        self.pods: dict[str, PodTimestamps] = {}
         self._client = client
         self._path = f"/api/v1/namespaces/{namespace}/pods"
         self._changed = asyncio.Event()
@@ -145,7 +155,7 @@ class Watch:
         await asyncio.gather(self._task, return_exceptions=True)
 
     async def until(self, condition: Callable[[], bool], *, timeout_s: float = 600) -> None:
-        """Return once ``condition`` holds."""
+        """Wait until `condition` returns true. It is checked after each batch of watch events."""
         async with asyncio.timeout(timeout_s):
             while not condition():
                 self._changed.clear()
@@ -156,19 +166,19 @@ class Watch:
                     self._task.result()
 
     def runs(self, name: str) -> bool:
-        """Whether a pod was seen running."""
+        """Return whether the pod has been seen in the Running phase."""
         return name in self.pods and bool(self.pods[name].running)
 
     def emptied(self) -> bool:
-        """Whether all pods that were seen are gone."""
+        """Return whether all pods that this watch has seen are deleted."""
         return self.count("gone") == len(self.pods)
 
     def count(self, state: str) -> int:
-        """The number of pods that were seen in a state."""
+        """Return the number of pods that have been seen in a state, such as `"gone"`."""
         return sum(getattr(pod, state) is not None for pod in self.pods.values())
 
     async def _run(self) -> None:
-        """Read the watch; reopen it when the API server drops it for being slow."""
+        """Read the watch, and reopen it whenever the API server closes it for being too slow."""
         while True:
             query = f"?watch=1&resourceVersion={self._position}"
             response = await self._client.open(self._path + query)
@@ -179,19 +189,19 @@ class Watch:
 
     async def _read(self, content: aiohttp.StreamReader) -> None:
         decode = msgspec.json.Decoder(_Change).decode
-        rest = b""
+        partial_line = b""
         while chunk := await content.readany():
-            *lines, rest = (rest + chunk).split(b"\n")
+            *lines, partial_line = (partial_line + chunk).split(b"\n")
             now = time.time()
             for line in filter(None, lines):
                 change = decode(line)
-                self._note(change, now)
+                self._record(change, now)
                 self._position = change.object.metadata.resource_version
             self._changed.set()
 
-    def _note(self, change: _Change, now: float) -> None:
+    def _record(self, change: _Change, now: float) -> None:
         pod = change.object
-        seen = self.pods.setdefault(pod.metadata.name, Seen())
+        seen = self.pods.setdefault(pod.metadata.name, PodTimestamps())
         seen.created = seen.created or now
         if pod.spec.node_name:
             seen.bound = seen.bound or now
@@ -204,14 +214,15 @@ class Watch:
 
 
 def pod(name: str, kind: Kind, **annotations: str) -> Object:
-    """A pod manifest; elected and plain pods differ in annotations only."""
+    """Return a pod manifest. Elected and plain pods differ only in their annotations."""
     keys, cluster = Keys(), CLUSTERS[kind]
-    notes: dict[str, Any] = {keys.elect: "", keys.clustername: cluster} if cluster else {}
-    requests = {"cpu": "10m", "memory": "16Mi"}  # 40 of them fit on this machine
-    runs = ["sh", "-c", "trap exit TERM; sleep 600 & wait"]
-    container: Object = {"name": "main", "image": "busybox", "command": runs}
+    election: dict[str, Any] = {keys.elect: "", keys.clustername: cluster} if cluster else {}
+    # The requests are small enough that 40 real containers fit on a small machine.
+    requests = {"cpu": "10m", "memory": "16Mi"}
+    command = ["sh", "-c", "trap exit TERM; sleep 600 & wait"]
+    container: Object = {"name": "main", "image": "busybox", "command": command}
     container["resources"] = {"requests": requests}
     return {
-        "metadata": {"name": name, "annotations": {**notes, **annotations}},
+        "metadata": {"name": name, "annotations": {**election, **annotations}},
         "spec": {"containers": [container]},
     }

@@ -1,4 +1,4 @@
-"""Counts the requests to API servers, and the CPU and memory of processes."""
+"""Measurement of API server requests, and of the CPU and memory usage of processes."""
 
 from __future__ import annotations
 
@@ -15,25 +15,25 @@ from tools.servers.nats import NatsServer
 
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
 _WRITES = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-Requests = Counter[str]
-"""Requests by verb and resource, such as ``create pods/binding``."""
+RequestCounts = Counter[str]
+"""The number of requests by verb and resource, such as `create pods/binding`."""
 
 
-async def writes(client: Client) -> Requests:
-    """All writes that this API server has answered, from any client."""
-    found: Requests = Counter()
+async def read_write_counts(client: Client) -> RequestCounts:
+    """Return the write requests that an API server has served for all clients, from its metrics."""
+    counts: RequestCounts = Counter()
     for line in (await client.ask("GET", "/metrics")).decode().splitlines():
         if not line.startswith("apiserver_request_total{"):
             continue
         labels = dict(_LABEL.findall(line))
         if verb := _WRITES.get(labels["verb"]):
             resource = "/".join(filter(None, (labels["resource"], labels["subresource"])))
-            found[f"{verb} {resource}"] += int(float(line.rpartition(" ")[2]))
-    return found
+            counts[f"{verb} {resource}"] += int(float(line.rpartition(" ")[2]))
+    return counts
 
 
 async def webhook_seconds(client: Client) -> tuple[float, int]:
-    """Total seconds that the API server has waited for our webhook, and the number of calls."""
+    """Return the API server's total time in mutating webhooks in seconds, and the call count."""
     total, count = 0.0, 0
     prefix = "apiserver_admission_webhook_admission_duration_seconds_"
     for line in (await client.ask("GET", "/metrics")).decode().splitlines():
@@ -44,16 +44,16 @@ async def webhook_seconds(client: Client) -> tuple[float, int]:
     return total, count
 
 
-class Use(msgspec.Struct, frozen=True):
-    """CPU seconds since the start, and resident memory in MiB."""
+class ProcessUsage(msgspec.Struct, frozen=True):
+    """The CPU time (in seconds) and resident memory (in MiB) of a process."""
 
     cpu_s: float
     rss_mib: float
 
 
-def processes(federation: Federation) -> dict[str, Process]:
-    """All processes of a federation, by name."""
-    assert isinstance(federation.nats, NatsServer), "one server is measured"
+def list_processes(federation: Federation) -> dict[str, Process]:
+    """Return all processes of a federation, by name."""
+    assert isinstance(federation.nats, NatsServer), "only a single NATS server can be measured"
     named: dict[str, Process] = {"mcs scheduler": federation.scheduler, "nats": federation.nats}
     named |= {f"mcs agent {name}": agent for name, agent in federation.agents.items()}
     for name, plane in federation.planes.items():
@@ -61,33 +61,33 @@ def processes(federation: Federation) -> dict[str, Process]:
     return named
 
 
-def use(parts: Mapping[str, Process]) -> dict[str, Use]:
-    """CPU and memory of each process."""
+def read_usage(processes_by_name: Mapping[str, Process]) -> dict[str, ProcessUsage]:
+    """Return the CPU time since its start and the current memory of each process."""
     return {
-        name: Use(process.cpu_seconds(), process.rss_bytes() / 2**20)
-        for name, process in parts.items()
+        name: ProcessUsage(process.cpu_seconds(), process.rss_bytes() / 2**20)
+        for name, process in processes_by_name.items()
     }
 
 
-class Meter:
-    """Measures the CPU use of each process from now on."""
+class UsageMeter:
+    """A meter for the resource usage of a federation's processes, which starts on creation."""
 
     def __init__(self, federation: Federation) -> None:
-        self._parts = processes(federation)
-        self._before = use(self._parts)
+        self._processes = list_processes(federation)
+        self._before = read_usage(self._processes)
 
-    def read(self) -> dict[str, Use]:
-        """CPU seconds since the start of the measurement, and current memory."""
-        now = use(self._parts)
+    def read(self) -> dict[str, ProcessUsage]:
+        """Return each process's CPU time since the meter was created, and its current memory."""
+        now = read_usage(self._processes)
         return {
-            name: Use(now[name].cpu_s - self._before[name].cpu_s, now[name].rss_mib)
-            for name in self._parts
+            name: ProcessUsage(now[name].cpu_s - self._before[name].cpu_s, now[name].rss_mib)
+            for name in self._processes
         }
 
 
-def total(counters: Iterable[Requests]) -> Requests:
-    """The sum of several counters."""
-    result: Requests = Counter()
+def sum_counts(counters: Iterable[RequestCounts]) -> RequestCounts:
+    """Return the sum of several request counters."""
+    result: RequestCounts = Counter()
     for counter in counters:
         result.update(counter)
     return result

@@ -1,6 +1,7 @@
-"""Runs scheduler cycles without a log or an event loop: fold, decide, frame, fold the decisions.
+"""Scheduling cycles for benchmarks, run without NATS or an event loop.
 
-Each part is timed separately. The benchmark chooses the clock: CPU time for work, wall time for
+A cycle makes decisions, encodes them as frames, and folds them into the state. Each of these steps
+is timed separately. The caller chooses the clock: CPU time to measure work, or wall time to measure
 pauses.
 """
 
@@ -26,8 +27,8 @@ from mcs.ports import Stored
 from mcs.projections.state import RULES, State
 
 
-class Cycle(NamedTuple):
-    """The decisions of one cycle, and the seconds of each part."""
+class TimedCycle(NamedTuple):
+    """The decisions of one scheduling cycle, and the seconds that each of its steps took."""
 
     events: tuple[Decision, ...]
     schedule_s: float
@@ -35,8 +36,8 @@ class Cycle(NamedTuple):
     fold_s: float
 
     @property
-    def whole_s(self) -> float:
-        """Seconds of the whole cycle."""
+    def total_s(self) -> float:
+        """The duration of the entire cycle, in seconds."""
         return self.schedule_s + self.frame_s + self.fold_s
 
     @property
@@ -46,12 +47,17 @@ class Cycle(NamedTuple):
 
     @property
     def deferred(self) -> int:
-        """The number of pods that got a reason for waiting."""
+        """The number of pods that this cycle deferred, with a reason why they stay pending."""
         return sum(isinstance(event, PodDeferred) for event in self.events)
 
 
 class Core:
-    """The state and the policy of an active scheduler."""
+    """The scheduling logic of an active scheduler, without any I/O.
+
+    Attributes:
+        state: The folded state.
+        written: The DECISIONS messages of the latest cycle, each with its frame.
+    """
 
     def __init__(
         self, policy: Policy | None = None, *, clock: Callable[[], float] = time.process_time
@@ -65,18 +71,18 @@ class Core:
         self._append((SchedulerClaimed(term=1, id="bench"), activated))
 
     def take(self, stored: Stored) -> None:
-        """Fold a message of OBSERVATIONS."""
+        """Fold one OBSERVATIONS message into the state."""
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
 
-    def cycle(self) -> Cycle:
-        """Run one cycle and fold it. ``written``: its messages, until the next one."""
+    def cycle(self) -> TimedCycle:
+        """Run one scheduling cycle, and fold its decisions into the state."""
         began = self._clock()
         events = schedule(self.state)
         scheduled_s = self._clock() - began
-        return Cycle(events, scheduled_s, *self._append(events or (SchedulerHeartbeat(),)))
+        return TimedCycle(events, scheduled_s, *self._append(events or (SchedulerHeartbeat(),)))
 
-    def settle(self) -> list[Cycle]:
-        """Run cycles until one decides nothing; returns the others."""
+    def settle(self) -> list[TimedCycle]:
+        """Run cycles until one makes no decisions, and return the cycles that made some."""
         cycles = []
         while (cycle := self.cycle()).events:
             cycles.append(cycle)

@@ -1,7 +1,10 @@
-"""Draws the Grafana dashboard of a federation under load: ``python -m bench.dashboard FILE``.
+"""Draw the Grafana dashboard of a federation under load.
 
-Prometheus answers the dashboard's own queries. For some minutes, pods come in bursts, more than two
-clusters can run at once; then the agent of one cluster stops for a minute.
+    python -m bench.dashboard FILE
+
+The data comes from running the dashboard's own queries against Prometheus. For several minutes,
+pods arrive in bursts that are larger than two clusters can run at once. During one burst, the agent
+of one cluster is paused for a minute.
 """
 
 from __future__ import annotations
@@ -25,11 +28,13 @@ from tools.servers.prometheus import Prometheus
 
 _FOLDER: Final = Path(__file__).parents[1] / "deploy" / "helm" / "mcs" / "monitoring"
 _BURSTS: Final = 6
-_PODS: Final = 60  # in each; 48 run at once
+# Only 48 pods fit in the federation at once, so each burst leaves some pending.
+_PODS_PER_BURST: Final = 60
 _BURST_S: Final = 60.0
-_SILENT: Final = 4  # the burst during which an agent is stopped
+# One agent is paused during the burst with this index.
+_OUTAGE_BURST: Final = 4
 _STEP_S: Final = 10
-_COLUMNS: Final = 24  # of Grafana's grid
+_GRID_COLUMNS: Final = 24
 _STYLE: Final[Any] = {
     "svg.hashsalt": "mcs",
     "svg.fonttype": "none",
@@ -46,8 +51,8 @@ _STYLE: Final[Any] = {
 _UNITS: Final = {"s": (1.0, "s"), "ops": (1.0, "/ s"), "bytes": (2.0**20, "MiB")}
 
 
-class Line(NamedTuple):
-    """One series of a panel."""
+class TimeSeries(NamedTuple):
+    """One time series in a dashboard panel."""
 
     legend: str
     minutes: list[float]
@@ -57,14 +62,14 @@ class Line(NamedTuple):
 Panel = dict[str, Any]
 
 
-def panels() -> list[Panel]:
-    """The dashboard's panels, without the headings of rows."""
+def load_panels() -> list[Panel]:
+    """Return the panels of the Grafana dashboard, without the row headings."""
     dashboard = json.loads((_FOLDER / "dashboard.json").read_text())
     return [panel for panel in dashboard["panels"] if panel["type"] != "row"]
 
 
-async def measure() -> dict[str, list[Line]]:
-    """Put load on a federation; returns what each panel shows, by title."""
+async def measure() -> dict[str, list[TimeSeries]]:
+    """Run a federation under load, and return the time series of each panel by its title."""
     with tempfile.TemporaryDirectory() as folder:
         async with Federation("paris", "tokyo") as federation:
             for plane in federation.planes.values():
@@ -76,70 +81,76 @@ async def measure() -> dict[str, list[Line]]:
             alerts = _FOLDER / "alerts.yaml"
             async with Prometheus(Path(folder), ports, alerts) as prometheus:
                 begun_s = time.time()
-                await _load(federation)
+                await _generate_load(federation)
                 return {
-                    panel["title"]: await _ask(prometheus, panel, begun_s) for panel in panels()
+                    panel["title"]: await _query_panel(prometheus, panel, begun_s)
+                    for panel in load_panels()
                 }
 
 
-async def _load(federation: Federation) -> None:
+async def _generate_load(federation: Federation) -> None:
     for burst in range(_BURSTS):
-        if burst == _SILENT:
+        if burst == _OUTAGE_BURST:
             federation.agents["tokyo"].pause()
-        await federation.planes["paris"].apply([_pod(f"b{burst}-{n}") for n in range(_PODS)])
+        await federation.planes["paris"].apply(
+            [_build_pod(f"b{burst}-{n}") for n in range(_PODS_PER_BURST)]
+        )
         await asyncio.sleep(_BURST_S)
-        if burst == _SILENT:
+        if burst == _OUTAGE_BURST:
             federation.agents["tokyo"].resume()
 
 
-def _pod(name: str) -> dict[str, Any]:
-    notes = {"multicluster.admiralty.io/elect": "", "kwok.mcs/run-for": "25s"}
+def _build_pod(name: str) -> dict[str, Any]:
+    annotations = {"multicluster.admiralty.io/elect": "", "kwok.mcs/run-for": "25s"}
     resources = {"requests": {"cpu": "500m"}}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": "default", "annotations": notes},
+        "metadata": {"name": name, "namespace": "default", "annotations": annotations},
         "spec": {"containers": [{"name": "main", "image": "busybox", "resources": resources}]},
     }
 
 
-async def _ask(prometheus: Prometheus, panel: Panel, begun_s: float) -> list[Line]:
+async def _query_panel(prometheus: Prometheus, panel: Panel, begun_s: float) -> list[TimeSeries]:
     lines = []
     for target in panel["targets"]:
-        answer = await prometheus.get(
+        response = await prometheus.get(
             "query_range",
             query=target["expr"].replace("$__rate_interval", "15s"),
             start=begun_s,
             end=time.time(),
             step=_STEP_S,
         )
-        for series in answer["result"]:
-            legend = _legend(target["legendFormat"], series["metric"])
+        for series in response["result"]:
+            legend = _format_legend(target["legendFormat"], series["metric"])
             points = [((at - begun_s) / 60, float(value)) for at, value in series["values"]]
-            lines.append(Line(legend, [x for x, _ in points], [y for _, y in points]))
+            lines.append(TimeSeries(legend, [x for x, _ in points], [y for _, y in points]))
     return lines
 
 
-def _legend(template: str, labels: dict[str, str]) -> str:
+def _format_legend(template: str, labels: dict[str, str]) -> str:
     return re.sub(r"\{\{(\w+)\}\}", lambda name: labels.get(name[1], ""), template)
 
 
-def draw(found: dict[str, list[Line]], file: Path) -> None:
-    """Draw the panels where the dashboard has them."""
-    places = [panel["gridPos"] for panel in panels()]
-    rows = max(place["y"] + place["h"] for place in places)
+def draw_dashboard(series_by_title: dict[str, list[TimeSeries]], file: Path) -> None:
+    """Draw all panels in the layout of the dashboard, and save the image to `file`."""
+    positions = [panel["gridPos"] for panel in load_panels()]
+    rows = max(position["y"] + position["h"] for position in positions)
     with mpl.rc_context(_STYLE):
         drawing = Drawing(figsize=(11, 0.22 * rows))
-        for panel, place in zip(panels(), places, strict=True):
-            left, right = place["x"] / _COLUMNS, (place["x"] + place["w"]) / _COLUMNS
-            top, bottom = 1 - place["y"] / rows, 1 - (place["y"] + place["h"]) / rows
+        for panel, position in zip(load_panels(), positions, strict=True):
+            left, right = (
+                position["x"] / _GRID_COLUMNS,
+                (position["x"] + position["w"]) / _GRID_COLUMNS,
+            )
+            top, bottom = 1 - position["y"] / rows, 1 - (position["y"] + position["h"]) / rows
             inner = (left + 0.04, bottom + 0.025, right - left - 0.05, top - bottom - 0.05)
             axes = drawing.add_axes(inner, title=panel["title"])
-            _draw(axes, panel, found[panel["title"]])
+            _draw_panel(axes, panel, series_by_title[panel["title"]])
         drawing.savefig(file, metadata={"Date": None})
 
 
-def _draw(axes: Axes, panel: Panel, lines: list[Line]) -> None:
+def _draw_panel(axes: Axes, panel: Panel, lines: list[TimeSeries]) -> None:
     if panel["type"] == "stat" or not lines:
         text = f"{lines[0].values[-1]:g}" if lines else "no data"
         axes.set_axis_off()
@@ -149,7 +160,8 @@ def _draw(axes: Axes, panel: Panel, lines: list[Line]) -> None:
     for line in lines:
         values = [value / scale for value in line.values]
         axes.plot(line.minutes, values, label=line.legend, linewidth=1.2)
-    axes.margins(y=0.25)  # room for the legend
+    # Leave space for the legend.
+    axes.margins(y=0.25)
     axes.set_ylim(bottom=0)
     axes.set_xlim(left=0)
     axes.yaxis.set_major_formatter(f"{{x:g}} {unit}")
@@ -159,4 +171,4 @@ def _draw(axes: Axes, panel: Panel, lines: list[Line]) -> None:
 
 
 if __name__ == "__main__":
-    draw(asyncio.run(measure()), Path(sys.argv[1]))
+    draw_dashboard(asyncio.run(measure()), Path(sys.argv[1]))

@@ -1,19 +1,21 @@
-"""Measures placements per second: of ``schedule`` alone and of whole cycles, for several variables.
+"""Measure placements per second, both of `schedule` alone and of complete cycles.
 
     python -m bench.decide [--short] [--pods 20000] [--patience 300] [--only WORD]
 
-Each case has a new federation. First one pod of each shape is placed: the *first* time, in which a
-shape is compared with every node. Then the timed pods arrive, in cycles as long as the policy
-allows. The floor is the least work of any decision, in numpy: find the highest of as many scores as
-there are clusters, and change one row of a table.
+Each case builds a new federation. It first places one pod of each shape, which is timed separately,
+because a new shape must be compared with every node. Then the timed pods arrive, and are placed in
+cycles of the largest size that the policy allows. All times are CPU time, because nothing waits for
+I/O and other processes may be running.
 
-Seconds are CPU time, since nothing waits and other processes may run.
+The floor (baseline) is the minimum work of any decision, done in numpy: find the highest score
+among all clusters, and update one row of a table.
 
-Each curve varies one thing: nodes, clusters, distinct shapes, constraints, or the nodes that change
-between cycles. A curve ends early when one point takes longer than ``--patience`` seconds.
+Each curve varies one parameter: the number of nodes, clusters, distinct shapes or sources, the kind
+of constraints, or the share of nodes that change between cycles. A curve ends early if one of its
+points takes longer than `--patience` seconds.
 
-*Rules* are everything by which pods choose clusters: labels of clusters, required and preferred,
-and prices. Two federations, with and without them, place pods in turns.
+The "rules" cases measure cluster selection by required labels, preferred labels and prices.
+Federations with and without such rules take turns placing pods.
 """
 
 from __future__ import annotations
@@ -21,22 +23,24 @@ from __future__ import annotations
 import gc
 import time
 from collections.abc import Sequence
-from itertools import cycle as around
+from itertools import cycle as round_robin
 from typing import Final
 
 import msgspec
 import numpy as np
 
-from bench.cycles import Core, Cycle
+from bench.cycles import Core, TimedCycle
 from bench.observation_writer import ObservationWriter, cluster_names, proxy
 from bench.report import Report, arguments, median, progress
-from bench.sampling_profiler import Samples
+from bench.sampling_profiler import SamplingProfiler
 from bench.shapes import Shape, cluster_labels, node, shapes
 from mcs.events import subjects
 from mcs.events.decisions import Policy
 
-_BURST: Final = 2000  # pods that arrive between two cycles
-_CYCLES_A_SECOND: Final = 10  # converts a churn per second to one per cycle
+# This many pods arrive between two cycles.
+_BURST: Final = 2000
+# This assumed cycle rate converts node changes per second into node changes per cycle.
+_CYCLES_PER_SECOND: Final = 10
 STAGES: Final = {
     "projections.state.State.digest": "digest",
     "kubernetes.": "manifests",
@@ -45,11 +49,26 @@ STAGES: Final = {
     "decisions.cycle_budget": "framing",
     "decisions.": "choosing",
 }
-"""The parts of a cycle, each with a function that is called for nothing else."""
+"""The cycle stage of a profile sample, by the name prefix of a function on its stack.
+
+Each prefix names code that runs only in that stage.
+"""
 
 
-class Case(msgspec.Struct, frozen=True, kw_only=True):
-    """``nodes``: of the whole federation; ``churn``: the share of them that changes per second."""
+class PlacementCase(msgspec.Struct, frozen=True, kw_only=True):
+    """The parameters of one case of the placement benchmark.
+
+    Attributes:
+        name: The name of the case in the results.
+        clusters: The number of clusters.
+        nodes: The total number of nodes in the federation.
+        shapes: The number of distinct pod shapes.
+        kind: The kind of constraints, from `bench.shapes.KINDS`.
+        policy: The scoring policy.
+        sources: The number of clusters that submit pods.
+        churn: The share of nodes that change per second.
+        profiled: Whether to run the sampling profiler.
+    """
 
     name: str
     clusters: int = 100
@@ -62,88 +81,97 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
     profiled: bool = False
 
 
-class Measured(msgspec.Struct, frozen=True, kw_only=True):
-    """``first_s``: until one pod of each shape was placed; ``cycles``: those of the timed pods."""
+class PlacementMeasurement(msgspec.Struct, frozen=True, kw_only=True):
+    """The measurements of one case of the placement benchmark.
+
+    Attributes:
+        first_s: The time to place the first pod of every shape.
+        changes_s: The time to write and fold the node changes.
+        changes: The number of node changes.
+        cycles: The cycles that placed the timed pods.
+        samples: The profile, which is empty unless the case is profiled.
+    """
 
     first_s: float
     changes_s: float
     changes: int
-    cycles: list[Cycle]
-    samples: Samples
+    cycles: list[TimedCycle]
+    samples: SamplingProfiler
 
     @property
     def placed(self) -> int:
-        """The number of placements."""
+        """The number of placements in all timed cycles."""
         return sum(len(cycle.placed) for cycle in self.cycles)
 
 
-class Federation:
-    """A state with clusters, nodes and waiting pods."""
+class GeneratedFederation:
+    """An in-memory scheduler with generated clusters and nodes, to which pods can be submitted."""
 
-    def __init__(self, case: Case) -> None:
+    def __init__(self, case: PlacementCase) -> None:
         self.core = Core(Policy(score=case.policy))
         self.feed = ObservationWriter(self.core.take)
         self.names = cluster_names(case.clusters)
-        self.each = max(1, case.nodes // case.clusters)
+        self.nodes_per_cluster = max(1, case.nodes // case.clusters)
         self._shapes = shapes(case.shapes, case.kind)
-        self._asked = around(self._shapes)
-        self._sources = around(self.names[: case.sources])
+        self._shape_cycle = round_robin(self._shapes)
+        self._sources = round_robin(self.names[: case.sources])
         self._serial = 0
-        self._changed = around(range(self.each))
+        self._node_cycle = round_robin(range(self.nodes_per_cluster))
         self._generation = 0
-        for place, name in enumerate(self.names):
+        for index, name in enumerate(self.names):
             self.feed.join(name)
-            labels = cluster_labels(place, name) if case.kind == "rules" else {}
-            found = (node(number, labels=labels) for number in range(self.each))
-            self.feed.resync(name, subjects.CAPACITY, found)
+            labels = cluster_labels(index, name) if case.kind == "rules" else {}
+            nodes = (node(number, labels=labels) for number in range(self.nodes_per_cluster))
+            self.feed.resync(name, subjects.CAPACITY, nodes)
         self.core.settle()
 
-    def one_of_each(self) -> None:
+    def submit_one_per_shape(self) -> None:
         """Submit one pod of each shape."""
         for shape in self._shapes:
-            self._arrive([shape])
+            self._submit_shapes([shape])
 
-    def arrive(self, count: int) -> None:
-        """Submit this many pods, of all shapes in turn."""
+    def submit(self, count: int) -> None:
+        """Submit this many pods, cycling through all shapes."""
         for _ in range(0, count, 50):
-            self._arrive([next(self._asked) for _ in range(min(50, count))])
+            self._submit_shapes([next(self._shape_cycle) for _ in range(min(50, count))])
 
-    def change(self, count: int) -> None:
-        """Change this many nodes, of all clusters in turn."""
-        names = around(self.names)
+    def change_nodes(self, count: int) -> None:
+        """Update this many nodes, cycling through all clusters."""
+        names = round_robin(self.names)
         self._generation += 1
         for _ in range(0, count, 4):
             changed = [
-                node(next(self._changed), generation=self._generation) for _ in range(min(4, count))
+                node(next(self._node_cycle), generation=self._generation)
+                for _ in range(min(4, count))
             ]
             self.feed.observe(next(names), subjects.CAPACITY, *changed)
 
-    def _arrive(self, asked: list[Shape]) -> None:
-        events = [proxy(self._serial + number, shape) for number, shape in enumerate(asked)]
-        self._serial += len(asked)
+    def _submit_shapes(self, pod_shapes: list[Shape]) -> None:
+        events = [proxy(self._serial + number, shape) for number, shape in enumerate(pod_shapes)]
+        self._serial += len(pod_shapes)
         self.feed.observe(next(self._sources), subjects.PROXY, *events)
 
 
-def measure(case: Case, pods: int) -> Measured:
-    """Build the federation, and place pods in it."""
-    federation, samples = Federation(case), Samples()
-    federation.one_of_each()
+def measure(case: PlacementCase, pods: int) -> PlacementMeasurement:
+    """Build the federation of a case, and measure placing this many pods in it."""
+    federation, samples = GeneratedFederation(case), SamplingProfiler()
+    federation.submit_one_per_shape()
     first = federation.core.settle()
-    changes = round(case.nodes * case.churn / _CYCLES_A_SECOND)
-    cycles: list[Cycle] = []
+    changes = round(case.nodes * case.churn / _CYCLES_PER_SECOND)
+    cycles: list[TimedCycle] = []
     changes_s = 0.0
     gc.collect()
     for _ in range(0, pods, _BURST):
-        federation.arrive(min(_BURST, pods))
+        federation.submit(min(_BURST, pods))
         began = time.process_time()
-        federation.change(changes)
+        federation.change_nodes(changes)
         changes_s += time.process_time() - began
         if case.profiled:
             with samples:
                 cycles += federation.core.settle()
         else:
             cycles += federation.core.settle()
-    return Measured(
+    return PlacementMeasurement(
         first_s=sum(cycle.schedule_s for cycle in first),
         changes_s=changes_s,
         changes=changes * (pods // _BURST),
@@ -152,18 +180,22 @@ def measure(case: Case, pods: int) -> Measured:
     )
 
 
-def measure_in_turns(cases: Sequence[Case], pods: int) -> list[list[float]]:
-    """Build a federation for each case; the seconds that each took for the same pods, by burst."""
-    federations = [Federation(case) for case in cases]
+def measure_in_turns(cases: Sequence[PlacementCase], pods: int) -> list[list[float]]:
+    """Let the federations of several cases take turns placing the same bursts of pods.
+
+    Returns:
+        For each burst, the seconds that each case spent in `schedule`.
+    """
+    federations = [GeneratedFederation(case) for case in cases]
     for federation in federations:
-        federation.one_of_each()
+        federation.submit_one_per_shape()
         federation.core.settle()
     gc.collect()
     taken: list[list[float]] = []
     for _ in range(0, pods, _BURST):
         taken.append([])
         for federation in federations:
-            federation.arrive(min(_BURST, pods))
+            federation.submit(min(_BURST, pods))
             cycles = federation.core.settle()
             assert sum(len(cycle.placed) for cycle in cycles) == min(_BURST, pods)
             taken[-1].append(sum(cycle.schedule_s for cycle in cycles))
@@ -171,44 +203,44 @@ def measure_in_turns(cases: Sequence[Case], pods: int) -> list[list[float]]:
 
 
 def report_rules(report: Report, pods: int, nodes: int) -> None:
-    """Report what a placement costs with rules in use, and by price, compared with one without."""
+    """Report the cost of a placement with cluster rules and prices, compared with one without."""
     cases = (
-        Case(name="none", nodes=nodes),
-        Case(name="rules", nodes=nodes, kind="rules"),
-        Case(name="rules and prices", nodes=nodes, kind="rules", policy="cheapest"),
+        PlacementCase(name="none", nodes=nodes),
+        PlacementCase(name="rules", nodes=nodes, kind="rules"),
+        PlacementCase(name="rules and prices", nodes=nodes, kind="rules", policy="cheapest"),
     )
     taken = [*zip(*measure_in_turns(cases, pods), strict=True)]
     for case, bursts in zip(cases[1:], taken[1:], strict=True):
-        each_us = [1e6 * median(each) / min(_BURST, pods) for each in (bursts, taken[0])]
-        report.add(f"{case.name}: a placement", each_us[0], "us", each_us[1])
+        placement_us = [1e6 * median(times) / min(_BURST, pods) for times in (bursts, taken[0])]
+        report.add(f"{case.name}: a placement", placement_us[0], "us", placement_us[1])
         ratio = median([one / other for one, other in zip(bursts, taken[0], strict=True)])
         report.add(f"{case.name}: a placement, times one without", ratio, "x")
 
 
-def floor(clusters: int, rounds: int = 20_000) -> float:
-    """Placements per second of the least possible work; the best of three runs."""
+def measure_baseline(clusters: int, rounds: int = 20_000) -> float:
+    """Return the placements per second of the numpy baseline, as the best of three runs."""
     scores = np.arange(clusters, dtype=np.int64) + 1_000_000
     free = np.full((clusters, 3), 1 << 40, dtype=np.int64)
-    asked = np.array([250, 1 << 29, 1], dtype=np.int64)
+    requests = np.array([250, 1 << 29, 1], dtype=np.int64)
     taken: list[float] = []
     for _ in range(3):
         began = time.process_time()
         for _ in range(rounds):
             target = int(scores.argmax())
-            free[target] -= asked
+            free[target] -= requests
             scores[target] -= 1
         taken.append(time.process_time() - began)
     return rounds / min(taken)
 
 
-def report_case(report: Report, case: Case, measured: Measured) -> None:
-    """Report the figures of a case, and the parts of a profiled one."""
+def report_case(report: Report, case: PlacementCase, measured: PlacementMeasurement) -> None:
+    """Report the results of a case, including the cost of each stage if it was profiled."""
     placed, cycles = measured.placed, measured.cycles
     scheduling = sum(cycle.schedule_s for cycle in cycles)
-    whole = sum(cycle.whole_s for cycle in cycles)
-    least = floor(case.clusters)
-    report.add(case.name, placed / scheduling, "placements/s", least)
-    report.add(f"{case.name}: framed and folded too", placed / whole, "placements/s", least)
+    total = sum(cycle.total_s for cycle in cycles)
+    baseline = measure_baseline(case.clusters)
+    report.add(case.name, placed / scheduling, "placements/s", baseline)
+    report.add(f"{case.name}: framed and folded too", placed / total, "placements/s", baseline)
     report.add(f"{case.name}: first of each shape", measured.first_s, "s")
     if measured.changes:
         report.add(
@@ -219,34 +251,43 @@ def report_case(report: Report, case: Case, measured: Measured) -> None:
     if not case.profiled:
         return
     report.add(f"{case.name}: placements in a cycle", placed / len(cycles), "pods")
-    longest = max(cycle.whole_s for cycle in cycles)
+    longest = max(cycle.total_s for cycle in cycles)
     report.add(f"{case.name}: longest cycle", 1000 * longest, "ms")
-    report_parts(report, case.name, measured, whole / max(1, placed))
+    report_stage_costs(report, case.name, measured, total / max(1, placed))
     measured.samples.report(report, case.name)
 
 
-def report_parts(report: Report, name: str, measured: Measured, each_s: float) -> None:
-    """Report the microseconds of each part of a placement, from samples."""
-    for part, share in measured.samples.shares(STAGES, "folding").items():
-        report.add(f"{name}: {part}", 1e6 * share * each_s, "us")
+def report_stage_costs(
+    report: Report, name: str, measured: PlacementMeasurement, per_placement_s: float
+) -> None:
+    """Report the microseconds that a placement spends in each stage, estimated from the profile."""
+    for stage, share in measured.samples.compute_stage_shares(STAGES, "folding").items():
+        report.add(f"{name}: {stage}", 1e6 * share * per_placement_s, "us")
 
 
-def curves(*, short: bool) -> list[list[Case]]:
-    """The cases of each curve, cheapest first."""
+def list_curves(*, short: bool) -> list[list[PlacementCase]]:
+    """Return the cases of each curve, ordered from the cheapest to the most expensive."""
     nodes = (1000, 3000, 10_000) if short else (1000, 5000, 20_000, 100_000, 500_000)
     clusters = (2, 10, 100) if short else (2, 10, 100, 300, 1000)
     some, few = (2000, 1000) if short else (100_000, 50_000)
     distinct = (1, 32, 1000) if short else (1, 32, 1000, 10_000)
     kinds = ("selectors", "taints", "affinity", "mixed")
-    least = (10, 1000) if short else (100, 500_000)
+    full_scale = (10, 1000) if short else (100, 500_000)
     return [
-        [Case(name="full scale", clusters=least[0], nodes=least[1], profiled=True)],
-        [Case(name=f"nodes {count}", nodes=count) for count in nodes],
-        [Case(name=f"clusters {count}", clusters=count, nodes=some) for count in clusters],
-        [Case(name=f"shapes {count}", shapes=count, nodes=few) for count in distinct],
-        [Case(name=f"constraints {kind}", kind=kind, nodes=few) for kind in kinds],
-        [Case(name=f"sources {count}", sources=count, nodes=few) for count in (1, 4, 16)],
-        [Case(name=f"churn {churn:g}", churn=churn, nodes=some) for churn in (0, 0.01, 0.1)],
+        [
+            PlacementCase(
+                name="full scale", clusters=full_scale[0], nodes=full_scale[1], profiled=True
+            )
+        ],
+        [PlacementCase(name=f"nodes {count}", nodes=count) for count in nodes],
+        [PlacementCase(name=f"clusters {count}", clusters=count, nodes=some) for count in clusters],
+        [PlacementCase(name=f"shapes {count}", shapes=count, nodes=few) for count in distinct],
+        [PlacementCase(name=f"constraints {kind}", kind=kind, nodes=few) for kind in kinds],
+        [PlacementCase(name=f"sources {count}", sources=count, nodes=few) for count in (1, 4, 16)],
+        [
+            PlacementCase(name=f"churn {churn:g}", churn=churn, nodes=some)
+            for churn in (0, 0.01, 0.1)
+        ],
     ]
 
 
@@ -256,7 +297,7 @@ def main() -> None:
     pods = 2000 if options.short else options.pods
     patience = 20.0 if options.short else options.patience
     report = Report("decide")
-    for curve in curves(short=options.short):
+    for curve in list_curves(short=options.short):
         for case in curve:
             if not case.name.startswith(options.only):
                 continue
@@ -265,7 +306,7 @@ def main() -> None:
             took = time.process_time() - began
             progress(f"{case.name}: {took:.1f} s")
             if took > patience:
-                progress(f"the curve ends here: longer than {patience:g} s")
+                progress(f"skipping the rest of this curve: the case took over {patience:g} s")
                 break
     if "rules".startswith(options.only):
         report_rules(report, pods, 3000 if options.short else 50_000)

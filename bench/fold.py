@@ -1,11 +1,11 @@
-"""Measures folding stored frames into projections, in events per second on one core.
+"""Measure how many events per second one core folds from stored frames into the state.
 
     python -m bench.fold [--short] [--clusters 20] [--nodes 1000] [--pods 400000] [--events 1000000]
 
-Each case is a list of messages in memory, folded in the order of history. Messages before the case,
-such as the joining of clusters, are not timed. Seconds are CPU time. The floor is msgspec decoding
-the same frames into the same structs. The digest of the state, which each cycle needs, is computed
-once at the end of a case and reported separately.
+Each case is a list of messages in memory. Messages that only set up a case, such as those that join
+the clusters, are not timed. All times are CPU time. The floor (baseline) is msgspec decoding the
+same frames into the same structs. The state digest, which every cycle needs, is computed once at
+the end of a case and reported separately.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from bench import cases
-from bench.cases import Case
+from bench.cases import FoldCase
 from bench.report import Report, arguments, median, progress
-from bench.sampling_profiler import Samples
+from bench.sampling_profiler import SamplingProfiler
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.ports import Stored
 from mcs.projections.state import State
@@ -28,8 +28,8 @@ _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)
 
 
-def decode(messages: Sequence[Stored]) -> float:
-    """Seconds to decode every frame."""
+def time_decoding(messages: Sequence[Stored]) -> float:
+    """Decode every frame, and return the CPU time in seconds."""
     began = time.process_time()
     for stored in messages:
         if stored.subject.startswith("mcs.obs."):
@@ -39,8 +39,8 @@ def decode(messages: Sequence[Stored]) -> float:
     return time.process_time() - began
 
 
-def fold(state: State, messages: Sequence[Stored]) -> float:
-    """Seconds to fold messages."""
+def time_folding(state: State, messages: Sequence[Stored]) -> float:
+    """Fold the messages into a state, and return the CPU time in seconds."""
     began = time.process_time()
     for stored in messages:
         if stored.subject.startswith("mcs.obs."):
@@ -51,28 +51,28 @@ def fold(state: State, messages: Sequence[Stored]) -> float:
     return time.process_time() - began
 
 
-def measure(report: Report, case: Case, rounds: int) -> None:
-    """Fold and decode alternately; then once more for the digest and the profile."""
+def measure(report: Report, case: FoldCase, rounds: int) -> None:
+    """Time decoding, folding and the digest for several rounds, and then profile one more fold."""
     timed = case.messages[case.before :]
     folds, floors, digests = [], [], []
     for _ in range(rounds):
         state = State()
-        fold(state, case.messages[: case.before])
+        time_folding(state, case.messages[: case.before])
         state.digest()
         gc.collect()
-        floors.append(decode(timed))
-        folds.append(fold(state, timed))
+        floors.append(time_decoding(timed))
+        folds.append(time_folding(state, timed))
         began = time.process_time()
         state.digest()
         digests.append(time.process_time() - began)
     floor = case.events / median(floors)
     report.add(case.name, case.events / median(folds), "events/s", floor)
-    together = [one + other for one, other in zip(folds, digests, strict=True)]
-    report.add(f"{case.name}, and the digest", case.events / median(together), "events/s", floor)
+    with_digest = [one + other for one, other in zip(folds, digests, strict=True)]
+    report.add(f"{case.name}, and the digest", case.events / median(with_digest), "events/s", floor)
     state = State()
-    fold(state, case.messages[: case.before])
-    with Samples() as samples:
-        fold(state, timed)
+    time_folding(state, case.messages[: case.before])
+    with SamplingProfiler() as samples:
+        time_folding(state, timed)
     samples.report(report, case.name)
 
 
@@ -83,13 +83,15 @@ def main() -> None:
         options.clusters, options.nodes, options.pods = 10, 200, 40_000
         options.events, options.rounds = 60_000, 1
     size = (options.clusters, options.nodes)
-    makers: list[Callable[[], Case]] = [
-        lambda: cases.nodes(*size),
-        lambda: cases.pods(*size, options.pods, columns=False),
-        lambda: cases.pods(*size, options.pods, columns=True),
-        lambda: cases.changes(*size, options.events),
-        lambda: cases.lives(options.clusters, min(50, options.nodes), options.events // 4),
-        lambda: cases.mixed(options.events),
+    makers: list[Callable[[], FoldCase]] = [
+        lambda: cases.build_node_resync(*size),
+        lambda: cases.build_pod_resync(*size, options.pods, columns=False),
+        lambda: cases.build_pod_resync(*size, options.pods, columns=True),
+        lambda: cases.build_steady_changes(*size, options.events),
+        lambda: cases.build_pod_lifecycles(
+            options.clusters, min(50, options.nodes), options.events // 4
+        ),
+        lambda: cases.build_mixed_case(options.events),
     ]
     report = Report("fold")
     for make in makers:

@@ -1,9 +1,9 @@
-"""Measures the CPU cost of requests through the Kubernetes adapter, compared with plain aiohttp.
-
-A server in another process answers over TLS with pods of usual size, so only the client's CPU
-counts.
+"""Measure the CPU cost of requests through the Kubernetes adapter, compared with plain aiohttp.
 
     python -m bench.kubernetes_adapter [--short]
+
+A fake API server returns pods of a typical size over TLS. It runs in a separate process, so only
+the CPU time of the client is measured.
 """
 
 import asyncio
@@ -30,16 +30,17 @@ from tools.process.free_ports import reserve_port
 
 REQUESTS = 5_000
 CONCURRENT = 32
-LISTED = 20_000
+LISTED_PODS = 20_000
 EVENTS = 20_000
 
 
-def pod(number: int) -> dict[str, object]:
+def build_pod(number: int) -> dict[str, object]:
+    """Return a running pod of a typical size."""
     container = {
         "name": "main",
         "image": "registry.example/team/app:1.2.3",
         "resources": {"requests": {"cpu": "200m", "memory": "64Mi"}},
-        "env": [{"name": f"VARIABLE_{each}", "value": "x" * 40} for each in range(20)],
+        "env": [{"name": f"VARIABLE_{index}", "value": "x" * 40} for index in range(20)],
     }
     status = {"name": "main", "state": {"running": {"startedAt": "2026-01-01T00:00:00Z"}}}
     return {
@@ -51,7 +52,7 @@ def pod(number: int) -> dict[str, object]:
             "resourceVersion": str(number),
             "labels": {"app": "x"},
             "managedFields": [
-                {"manager": "m", "fieldsV1": {f"f:{each}": {} for each in range(60)}}
+                {"manager": "m", "fieldsV1": {f"f:{index}": {} for index in range(60)}}
             ],
         },
         "spec": {"nodeName": "n", "containers": [container]},
@@ -60,15 +61,16 @@ def pod(number: int) -> dict[str, object]:
 
 
 def serve(port: int, certificate: Path, key: Path) -> None:
-    body = json.dumps(pod(1)).encode()
-    items = [json.dumps(pod(number)) for number in range(LISTED)]
+    """Run a fake API server that serves get, patch, list and watch requests for pods."""
+    body = json.dumps(build_pod(1)).encode()
+    items = [json.dumps(build_pod(number)) for number in range(LISTED_PODS)]
     events = b"".join(f'{{"type":"MODIFIED","object":{item}}}\n'.encode() for item in items)
 
-    async def one(request: web.Request) -> web.Response:
+    async def serve_pod(request: web.Request) -> web.Response:
         await request.read()
         return web.Response(body=body, content_type="application/json")
 
-    async def collection(request: web.Request) -> web.StreamResponse:
+    async def serve_collection(request: web.Request) -> web.StreamResponse:
         if "watch" in request.query:
             response = web.StreamResponse()
             await response.prepare(request)
@@ -76,8 +78,8 @@ def serve(port: int, certificate: Path, key: Path) -> None:
             return response
         start = int(request.query.get("continue", "0"))
         limit = int(request.query["limit"])
-        onward = str(start + limit) if start + limit < LISTED else ""
-        metadata = json.dumps({"resourceVersion": "1", "continue": onward})
+        continue_token = str(start + limit) if start + limit < LISTED_PODS else ""
+        metadata = json.dumps({"resourceVersion": "1", "continue": continue_token})
         page = ",".join(items[start : start + limit])
         return web.Response(
             body=f'{{"metadata":{metadata},"items":[{page}]}}'.encode(),
@@ -85,16 +87,16 @@ def serve(port: int, certificate: Path, key: Path) -> None:
         )
 
     app = web.Application(client_max_size=2**30)
-    app.router.add_route("*", "/api/v1/namespaces/default/pods/{name}", one)
-    app.router.add_route("*", "/api/v1/namespaces/default/pods/{name}/status", one)
-    app.router.add_get("/api/v1/pods", collection)
+    app.router.add_route("*", "/api/v1/namespaces/default/pods/{name}", serve_pod)
+    app.router.add_route("*", "/api/v1/namespaces/default/pods/{name}/status", serve_pod)
+    app.router.add_get("/api/v1/pods", serve_collection)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
     web.run_app(app, host="127.0.0.1", port=port, ssl_context=context, print=None, access_log=None)
 
 
-async def cpu_ms(action: Callable[[], Awaitable[None]], count: int) -> float:
-    """CPU milliseconds of this process for each of ``count`` calls, 32 at a time."""
+async def measure_cpu_ms(action: Callable[[], Awaitable[None]], count: int) -> float:
+    """Call `action` `count` times, 32 at a time, and return the CPU milliseconds per call."""
     numbers = iter(range(count))
 
     async def worker() -> None:
@@ -107,13 +109,14 @@ async def cpu_ms(action: Callable[[], Awaitable[None]], count: int) -> float:
     return 1000 * (time.process_time() - begun) / count
 
 
-async def small_requests(
+async def report_small_requests(
     report: Report,
     cluster: KubernetesCluster,
     session: aiohttp.ClientSession,
     url: str,
     requests: int,
 ) -> None:
+    """Report the CPU cost of getting one pod and of patching its status."""
     patch = {
         "metadata": {"uid": "uid-1", "annotations": {"a": "b"}},
         "status": {"phase": "Running"},
@@ -137,24 +140,25 @@ async def small_requests(
             PODS, "pod-1", patch, namespace="default", subresource="status", type=Patch.STRATEGIC
         )
 
-    for case, ours, bare in (("get", get, bare_get), ("patch status", write, bare_patch)):
-        floor = min([await cpu_ms(bare, requests) for _ in range(2)])
-        value = min([await cpu_ms(ours, requests) for _ in range(2)])
+    for case, adapter, bare in (("get", get, bare_get), ("patch status", write, bare_patch)):
+        floor = min([await measure_cpu_ms(bare, requests) for _ in range(2)])
+        value = min([await measure_cpu_ms(adapter, requests) for _ in range(2)])
         report.add(case, value, "CPU ms per request", floor)
 
 
-async def collections(
+async def report_list_and_watch(
     report: Report, cluster: KubernetesCluster, session: aiohttp.ClientSession, url: str
 ) -> None:
+    """Report the CPU cost of listing and watching many pods, and the memory of the list."""
     begun = time.process_time()
-    for start in range(0, LISTED, 500):
+    for start in range(0, LISTED_PODS, 500):
         async with session.get(f"{url}/api/v1/pods?limit=500&continue={start}") as response:
             await response.read()
     floor = time.process_time() - begun
     begun = time.process_time()
     listed = await cluster.list(PODS)
-    report.add(f"list of {LISTED} pods", time.process_time() - begun, "CPU s", floor)
-    assert len(listed.items) == LISTED
+    report.add(f"list of {LISTED_PODS} pods", time.process_time() - begun, "CPU s", floor)
+    assert len(listed.items) == LISTED_PODS
     del listed
 
     begun = time.process_time()
@@ -172,12 +176,13 @@ async def collections(
     listed = await cluster.list(PODS)
     kept, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
-    report.add(f"memory of {LISTED} pods", kept / 2**20, "MiB kept")
-    report.add(f"memory while listing {LISTED} pods", peak / 2**20, "MiB at most")
+    report.add(f"memory of {LISTED_PODS} pods", kept / 2**20, "MiB kept")
+    report.add(f"memory while listing {LISTED_PODS} pods", peak / 2**20, "MiB at most")
     del listed
 
 
 async def main() -> None:
+    """Start the fake API server, and run all measurements against it."""
     requests = REQUESTS // 5 if arguments(__doc__).short else REQUESTS
     report = Report("kubernetes_adapter")
     with tempfile.TemporaryDirectory() as scratch:
@@ -204,9 +209,9 @@ async def main() -> None:
         connector = aiohttp.TCPConnector(ssl=context, limit=CONCURRENT)
         headers = {"Authorization": "Bearer " + "t" * 900}
         async with aiohttp.ClientSession(connector=connector, headers=headers) as session:
-            await answering(session, url)
-            await small_requests(report, cluster, session, url, requests)
-            await collections(report, cluster, session, url)
+            await wait_for_server(session, url)
+            await report_small_requests(report, cluster, session, url, requests)
+            await report_list_and_watch(report, cluster, session, url)
         await cluster.close()
         server.terminate()
         lease.release()
@@ -215,14 +220,15 @@ async def main() -> None:
     report.show()
 
 
-async def answering(session: aiohttp.ClientSession, url: str) -> None:
+async def wait_for_server(session: aiohttp.ClientSession, url: str) -> None:
+    """Wait until the fake API server accepts requests, and exit if it does not within 20 s."""
     for _ in range(200):
         try:
             async with session.get(f"{url}/api/v1/namespaces/default/pods/pod-1"):
                 return
         except aiohttp.ClientConnectionError:
             await asyncio.sleep(0.1)
-    sys.exit("the server did not start")
+    sys.exit("the fake API server did not start within 20 s")
 
 
 if __name__ == "__main__":

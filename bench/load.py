@@ -1,7 +1,8 @@
-"""Generates load on a real nats-server: frames of many agents, and waits for their pods' placement.
+"""A load generator that sends the frames of many agents to a real nats-server.
 
-If asked to, this process also acts as the targets: it reports each new delegate as bound at once,
-so that bookings end as usual.
+It also reads the decisions, to wait until the submitted pods are placed. Optionally, it acts as the
+target clusters too. It then reports each new delegate as bound immediately, so that the scheduler's
+reservations end as they normally would.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from bench.cases import delegate, write_events
+from bench.cases import build_delegate_observed, write_delegate_events
 from bench.observation_writer import ObservationWriter, chunks, cluster_names, proxy
 from bench.shapes import node, shapes
 from mcs.adapters.nats.event_log import JetStream
@@ -26,23 +27,40 @@ from mcs.events.observations import Phase
 from mcs.ports import Stored, Stream
 
 SOURCES: Final = 8
-IN_A_FRAME: Final = 64
+PODS_PER_FRAME: Final = 64
 _HEARTBEAT_S: Final = 5.0
 _decisions = msgspec.json.Decoder(DecisionFrame)
 
 
-class Load:
-    """Eight agents, and a reader of the decisions about their pods."""
+class LoadGenerator:
+    """A load generator that simulates eight source agents and reads the decisions for their pods.
 
-    def __init__(self, log: JetStream, clusters: int, *, mark: bytes, answers: bool) -> None:
+    Attributes:
+        names: The names of all clusters.
+        submitted: The number of pods submitted so far.
+        placed: The number of pods placed so far.
+        decided: All DECISIONS messages read so far.
+    """
+
+    def __init__(
+        self, log: JetStream, clusters: int, *, mark: bytes, simulate_targets: bool
+    ) -> None:
+        """Create the generator without sending anything.
+
+        Args:
+            log: The connection to NATS.
+            clusters: The number of clusters.
+            mark: The bytes that occur in a DECISIONS message once for each placed pod.
+            simulate_targets: Whether to report a running delegate for each placement.
+        """
         self.names = cluster_names(clusters)
         self.placed = self.submitted = 0
         self.decided: list[Stored] = []
-        self._log, self._mark, self._answers = log, mark, answers
+        self._log, self._mark, self._simulate_targets = log, mark, simulate_targets
         self._outbox: deque[Stored] = deque()
         self.feed = ObservationWriter(self._outbox.append)
         self._shapes = shapes(32)
-        self._more = asyncio.Event()
+        self._progress = asyncio.Event()
 
     async def set_up(self, nodes: int) -> None:
         """Join all clusters and write their full resyncs, before the load starts."""
@@ -50,58 +68,58 @@ class Load:
             self.feed.join(name)
             self.feed.resync(name, subjects.CAPACITY, map(node, range(nodes)))
             self.feed.resync(name, subjects.PROXY, ())
-            if self._answers:
+            if self._simulate_targets:
                 for source in self.names[:SOURCES]:
                     self.feed.resync(name, subjects.delegate_channel(source), ())
         await self.flush()
 
     async def flush(self) -> None:
-        """Send the messages of the outbox, in order."""
+        """Send all buffered messages, in order."""
         while self._outbox:
             stored = self._outbox.popleft()
             await self._log.append([(stored.subject, stored.data)])
 
-    async def read(self) -> None:
-        """Read decisions, and answer as the targets; runs until cancelled."""
+    async def read_decisions(self) -> None:
+        """Read decisions until cancelled, and report their delegates if targets are simulated."""
         reader = await self._log.read(Stream.DECISIONS)
         while True:
             arrived = await reader.next()
             self.decided += arrived
             self.placed += sum(stored.data.count(self._mark) for stored in arrived)
-            if self._answers:
+            if self._simulate_targets:
                 for stored in arrived:
-                    await self._answer(stored)
-            self._more.set()
+                    await self._report_delegates(stored)
+            self._progress.set()
 
-    async def heartbeats(self) -> None:
-        """Send heartbeats; runs until cancelled."""
+    async def send_heartbeats(self) -> None:
+        """Send heartbeats for all clusters until cancelled."""
         while True:
             await asyncio.sleep(_HEARTBEAT_S)
             self.feed.heartbeats()
             await self.flush()
 
-    async def settled(self, timeout_s: float = 600) -> None:
-        """Return when all pods are placed."""
+    async def wait_until_placed(self, timeout_s: float = 600) -> None:
+        """Wait until all submitted pods are placed."""
         async with asyncio.timeout(timeout_s):
             while self.placed < self.submitted:
-                self._more.clear()
-                await self._more.wait()
+                self._progress.clear()
+                await self._progress.wait()
 
-    def frames(self, pods: int, size: int) -> Iterator[Stored]:
-        """Frames with this many pods in all, of all sources in turn."""
-        for number, part in enumerate(chunks(range(pods), size)):
+    def generate_frames(self, pods: int, size: int) -> Iterator[Stored]:
+        """Yield frames that submit `pods` pods, `size` per frame, cycling through the sources."""
+        for number, batch in enumerate(chunks(range(pods), size)):
             events = [
-                proxy(self.submitted + at, self._shapes[(self.submitted + at) % 32])
-                for at in range(len(part))
+                proxy(self.submitted + offset, self._shapes[(self.submitted + offset) % 32])
+                for offset in range(len(batch))
             ]
-            self.submitted += len(part)
+            self.submitted += len(batch)
             self.feed.observe(self.names[number % SOURCES], subjects.PROXY, *events)
             yield self._outbox.pop()
 
-    async def pace(self, per_s: int, seconds: float) -> set[str]:
-        """Send this many frames per second, with one pod each; returns the uids."""
+    async def submit_at_rate(self, per_s: int, seconds: float) -> set[str]:
+        """Submit single pods at a fixed rate, wait until they are placed, and return their UIDs."""
         first = self.submitted
-        frames = list(self.frames(round(per_s * seconds), 1))
+        frames = list(self.generate_frames(round(per_s * seconds), 1))
         began, sending = time.perf_counter(), set()
         for number, stored in enumerate(frames):
             await asyncio.sleep(max(0.0, began + number / per_s - time.perf_counter()))
@@ -109,14 +127,14 @@ class Load:
             sending.add(task)
             task.add_done_callback(sending.discard)
         await asyncio.gather(*sending)
-        await self.settled()
+        await self.wait_until_placed()
         return {proxy(number, self._shapes[0]).uid for number in range(first, self.submitted)}
 
-    async def burst(self, pods: int) -> float:
-        """Send all pods at once; returns pods per second, by the server's timestamps."""
+    async def submit_burst(self, pods: int) -> float:
+        """Submit pods as fast as possible, and return the placements per second in server time."""
         last = (await self._log.info(Stream.OBSERVATIONS)).last
         queues: dict[str, deque[Stored]] = {}
-        for stored in list(self.frames(pods, IN_A_FRAME)):
+        for stored in list(self.generate_frames(pods, PODS_PER_FRAME)):
             queues.setdefault(stored.subject, deque()).append(stored)
 
         async def agent(queue: deque[Stored]) -> None:
@@ -124,12 +142,14 @@ class Load:
                 await self._log.append([(stored.subject, stored.data)])
 
         await asyncio.gather(*map(agent, queues.values()))
-        await self.settled()
+        await self.wait_until_placed()
         first = await self._log.get(Stream.OBSERVATIONS, last + 1)
         assert first is not None
         return pods / ((self.decided[-1].time_ns - first.time_ns) / 1e9)
 
-    async def _answer(self, stored: Stored) -> None:
+    async def _report_delegates(self, stored: Stored) -> None:
         placed = [e for e in _decisions.decode(stored.data).events if isinstance(e, PodPlaced)]
-        write_events(self.feed, placed, partial(delegate, phase=Phase.RUNNING, bound=True))
+        write_delegate_events(
+            self.feed, placed, partial(build_delegate_observed, phase=Phase.RUNNING, bound=True)
+        )
         await self.flush()

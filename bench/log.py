@@ -1,9 +1,10 @@
-"""Measures the event log, compared with plain nats-py.
+"""Measure the latency and throughput of the event log, compared with plain nats-py.
 
     python -m bench.log [--short]
 
-The floor sends the same bytes with nats-py alone, to the same server in the same run. Both
-alternate in small blocks, so that a busy machine slows both alike. Latencies are in microseconds.
+The floor (baseline) sends the same bytes with nats-py alone, to the same server in the same run.
+Both variants alternate in small blocks, so that a busy machine slows them down equally. Latencies
+are in microseconds.
 """
 
 from __future__ import annotations
@@ -31,34 +32,43 @@ _PULL = 1000
 _REPEATS = 3
 
 
-def microseconds(values: list[float], percent: float) -> float:
-    """A percentile of seconds, in microseconds."""
+def compute_percentile_us(values: list[float], percent: float) -> float:
+    """Return a percentile of durations in seconds, converted to microseconds."""
     return percentile(values, percent) * 1e6
 
 
 async def alternate(
-    rounds: int, ours: Callable[[], Awaitable[float]], bare: Callable[[], Awaitable[float]]
+    rounds: int, adapter: Callable[[], Awaitable[float]], bare: Callable[[], Awaitable[float]]
 ) -> tuple[list[float], list[float]]:
-    """Seconds of each call of both functions, called alternately after a warm-up."""
+    """Warm up, call both functions in alternating blocks, and return the durations of each."""
     for _ in range(_WARM_UP):
-        await ours()
+        await adapter()
         await bare()
-    mine: list[float] = []
-    theirs: list[float] = []
+    adapter_s: list[float] = []
+    baseline_s: list[float] = []
     for _ in range(0, rounds, _BLOCK):
-        mine += [await ours() for _ in range(_BLOCK)]
-        theirs += [await bare() for _ in range(_BLOCK)]
-    return mine, theirs
+        adapter_s += [await adapter() for _ in range(_BLOCK)]
+        baseline_s += [await bare() for _ in range(_BLOCK)]
+    return adapter_s, baseline_s
 
 
-def report_latencies(report: Report, case: str, mine: list[float], theirs: list[float]) -> None:
+def report_latencies(
+    report: Report, case: str, adapter_s: list[float], baseline_s: list[float]
+) -> None:
+    """Report the median and the 99th percentile of the latencies, with their baseline."""
     for percent in (50, 99):
-        value, floor = microseconds(mine, percent), microseconds(theirs, percent)
+        value, floor = (
+            compute_percentile_us(adapter_s, percent),
+            compute_percentile_us(baseline_s, percent),
+        )
         report.add(f"{case} p{percent}", value, "us", floor)
 
 
-async def appends(report: Report, log: JetStream, client: Client, rounds: int) -> None:
-    """Measure one append, with and without the fence; the floor is an awaited publish."""
+async def report_appends(report: Report, log: JetStream, client: Client, rounds: int) -> None:
+    """Measure the latency of an append, with and without an expected last sequence (fencing).
+
+    The baseline is a JetStream publish that waits for its acknowledgement.
+    """
     bare_log = client.jetstream()
     for name, payload in (("300 B", PAYLOAD), ("64 events", FRAME)):
 
@@ -84,16 +94,19 @@ async def appends(report: Report, log: JetStream, client: Client, rounds: int) -
         report_latencies(report, f"append {name} fenced", *await alternate(rounds, fenced, bare))
 
 
-async def deliveries(
+async def report_deliveries(
     report: Report, log: JetStream, other: JetStream, client: Client, rounds: int
 ) -> None:
-    """Measure from an append to ``next()`` on another connection; the floor: publish and pull."""
+    """Measure the time from an append until a reader on another connection receives the message.
+
+    The baseline is a plain publish that a pull consumer receives.
+    """
     reader = await other.read(Stream.DECISIONS, after=(await log.info(Stream.DECISIONS)).last)
     arrived: asyncio.Queue[Msg] = asyncio.Queue()
-    pull = await bare_consumer(client, "BENCH", arrived.put, new=True)
+    pull = await create_bare_consumer(client, "BENCH", arrived.put, new=True)
     await pull(rounds + _WARM_UP + _BLOCK)
 
-    async def ours() -> float:
+    async def adapter() -> float:
         start = time.perf_counter()
         sending = asyncio.create_task(log.append([(SUBJECT, PAYLOAD)]))
         await reader.next()
@@ -107,50 +120,51 @@ async def deliveries(
         await arrived.get()
         return time.perf_counter() - start
 
-    report_latencies(report, "publish to next", *await alternate(rounds, ours, bare))
+    report_latencies(report, "publish to next", *await alternate(rounds, adapter, bare))
     await reader.close()
 
 
-async def bare_consumer(
-    client: Client, stream: str, take: Callable[[Msg], Awaitable[None]], *, new: bool = False
+async def create_bare_consumer(
+    client: Client, stream: str, on_message: Callable[[Msg], Awaitable[None]], *, new: bool = False
 ) -> Callable[[int], Awaitable[None]]:
-    """A plain consumer: a core subscription, and a function that pulls."""
+    """Create a pull consumer with plain nats-py, and return a function that requests messages."""
     inbox = client.new_inbox()
-    await client.subscribe(inbox, cb=take, pending_msgs_limit=0, pending_bytes_limit=0)
+    await client.subscribe(inbox, cb=on_message, pending_msgs_limit=0, pending_bytes_limit=0)
     config = {"ack_policy": "none", "deliver_policy": "new" if new else "all", "name": "bench"}
     request = {"stream_name": stream, "config": config}
     subject = f"$JS.API.CONSUMER.CREATE.{stream}.bench"
     await client.request(subject, json.dumps(request).encode(), timeout=5)
 
     async def pull(batch: int) -> None:
-        ask = json.dumps({"batch": batch, "expires": 600_000_000_000}).encode()
-        await client.publish(f"$JS.API.CONSUMER.MSG.NEXT.{stream}.bench", ask, reply=inbox)
+        pull_request = json.dumps({"batch": batch, "expires": 600_000_000_000}).encode()
+        await client.publish(f"$JS.API.CONSUMER.MSG.NEXT.{stream}.bench", pull_request, reply=inbox)
 
     return pull
 
 
-async def throughput(report: Report, log: JetStream, client: Client, messages: int) -> None:
-    """Measure reading from the beginning; the floor is a plain subscription with three pulls.
+async def report_throughput(report: Report, log: JetStream, client: Client, messages: int) -> None:
+    """Measure how fast each stream can be read from its start.
 
-    Decisions have the headers of atomic batches, which nats-py parses slowly; observations have
-    none.
+    The baseline is a plain subscription with three pull requests in flight. Decisions carry the
+    headers
+    of atomic batches, which nats-py parses slowly. Observations have no headers.
     """
-    await fill(log, messages)
+    await fill_streams(log, messages)
     for stream, subject in (
         (Stream.OBSERVATIONS, "mcs.obs.a.*"),
         (Stream.DECISIONS, "mcs.dec.a.*"),
     ):
-        bare, whole, filtered = [], [], []
+        bare, unfiltered, filtered = [], [], []
         for _ in range(_REPEATS):
-            bare.append(await read_bare(client, stream, messages))
-            whole.append(await read(log, stream, "", messages))
-            filtered.append(await read(log, stream, subject, messages))
-        report.add(f"read {stream}", max(whole), "messages/s", max(bare))
+            bare.append(await measure_bare_read_rate(client, stream, messages))
+            unfiltered.append(await measure_read_rate(log, stream, "", messages))
+            filtered.append(await measure_read_rate(log, stream, subject, messages))
+        report.add(f"read {stream}", max(unfiltered), "messages/s", max(bare))
         report.add(f"read {stream} filtered", max(filtered), "messages/s", max(bare))
 
 
-async def fill(log: JetStream, messages: int) -> None:
-    """Fill both streams up to ``messages``."""
+async def fill_streams(log: JetStream, messages: int) -> None:
+    """Append messages until each stream has at least this many."""
     for _ in range(0, messages, 500):
         frames = [[("mcs.obs.a.cluster", PAYLOAD)]] * 500
         await asyncio.gather(*(log.append(frame) for frame in frames))
@@ -158,8 +172,8 @@ async def fill(log: JetStream, messages: int) -> None:
         await log.append([(SUBJECT, PAYLOAD)] * 1000)
 
 
-async def read(log: JetStream, stream: Stream, subject: str, messages: int) -> float:
-    """Messages per second with mcs."""
+async def measure_read_rate(log: JetStream, stream: Stream, subject: str, messages: int) -> float:
+    """Read a stream with the mcs adapter, and return the messages per second."""
     start, count = time.perf_counter(), 0
     reader = await log.read(stream, subject=subject)
     while count < messages:
@@ -169,12 +183,12 @@ async def read(log: JetStream, stream: Stream, subject: str, messages: int) -> f
     return messages / took
 
 
-async def read_bare(client: Client, stream: str, messages: int) -> float:
-    """Messages per second without mcs."""
+async def measure_bare_read_rate(client: Client, stream: str, messages: int) -> float:
+    """Read a stream with plain nats-py, and return the messages per second."""
     finished = asyncio.Event()
     count = 0
 
-    async def take(_: Msg) -> None:
+    async def on_message(_: Msg) -> None:
         nonlocal count
         count += 1
         if count % _PULL == 0:
@@ -183,7 +197,7 @@ async def read_bare(client: Client, stream: str, messages: int) -> float:
             finished.set()
 
     start = time.perf_counter()
-    pull = await bare_consumer(client, stream, take)
+    pull = await create_bare_consumer(client, stream, on_message)
     for _ in range(3):
         await pull(_PULL)
     await finished.wait()
@@ -193,7 +207,7 @@ async def read_bare(client: Client, stream: str, messages: int) -> float:
 
 
 async def main() -> None:
-    """Report all figures, on a new server."""
+    """Start a new NATS server, and run all measurements against it."""
     short = arguments(__doc__).short
     report, rounds = Report("log"), 500 if short else 2000
     async with embedded_server() as server:
@@ -202,11 +216,10 @@ async def main() -> None:
         await client.connect(server.url)
         await apply_streams(log)
         await client.jetstream().add_stream(name="BENCH", subjects=["bench.>"])
-        await throughput(
-            report, log, client, 10_000 if short else 50_000
-        )  # first, while the stream has small messages only
-        await appends(report, log, client, rounds)
-        await deliveries(report, log, other, client, rounds)
+        # Measure the throughput first, while the streams contain only small messages.
+        await report_throughput(report, log, client, 10_000 if short else 50_000)
+        await report_appends(report, log, client, rounds)
+        await report_deliveries(report, log, other, client, rounds)
         await client.close()
         await other.close()
         await log.close()

@@ -1,8 +1,8 @@
-"""Writes observation frames as agents do, numbered and chained, for federations of any size.
+"""A writer of numbered and chained observation frames, for federations of any size.
 
-``ObservationWriter`` passes each message to a function: a state that folds it, a list, a pipe or a
-server. It uses no code of the product's publisher, so that no benchmark measures two things at
-once.
+`ObservationWriter` passes each message to a callback, which can fold it, collect it, or send it to
+a server. It shares no code with the agent's publisher, so that benchmarks of other components do
+not measure the publisher too.
 """
 
 from __future__ import annotations
@@ -30,23 +30,31 @@ from mcs.ports import Stored
 T = TypeVar("T")
 START_NS: Final = 1_700_000_000_000_000_000
 _MS: Final = 1_000_000
-NAMESPACES: Final = ("default", "stranger")  # those of the proxies
-EVENTS_PER_FRAME: Final = 1000  # pods of 200 bytes: a frame's 256 KiB
+# Proxies are created in these namespaces, so every cluster opens them to all sources.
+NAMESPACES: Final = ("default", "stranger")
+# At about 200 bytes per pod, this many events fit in a frame of 256 KiB.
+EVENTS_PER_FRAME: Final = 1000
 
 
 class ObservationWriter:
-    """Writes OBSERVATIONS. ``sequence`` and ``now_ns``: of the last message."""
+    """A generator of OBSERVATIONS messages in the format that agents use.
+
+    Attributes:
+        sequence: The sequence number of the last message.
+        now_ns: The simulated timestamp of the last message.
+        events: The number of events written so far.
+    """
 
     def __init__(self, take: Callable[[Stored], object]) -> None:
         self.sequence = 0
         self.now_ns = START_NS
         self.events = 0
-        self._take = take
+        self._emit = take
         self._epochs: dict[str, int] = {}
         self._channels: dict[tuple[str, str], tuple[int, str]] = {}
 
     def join(self, cluster: str, *, roles: tuple[str, ...] = ("source", "target")) -> None:
-        """Join a cluster, without any resync yet."""
+        """Write the event with which a cluster joins. Its channels still need a full resync."""
         event = ClusterJoined(id=f"join-{cluster}", uid=f"uid-{cluster}", roles=roles)
         frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, events=(event,))
         subject, data = subjects.observation(cluster, subjects.CLUSTER), codec.encode(frame)
@@ -57,22 +65,25 @@ class ObservationWriter:
         """Write a full resync of a channel, in as many frames as it needs."""
         started = self.observe(cluster, channel, ResyncStarted())
         if channel == subjects.CAPACITY:
-            homes = [
+            namespaces = [
                 ObjectObserved(kind="Namespace", name=n, namespace=n, value=ALL_SOURCES)
                 for n in NAMESPACES
             ]
-            self.observe(cluster, channel, *homes)
-        for part in chunks(events, EVENTS_PER_FRAME):
-            self.observe(cluster, channel, *part)
+            self.observe(cluster, channel, *namespaces)
+        for batch in chunks(events, EVENTS_PER_FRAME):
+            self.observe(cluster, channel, *batch)
         self.observe(cluster, channel, ResyncCompleted(started=started))
 
     def observe(self, cluster: str, channel: str, *events: Observation) -> int:
-        """Write one frame; returns its sequence. A channel's first frame starts its resync."""
-        known = self._channels.get((cluster, channel))
-        if known is None and not isinstance(events[0], ResyncStarted):
+        """Write one frame, and return its sequence number.
+
+        If the channel is new, an empty full resync is written first.
+        """
+        position = self._channels.get((cluster, channel))
+        if position is None and not isinstance(events[0], ResyncStarted):
             self.resync(cluster, channel, ())
-            known = self._channels[cluster, channel]
-        number, previous = known or (-1, "")
+            position = self._channels[cluster, channel]
+        number, previous = position or (-1, "")
         frame = ObservationFrame(
             cluster=cluster,
             epoch=self._epochs[cluster],
@@ -87,7 +98,7 @@ class ObservationWriter:
         return self._store(subject, data, len(events))
 
     def heartbeats(self) -> None:
-        """Write a heartbeat of each cluster."""
+        """Write a heartbeat for each cluster."""
         for cluster in list(self._epochs):
             self.observe(cluster, subjects.CLUSTER, ClusterHeartbeat(kubernetes="v1.36.3"))
 
@@ -95,43 +106,46 @@ class ObservationWriter:
         self.sequence += 1
         self.now_ns += _MS // 10
         self.events += events
-        self._take(Stored(self.sequence, subject, self.now_ns, data))
+        self._emit(Stored(self.sequence, subject, self.now_ns, data))
         return self.sequence
 
 
 def chunks(items: Iterable[T], size: int) -> Iterator[Sequence[T]]:
     """Split items into sequences of at most this size."""
-    rest = iter(items)
-    while part := tuple(islice(rest, size)):
-        yield part
+    remaining = iter(items)
+    while chunk := tuple(islice(remaining, size)):
+        yield chunk
 
 
 def cluster_names(count: int) -> list[str]:
-    """Names of clusters, in order."""
+    """Return this many cluster names, starting with `c0001`."""
     return [f"c{number:04d}" for number in range(1, count + 1)]
 
 
-def uid(serial: int) -> str:
-    """A uid of 36 characters, as in Kubernetes."""
+def make_uid(serial: int) -> str:
+    """Return a UID in the format of Kubernetes that is derived from a serial number."""
     return f"{serial:08x}-7d88-4aab-9e9c-5fac945d0000"
 
 
 def local_pod(serial: int, node: str) -> PodObserved:
-    """A local pod of a cluster. There are few distinct requests, as with Deployments."""
+    """Return the observation of a non-elected pod on a node.
+
+    The pods have only a few distinct resource requests, as the pods of Deployments do.
+    """
     requests = {"cpu": 100 * (1 + serial % 4), "memory": (1 + serial % 3) << 28}
     namespace = f"team-{serial % 50}"
     name = f"web-{serial:08x}-abcde"
     return PodObserved(
-        uid=uid(serial), namespace=namespace, name=name, node=node, requests=requests
+        uid=make_uid(serial), namespace=namespace, name=name, node=node, requests=requests
     )
 
 
 def proxy(serial: int, shape: Shape, *, namespace: str = "default") -> ProxyObserved:
-    """A waiting elected pod of this shape; a higher serial is younger."""
+    """Return the observation of a pending proxy. Its creation time increases with `serial`."""
     name = f"step-{serial}"
     minute, second = divmod(serial // 1000 % 3600, 60)
     return ProxyObserved(
-        uid=uid(serial),
+        uid=make_uid(serial),
         namespace=namespace,
         name=name,
         created=f"2026-01-01T00:{minute:02d}:{second:02d}Z",

@@ -1,9 +1,9 @@
-"""Writes the generated parts of ``docs/performance.md`` from the figures in ``docs/performance``.
+"""Update the generated parts of `docs/performance.md` from the results in `docs/performance`.
 
     python -m bench.performance_page
 
-They are between two comments: ``<!-- targets -->`` or ``<!-- machine: BENCHMARK -->``, and
-``<!-- end -->``.
+A generated part starts with `<!-- targets -->` or `<!-- machine: BENCHMARK -->`, and ends with
+`<!-- end -->`.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ import re
 from itertools import groupby
 from typing import Final
 
-from bench.report import Figure, table, text
-from bench.saved_runs import FOLDER, saved_run
-from bench.targets import TARGETS, Target
+from bench.report import Figure, format_number, format_table
+from bench.saved_runs import FOLDER, load_saved_run
+from bench.targets import TARGETS, PerformanceTarget
 
 PAGE: Final = FOLDER.with_suffix(".md")
 _BLOCK: Final = re.compile(
@@ -23,49 +23,51 @@ _BLOCK: Final = re.compile(
 
 
 def updated(page: str) -> str:
-    """The page with its generated parts replaced."""
+    """Return the text of the performance page with its generated parts brought up to date."""
 
-    def block(found: re.Match[str]) -> str:
-        content = machine(found[3]) if found[2] == "machine" else targets()
-        return f"{found[1]}\n{content}\n\n{found[4]}"
+    def render_block(match: re.Match[str]) -> str:
+        content = describe_saved_run(match[3]) if match[2] == "machine" else format_targets_table()
+        return f"{match[1]}\n{content}\n\n{match[4]}"
 
-    return _BLOCK.sub(block, page)
+    return _BLOCK.sub(render_block, page)
 
 
-def machine(bench: str) -> str:
-    """The machine on which a benchmark ran."""
-    run = saved_run(bench)
+def describe_saved_run(bench: str) -> str:
+    """Return a description of the machine on which a benchmark's saved run was measured."""
+    run = load_saved_run(bench)
     return run.description if run else "Not measured yet."
 
 
-def targets() -> str:
-    """A table of all targets with the measured figures."""
+def format_targets_table() -> str:
+    """Return a Markdown table that compares each performance target with its saved result."""
     rows = []
     for bench, group in groupby(TARGETS, lambda target: target.bench):
-        run = saved_run(bench)
-        found = {each.case: each for each in (run.figures if run else [])}
+        run = load_saved_run(bench)
+        by_case = {figure.case: figure for figure in (run.figures if run else [])}
         short = bool(run and run.short)
         for target in group:
-            verdict = _verdict(target, found.get(target.case), short=short)
+            verdict = _judge_target(target, by_case.get(target.case), short=short)
             rows.append((bench, target.case, *verdict))
-    return table(("bench", "case", "target", "measured", ""), rows)
+    return format_table(("bench", "case", "target", "measured", ""), rows)
 
 
-def _verdict(target: Target, figure: Figure | None, *, short: bool) -> tuple[str, str, str]:
-    bound = f"{'≤' if target.most else '≥'} {text(target.value)}"
+def _judge_target(
+    target: PerformanceTarget, figure: Figure | None, *, short: bool
+) -> tuple[str, str, str]:
+    bound = f"{'≤' if target.most else '≥'} {format_number(target.value)}"
     if figure is None:
         return bound, "", "not measured"
     met = figure.value <= target.value if target.most else figure.value >= target.value
     verdict = "not judged: a short run" if short else "met" if met else "not met"
-    return f"{bound} {figure.unit}", text(figure.value), verdict
+    return f"{bound} {figure.unit}", format_number(figure.value), verdict
 
 
 def main() -> None:
-    """Write the page and its curves."""
-    from bench.plots import draw
+    """Update the performance page and its plots."""
+    from bench.plots import draw_plots
 
     PAGE.write_text(updated(PAGE.read_text()))
-    draw(FOLDER)
+    draw_plots(FOLDER)
 
 
 if __name__ == "__main__":

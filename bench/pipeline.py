@@ -1,15 +1,16 @@
-"""Measures from ``ProxyObserved`` stored to ``PodPlaced`` stored, through a real nats-server on
-disk.
+"""Measure the time from a stored `ProxyObserved` to its stored `PodPlaced`, with real NATS.
 
     python -m bench.pipeline [--short] [--pods 100000] [--seconds 20] [--clusters 20] [--nodes 50]
 
-There are three processes: the server, ``mcs scheduler``, and this one, which publishes frames as
-agents do and reads DECISIONS. Both times of a pod are the server's, so they include no clock
-difference and no delay on the way back. Pods arrive one per frame at a steady rate first; then as
-fast as possible, from eight agents that each have one append of 64 pods in flight.
+Three processes take part: nats-server with a store on disk, `mcs scheduler`, and this benchmark,
+which publishes frames as agents do and reads DECISIONS. Both timestamps of a pod come from the
+server, so the result includes neither clock skew nor the delivery back to the benchmark.
 
-The floor replaces the scheduler with an echo: it appends each frame that it reads to DECISIONS,
-with the same fence and adapter, and neither folds nor decides.
+Pods first arrive at a steady rate, one per frame. Then they arrive as fast as possible from eight
+agents, each of which has one append of 64 pods in flight.
+
+The floor (baseline) replaces the scheduler with an echo process. It appends each frame that it
+reads to DECISIONS with the same adapter and fencing, but it neither folds nor decides.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from typing import Any, Final
 
 import msgspec
 
-from bench.load import Load
+from bench.load import LoadGenerator
 from bench.report import Report, arguments, percentile, progress
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.streams import apply_streams
@@ -49,16 +50,22 @@ _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)
 
 
-class Outcome(msgspec.Struct):
-    """One run: latencies in seconds by rate, pods per second, CPU seconds by process."""
+class PipelineResult(msgspec.Struct):
+    """The measurements of one run of the pipeline benchmark.
+
+    Attributes:
+        latencies: The placement latencies in seconds, by the arrival rate in pods per second.
+        pods_per_s: The throughput at saturation.
+        cpu_s: The CPU time of each process at saturation.
+    """
 
     latencies: dict[int, list[float]] = {}
     pods_per_s: float = 0.0
     cpu_s: dict[str, float] = {}
 
 
-async def latencies(log: JetStream, load: Load, uids: set[str]) -> list[float]:
-    """Seconds between both messages of each of these pods."""
+async def read_latencies(log: JetStream, load: LoadGenerator, uids: set[str]) -> list[float]:
+    """Return the seconds between the stored observation and the stored placement of each pod."""
     arrived: dict[str, int] = {}
     reader, last = await log.read(Stream.OBSERVATIONS), (await log.info(Stream.OBSERVATIONS)).last
     sequence = 0
@@ -67,26 +74,26 @@ async def latencies(log: JetStream, load: Load, uids: set[str]) -> list[float]:
             sequence = stored.sequence
             if stored.subject.endswith(f".{subjects.PROXY}"):
                 frame = _observations.decode(stored.data)
-                arrived |= {uid: stored.time_ns for uid in _uids(frame) if uid in uids}
+                arrived |= {uid: stored.time_ns for uid in _list_pod_uids(frame) if uid in uids}
     await reader.close()
-    found: list[float] = []
+    durations: list[float] = []
     for stored in load.decided:
         echoed = _MARKS["echo"] in stored.data
         decode = _observations.decode if echoed else _decisions.decode
-        uids_of_frame = _uids(decode(stored.data))
-        found += [(stored.time_ns - arrived[uid]) / 1e9 for uid in uids_of_frame if uid in uids]
-    assert len(found) == len(uids), "each pod is placed once"
-    return found
+        uids_of_frame = _list_pod_uids(decode(stored.data))
+        durations += [(stored.time_ns - arrived[uid]) / 1e9 for uid in uids_of_frame if uid in uids]
+    assert len(durations) == len(uids), "each pod must be placed exactly once"
+    return durations
 
 
-def _uids(frame: ObservationFrame | DecisionFrame) -> list[str]:
+def _list_pod_uids(frame: ObservationFrame | DecisionFrame) -> list[str]:
     events = (event for event in frame.events if isinstance(event, ProxyObserved | PodPlaced))
     return [event.uid for event in events]
 
 
 @contextlib.asynccontextmanager
-async def worker(folder: Path, url: str, *, echo: bool) -> AsyncIterator[Process]:
-    """Run an active scheduler, or the echo."""
+async def run_worker(folder: Path, url: str, *, echo: bool) -> AsyncIterator[Process]:
+    """Run `mcs scheduler` or the echo baseline for the duration of a `with` block."""
     with contextlib.ExitStack() as stack:
         port = reserve_port()
         stack.callback(port.release)
@@ -109,8 +116,8 @@ async def worker(folder: Path, url: str, *, echo: bool) -> AsyncIterator[Process
             process.kill()
 
 
-async def echo(url: str) -> None:
-    """Append each observation to DECISIONS unchanged; runs until cancelled."""
+async def run_echo(url: str) -> None:
+    """Copy each proxy observation to DECISIONS unchanged, until cancelled."""
     log = await connect(url)
     last = (await log.info(Stream.DECISIONS)).last
     reader = await log.read(Stream.OBSERVATIONS, after=(await log.info(Stream.OBSERVATIONS)).last)
@@ -125,27 +132,32 @@ async def echo(url: str) -> None:
             last = await log.append(arrived, expected_last=last)
 
 
-async def run(options: Any, sync: str, *, echoes: bool, answers: bool) -> Outcome:
-    """Run all loads in turn, with a new server and worker."""
-    outcome, folder = Outcome(), Path(tempfile.mkdtemp(prefix="mcs-pipeline-"))
+async def measure_pipeline(
+    options: Any, sync: str, *, echoes: bool, simulate_targets: bool
+) -> PipelineResult:
+    """Start a new NATS server and worker, and measure the steady loads and the saturation."""
+    outcome, folder = PipelineResult(), Path(tempfile.mkdtemp(prefix="mcs-pipeline-"))
     mark = _MARKS["echo" if echoes else "mcs"]
     async with NatsServer(folder / "nats", configuration=_SYNC[sync]) as server:
         log = await connect(server.url)
         await apply_streams(log)
-        load = Load(log, options.clusters, mark=mark, answers=answers)
+        load = LoadGenerator(log, options.clusters, mark=mark, simulate_targets=simulate_targets)
         await load.set_up(options.nodes)
-        async with worker(folder, server.url, echo=echoes) as process:
-            tasks = [asyncio.create_task(load.read()), asyncio.create_task(load.heartbeats())]
-            await load.burst(_WARM_UP)
-            paces = {} if answers else {100: options.seconds, 1000: options.seconds / 2}
-            for per_s, seconds in paces.items():
-                uids = await load.pace(per_s, seconds)
-                outcome.latencies[per_s] = await latencies(log, load, uids)
-            parts = {"scheduler": process, "nats-server": server}
-            before = {part: each.cpu_seconds() for part, each in parts.items()}
-            outcome.pods_per_s = await load.burst(options.pods)
-            for part, each in parts.items():
-                outcome.cpu_s[part] = each.cpu_seconds() - before[part]
+        async with run_worker(folder, server.url, echo=echoes) as process:
+            tasks = [
+                asyncio.create_task(load.read_decisions()),
+                asyncio.create_task(load.send_heartbeats()),
+            ]
+            await load.submit_burst(_WARM_UP)
+            rates = {} if simulate_targets else {100: options.seconds, 1000: options.seconds / 2}
+            for per_s, seconds in rates.items():
+                uids = await load.submit_at_rate(per_s, seconds)
+                outcome.latencies[per_s] = await read_latencies(log, load, uids)
+            processes = {"scheduler": process, "nats-server": server}
+            before = {name: measured.cpu_seconds() for name, measured in processes.items()}
+            outcome.pods_per_s = await load.submit_burst(options.pods)
+            for name, measured in processes.items():
+                outcome.cpu_s[name] = measured.cpu_seconds() - before[name]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
@@ -155,30 +167,33 @@ async def run(options: Any, sync: str, *, echoes: bool, answers: bool) -> Outcom
 
 
 async def main() -> None:
-    """Measure all runs, each with its floor."""
+    """Measure the scheduler and the echo baseline, with and without an fsync for each write."""
     options = arguments(__doc__, pods=100_000, seconds=20.0, clusters=20, nodes=50, echo="")
     if options.echo:
-        await echo(options.echo)
+        await run_echo(options.echo)
         return
     if options.short:
         options.pods, options.seconds, options.clusters, options.nodes = 4000, 4.0, 8, 20
     report = Report("pipeline")
     for sync in _SYNC:
-        floor = await run(options, sync, echoes=True, answers=False)
-        ours = await run(options, sync, echoes=False, answers=False)
-        for per_s, values in ours.latencies.items():
+        floor = await measure_pipeline(options, sync, echoes=True, simulate_targets=False)
+        scheduler = await measure_pipeline(options, sync, echoes=False, simulate_targets=False)
+        for per_s, values in scheduler.latencies.items():
             for percent in (50, 99):
-                value, least = (
-                    1000 * percentile(each, percent) for each in (values, floor.latencies[per_s])
+                value, baseline = (
+                    1000 * percentile(series, percent)
+                    for series in (values, floor.latencies[per_s])
                 )
-                report.add(f"{per_s} pods/s: p{percent}{sync}", value, "ms", least)
-        report.add(f"saturation{sync}", ours.pods_per_s, "pods/s", floor.pods_per_s)
-        for part, seconds in ours.cpu_s.items():
-            value, least = (1e6 * each / options.pods for each in (seconds, floor.cpu_s[part]))
-            report.add(f"saturation: processor of {part}, per pod{sync}", value, "us", least)
-        progress(f"sync{sync or ' as by default'}: done")
-    bound = await run(options, "", echoes=False, answers=True)
-    report.add("saturation, targets answer", bound.pods_per_s, "pods/s")
+                report.add(f"{per_s} pods/s: p{percent}{sync}", value, "ms", baseline)
+        report.add(f"saturation{sync}", scheduler.pods_per_s, "pods/s", floor.pods_per_s)
+        for process, seconds in scheduler.cpu_s.items():
+            value, baseline = (
+                1e6 * cpu_s / options.pods for cpu_s in (seconds, floor.cpu_s[process])
+            )
+            report.add(f"saturation: processor of {process}, per pod{sync}", value, "us", baseline)
+        progress(f"finished the runs{sync or ' with the default sync interval'}")
+    with_targets = await measure_pipeline(options, "", echoes=False, simulate_targets=True)
+    report.add("saturation, targets answer", with_targets.pods_per_s, "pods/s")
     report.show()
 
 

@@ -1,7 +1,7 @@
-"""Draws the curves of ``docs/performance.md`` from the saved figures.
+"""The plots in `docs/performance.md`, drawn from the saved results.
 
-matplotlib writes text as text, and the same bytes for the same figures, so an unchanged curve gives
-no diff.
+matplotlib is configured to write the same bytes for the same data, and to keep text as text. An
+unchanged plot therefore causes no diff.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from matplotlib.figure import Figure as Drawing
 from matplotlib.ticker import NullFormatter
 
 from bench.report import progress
-from bench.saved_runs import saved_run
+from bench.saved_runs import load_saved_run
 
 _STYLE: Final[Any] = {
     "svg.hashsalt": "mcs",
@@ -28,9 +28,17 @@ _STYLE: Final[Any] = {
 }
 
 
-class Curve(NamedTuple):
-    """One plot. ``cases``: legend by pattern of a case, whose group is x; ``floor``: also draw the
-    floor of the first one.
+class PlotSpec(NamedTuple):
+    """The definition of one plot.
+
+    Attributes:
+        name: The name of the SVG file, without the suffix.
+        bench: The benchmark whose results are plotted.
+        x: The label of the x axis.
+        y: The label of the y axis.
+        cases: A regular expression for each legend entry. It selects cases by name, and its group
+            captures the x value.
+        floor: Whether to also draw the baseline of the first series.
     """
 
     name: str
@@ -45,21 +53,30 @@ _PLACING: Final = {"schedule": r"{} ([\d.]+)", "with framing and folding": r"{} 
 _FIRST: Final = {"first pod of each shape": r"{} ([\d.]+): first of each shape"}
 
 
-def _over(word: str, patterns: dict[str, str]) -> dict[str, str]:
+def _fill_patterns(word: str, patterns: dict[str, str]) -> dict[str, str]:
     return {legend: pattern.format(word) for legend, pattern in patterns.items()}
 
 
-CURVES: Final = (
+PLOTS: Final = (
     *(
-        Curve(f"decide-{word}", "decide", x, "placements/s", _over(word, _PLACING), floor=True)
+        PlotSpec(
+            f"decide-{word}",
+            "decide",
+            x,
+            "placements/s",
+            _fill_patterns(word, _PLACING),
+            floor=True,
+        )
         for word, x in (
             ("nodes", "nodes, in 100 clusters"),
             ("clusters", "clusters, of the same number of nodes in all"),
             ("shapes", "distinct shapes of pods"),
         )
     ),
-    Curve("decide-first-shapes", "decide", "distinct shapes", "s", _over("shapes", _FIRST)),
-    Curve(
+    PlotSpec(
+        "decide-first-shapes", "decide", "distinct shapes", "s", _fill_patterns("shapes", _FIRST)
+    ),
+    PlotSpec(
         "backlog",
         "backlog",
         "pods that wait",
@@ -74,23 +91,23 @@ CURVES: Final = (
 )
 
 
-def draw(folder: Path) -> None:
-    """Draw each curve that has figures, as ``NAME.svg``."""
+def draw_plots(folder: Path) -> None:
+    """Draw each plot that has saved results, as `NAME.svg` in this folder."""
     with mpl.rc_context(_STYLE):
-        for curve in CURVES:
-            _draw(curve, folder / f"{curve.name}.svg")
+        for curve in PLOTS:
+            _draw_plot(curve, folder / f"{curve.name}.svg")
 
 
-def _draw(curve: Curve, file: Path) -> None:
-    run = saved_run(curve.bench)
+def _draw_plot(curve: PlotSpec, file: Path) -> None:
+    run = load_saved_run(curve.bench)
     drawing = Drawing(figsize=(6.4, 3.6), layout="constrained")
     axes = drawing.add_subplot(xscale="log", yscale="log", xlabel=curve.x, ylabel=curve.y)
     drawn = False
     for legend, pattern in curve.cases.items():
         points = sorted(
-            (float(found[1]), figure.value, figure.floor)
+            (float(match[1]), figure.value, figure.floor)
             for figure in (run.figures if run else [])
-            if (found := re.fullmatch(pattern, figure.case))
+            if (match := re.fullmatch(pattern, figure.case))
         )
         if not points:
             continue
@@ -100,7 +117,7 @@ def _draw(curve: Curve, file: Path) -> None:
         axes.plot(xs, ys, marker="o", label=legend)
         drawn = True
     if not drawn:
-        progress(f"{curve.name}: nothing was measured")
+        progress(f"skipping the plot {curve.name}: it has no saved results")
         return
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_major_formatter("{x:,g}")

@@ -1,7 +1,8 @@
-"""Reports the figures of benchmarks: one JSON line per figure on stdout, and a table on stderr.
+"""Output of benchmark results: one JSON line per result on stdout, and a table on stderr.
 
-Each figure has a floor: the same work without mcs, with the same programs in the same run. Only
-their ratio can be compared between machines.
+Most results have a *floor*, or baseline. It is the cost of the same work without mcs, measured with
+the same programs in the same run. Only the ratio of a result to its floor can be compared between
+machines.
 """
 
 from __future__ import annotations
@@ -15,11 +16,21 @@ from typing import Any, Final
 
 import msgspec
 
-from bench.machine import machine
+from bench.machine import describe_machine
 
 
 class Figure(msgspec.Struct, frozen=True, kw_only=True):
-    """One measured value. ``floor``: None if there is nothing to compare it with."""
+    """One benchmark result. The field names are keys in `docs/performance/*.jsonl`.
+
+    Attributes:
+        bench: The name of the benchmark.
+        case: The name of the result. Saved runs, plots and targets refer to it, so it must not
+            change.
+        value: The measured value.
+        unit: The unit of the value.
+        floor: The baseline, or None if there is nothing to compare with.
+        ratio: The value divided by the baseline.
+    """
 
     bench: str
     case: str
@@ -30,92 +41,108 @@ class Figure(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Report:
-    """The figures of one benchmark."""
+    """A collector for the results of one benchmark."""
 
     def __init__(self, bench: str) -> None:
         self.figures: list[Figure] = []
         self._bench = bench
 
     def add(self, case: str, value: float, unit: str, floor: float | None = None) -> None:
-        """Print a figure immediately, so that an interrupted run keeps those it has."""
+        """Record a result and print it immediately, so that it survives an interrupted run."""
         figure = Figure(
             bench=self._bench,
             case=case,
-            value=_rounded(value),
+            value=_round_significant(value),
             unit=unit,
-            floor=None if floor is None else _rounded(floor),
+            floor=None if floor is None else _round_significant(floor),
             ratio=float(f"{value / floor:.3g}") if floor else None,
         )
         self.figures.append(figure)
         print(json.dumps(msgspec.to_builtins(figure)), flush=True)
 
     def show(self) -> None:
-        """Print the table."""
-        show(self.figures)
+        """Print all results as a table on stderr."""
+        print_results(self.figures)
 
 
-PROFILE: Final = "profile of "
-"""Prefix of the cases that are a function's share of a hot loop."""
+PROFILE_PREFIX: Final = "profile of "
+"""The prefix of the case names that report a function's share of a profile."""
 
 
-def show(figures: Iterable[Figure]) -> None:
-    """Print all figures except profiles as a table on stderr."""
-    shown = [figure for figure in figures if not figure.case.startswith(PROFILE)]
-    print(f"\n{machine().description}\n\n{markdown(shown)}", file=sys.stderr, flush=True)
+def print_results(figures: Iterable[Figure]) -> None:
+    """Print a description of the machine and all results except profiles on stderr."""
+    shown = [figure for figure in figures if not figure.case.startswith(PROFILE_PREFIX)]
+    print(
+        f"\n{describe_machine().description}\n\n{format_results(shown)}",
+        file=sys.stderr,
+        flush=True,
+    )
 
 
-def markdown(figures: Iterable[Figure]) -> str:
-    """The figures as a Markdown table."""
+def format_results(figures: Iterable[Figure]) -> str:
+    """Format benchmark results as a Markdown table."""
     rows = [
-        (each.bench, each.case, text(each.value), each.unit, text(each.floor), text(each.ratio))
-        for each in figures
+        (
+            figure.bench,
+            figure.case,
+            format_number(figure.value),
+            figure.unit,
+            format_number(figure.floor),
+            format_number(figure.ratio),
+        )
+        for figure in figures
     ]
-    return table(("bench", "case", "value", "unit", "floor", "ratio"), rows)
+    return format_table(("bench", "case", "value", "unit", "floor", "ratio"), rows)
 
 
-def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """A Markdown table with aligned columns."""
+def format_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Format rows as a Markdown table with aligned columns."""
     lines = [head, *rows]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    written = [
+    formatted = [
         "| " + " | ".join(map(str.ljust, cells, widths)) + " |"
         for cells in [head, ["-" * width for width in widths], *lines[1:]]
     ]
-    return "\n".join(written)
+    return "\n".join(formatted)
 
 
 def arguments(doc: str | None, **options: Any) -> argparse.Namespace:
-    """Parse the command line: ``--short``, and an option for each keyword with its default."""
+    """Parse the command line of a benchmark.
+
+    Args:
+        doc: The module docstring, whose first line becomes the description in `--help`.
+        **options: The default value of each option other than `--short`.
+    """
     parser = argparse.ArgumentParser(description=(doc or "").partition("\n")[0])
-    parser.add_argument("--short", action="store_true", help="fewer rounds, for a first look")
+    parser.add_argument("--short", action="store_true", help="use smaller sizes for a quick run")
     for name, default in options.items():
         parser.add_argument(f"--{name.replace('_', '-')}", type=type(default), default=default)
     return parser.parse_args()
 
 
 def percentile(values: Sequence[float], percent: float) -> float:
-    """The value that ``percent`` of the values do not exceed."""
+    """Return the value that `percent` percent of the values do not exceed."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(len(ordered) * percent / 100))]
 
 
 def median(values: Sequence[float]) -> float:
-    """The median: on a busy machine, means are distorted."""
+    """Return the median. Benchmarks prefer it because a busy machine distorts the mean."""
     return statistics.median(values)
 
 
-def progress(text: str) -> None:
+def progress(message: str) -> None:
     """Print a progress message on stderr."""
-    print(text, file=sys.stderr, flush=True)
+    print(message, file=sys.stderr, flush=True)
 
 
-def _rounded(value: float) -> float:
-    """The value with four significant digits."""
+def _round_significant(value: float) -> float:
+    """Round a value to four significant digits."""
     return float(f"{value:.4g}")
 
 
-def text(value: float | None) -> str:
-    """A number for readers: 1,234,000 or 0.00123."""
+def format_number(value: float | None) -> str:
+    """Format a number for a table, such as 1,234,000 or 0.00123. None becomes an empty string."""
     if value is None:
         return ""
     return f"{value:,.0f}" if abs(value) >= 1000 else f"{value:g}"

@@ -1,7 +1,7 @@
-"""Stores the figures of ``docs/performance.md``: a file for each benchmark, with its last saved
-run.
+"""Storage of benchmark results for `docs/performance.md`.
 
-The first line describes the machine, the others are the figures as printed.
+Each benchmark has one JSON Lines file with its last saved run. The first line describes the
+machine, and each other line is one result.
 """
 
 from __future__ import annotations
@@ -17,15 +17,21 @@ from bench.report import Figure
 FOLDER: Final = Path(__file__).parents[1] / "docs" / "performance"
 
 
-class Head(msgspec.Struct, frozen=True, kw_only=True):
-    """The first line of a file."""
+class RunHeader(msgspec.Struct, frozen=True, kw_only=True):
+    """The first line of a results file, which describes the run."""
 
     short: bool
     machine: Machine
 
 
 class SavedRun(msgspec.Struct, frozen=True, kw_only=True):
-    """One run of one benchmark. ``short``: run with ``--short``, so not in full size."""
+    """The saved results of one run of a benchmark.
+
+    Attributes:
+        machine: The machine on which it ran.
+        short: Whether it ran with `--short`, which uses reduced sizes.
+        figures: The results.
+    """
 
     machine: Machine
     short: bool
@@ -33,25 +39,25 @@ class SavedRun(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def description(self) -> str:
-        """The machine and the kind of run, in one or two sentences."""
+        """A description of the run and its machine, for `docs/performance.md`."""
         form = "A short run, of sizes far below those that are aimed at" if self.short else "A run"
         return f"{form}: {self.machine.description}"
 
 
-def save_run(bench: str, saved_run: SavedRun) -> None:
-    """Write a run to its file, replacing the previous one."""
-    lines = [Head(short=saved_run.short, machine=saved_run.machine), *saved_run.figures]
+def save_run(bench: str, run: SavedRun) -> None:
+    """Save a run of a benchmark, replacing the previous one."""
+    lines = [RunHeader(short=run.short, machine=run.machine), *run.figures]
     FOLDER.mkdir(exist_ok=True)
     file = FOLDER / f"{bench}.jsonl"
     file.write_bytes(b"".join(msgspec.json.encode(line) + b"\n" for line in lines))
 
 
-def saved_run(bench: str) -> SavedRun | None:
-    """The saved run of a benchmark, if any."""
+def load_saved_run(bench: str) -> SavedRun | None:
+    """Return the last saved run of a benchmark, or None if there is none."""
     file = FOLDER / f"{bench}.jsonl"
     if not file.exists():
         return None
     first, *lines = file.read_bytes().splitlines()
-    head = msgspec.json.decode(first, type=Head)
+    head = msgspec.json.decode(first, type=RunHeader)
     figures = [msgspec.json.decode(line, type=Figure) for line in lines]
     return SavedRun(machine=head.machine, short=head.short, figures=figures)

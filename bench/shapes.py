@@ -1,7 +1,8 @@
-"""Generates nodes and distinct shapes of pods, by number.
+"""Deterministic generation of nodes and pod shapes for benchmarks.
 
-A shape is what placement reads of a pod: requests and constraints. Nodes are in ten zones and four
-pools; every tenth node is tainted. ``kind`` selects the constraints of a case.
+A shape is the part of a pod that placement depends on: its requests and constraints. Nodes are
+spread over ten zones and three pools, and every tenth node is tainted. The `kind` argument selects
+the constraints that the pods have.
 """
 
 from __future__ import annotations
@@ -28,19 +29,19 @@ KINDS: Final = ("plain", "selectors", "taints", "affinity", "mixed", "rules")
 
 
 class Shape(NamedTuple):
-    """The requests and constraints of a pod."""
+    """The resource requests and scheduling constraints of a pod."""
 
     requests: dict[str, int]
     constraints: Constraints = Constraints()
 
 
 def node_name(number: int) -> str:
-    """The name of a cluster's node."""
+    """Return the name of the node with this number."""
     return f"node-{number:05d}"
 
 
 def cluster_labels(number: int, name: str) -> dict[str, str]:
-    """What `mcs agent --label` adds to each node of a cluster: here one of ten prices."""
+    """Return the labels that `mcs agent --label` would add to a cluster: its name and a price."""
     return {CLUSTER_LABEL: name, "price": str(1 + number % 10)}
 
 
@@ -51,8 +52,14 @@ def node(
     generation: int = 0,
     labels: Mapping[str, str] = MappingProxyType({}),
 ) -> NodeObserved:
-    """A node of a cluster. Each ``generation`` has a little less allocatable memory, as after
-    upgrades of a kubelet. ``labels``: the cluster's.
+    """Return the observation of a generated node.
+
+    Args:
+        number: The node's number, which determines its name, zone, pool and taint.
+        ready: Whether the node is Ready.
+        generation: A counter for simulating updates. It slightly changes the allocatable memory, as
+            a kubelet upgrade would.
+        labels: Additional labels, such as those of the cluster.
     """
     name = node_name(number)
     return NodeObserved(
@@ -79,18 +86,18 @@ def node(
 
 
 def shapes(count: int, kind: str = "plain") -> list[Shape]:
-    """Generate this many distinct shapes of a kind."""
+    """Return this many distinct pod shapes with constraints of the given kind."""
     return [
         Shape(
             {"cpu": 100 + number % 400, "memory": (1 + number // 400) << 28},
-            constraints(kind, number),
+            build_constraints(kind, number),
         )
         for number in range(count)
     ]
 
 
-def constraints(kind: str, number: int) -> Constraints:
-    """The constraints of shape ``number`` in a case of ``kind``."""
+def build_constraints(kind: str, number: int) -> Constraints:
+    """Return the constraints of the given kind for the shape with this number."""
     match kind:
         case "plain":
             return Constraints()
@@ -100,26 +107,26 @@ def constraints(kind: str, number: int) -> Constraints:
             tolerated = Toleration(key="dedicated", operator="Equal", value="batch")
             return Constraints(tolerations=(tolerated,) if number % 2 else ())
         case "affinity":
-            return Constraints(affinity=tuple(_terms(number)))
+            return Constraints(affinity=tuple(_build_affinity_terms(number)))
         case "rules":
-            return Constraints(affinity=(_AFFORDABLE,), preferred=tuple(_preferences(number)))
+            return Constraints(affinity=(_AFFORDABLE,), preferred=tuple(_build_preferences(number)))
         case "mixed":
-            return constraints(KINDS[number % 4], number // 4)
+            return build_constraints(KINDS[number % 4], number // 4)
         case _:
-            raise ValueError(kind)
+            raise ValueError(f"unknown kind of constraints {kind!r}: choose from {KINDS}")
 
 
 _AFFORDABLE: Final = Term(labels=(Requirement(key="price", operator="Lt", values=("8",)),))
 
 
-def _preferences(number: int) -> Iterator[Preference]:
-    home = Requirement(key=CLUSTER_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",))
-    yield Preference(weight=80, term=Term(labels=(home,)))
+def _build_preferences(number: int) -> Iterator[Preference]:
+    favorite = Requirement(key=CLUSTER_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",))
+    yield Preference(weight=80, term=Term(labels=(favorite,)))
     fast = Requirement(key="pool", operator="In", values=("fast",))
     yield Preference(weight=20, term=Term(labels=(fast,)))
 
 
-def _terms(number: int) -> Iterator[Term]:
+def _build_affinity_terms(number: int) -> Iterator[Term]:
     zones = tuple(f"z{(number + step) % ZONES}" for step in range(3))
     in_zones = Requirement(key="topology.kubernetes.io/zone", operator="In", values=zones)
     yield Term(labels=(in_zones, Requirement(key="pool", operator="NotIn", values=("gpu",))))

@@ -1,21 +1,21 @@
-"""Measures the stages of a pod's start, from the timestamps of the log and watches of both
-clusters.
+"""Timing of the stages of a pod's startup, from log timestamps and watches of both clusters.
 
-webhook      request sent → answered by the API server (plain pods have this stage, too)
-observe      created → ``proxy.observed`` is stored
-decide       → ``pod.placed`` is stored
-create       → the delegate exists
-target bind  → the target's kube-scheduler has bound it
-start        → its kubelet reports Running
-proxy bind   delegate bound → proxy bound
-feedback     delegate Running → proxy Running
+Stage        From                        To
+webhook      create request sent         API server responds (plain pods have this stage too)
+observe      proxy created               `proxy.observed` stored
+decide       `proxy.observed` stored     `pod.placed` stored
+create       `pod.placed` stored         delegate created
+target bind  delegate created            delegate bound by the target's kube-scheduler
+start        delegate bound              delegate Running
+proxy bind   delegate bound              proxy bound
+feedback     delegate Running            proxy Running
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bench.clusters import Seen
+from bench.clusters import PodTimestamps
 from bench.report import Report, median, percentile
 from mcs.adapters.nats.event_log import JetStream
 from mcs.events import codec
@@ -26,23 +26,23 @@ from tools.federation import Federation
 
 
 class Trace:
-    """Reads what is appended to the log from now on."""
+    """A reader of the times at which proxies are observed and placed after a starting point."""
 
     def __init__(self, log: JetStream, after: Mapping[Stream, int]) -> None:
         self._log, self._after = log, after
 
     @classmethod
     async def begin(cls, federation: Federation) -> Trace:
-        """Start at the current ends of the streams. Close it afterwards."""
+        """Connect to NATS, and start at the current end of both streams. Call `close` when done."""
         log = await federation.connect()
         return cls(log, {stream: (await log.info(stream)).last for stream in Stream})
 
     async def close(self) -> None:
-        """Disconnect."""
+        """Close the connection to NATS."""
         await self._log.close()
 
-    async def times(self) -> tuple[dict[str, float], dict[str, float]]:
-        """When each proxy was observed and placed, by its name (Unix seconds)."""
+    async def read_times(self) -> tuple[dict[str, float], dict[str, float]]:
+        """Return the Unix times at which proxies were observed and placed, each by pod name."""
         observed: dict[str, float] = {}
         placed: dict[str, float] = {}
         for stream in Stream:
@@ -54,7 +54,7 @@ class Trace:
                     position = stored.sequence
                     decode = codec.decode_decision
                     if stream is Stream.OBSERVATIONS:
-                        decode = codec.decode_observation  # type: ignore[assignment]  # by stream
+                        decode = codec.decode_observation  # type: ignore[assignment]
                     frame, _ = decode(stored.subject, stored.data)
                     for event in frame.events:
                         if isinstance(event, ProxyObserved):
@@ -71,16 +71,25 @@ async def report_stages(
     trace: Trace,
     *,
     answered: Mapping[str, tuple[float, float]],
-    proxies: Mapping[str, Seen],
-    delegates: Mapping[str, Seen],
+    proxies: Mapping[str, PodTimestamps],
+    delegates: Mapping[str, PodTimestamps],
 ) -> None:
-    """Report median and 90th percentile of each stage; ``answered``: request sent and answered."""
-    observed, placed = await trace.times()
+    """Report the median and the 90th percentile of each stage of pod startup.
+
+    Args:
+        report: The report to add the results to.
+        case: The prefix of the case names.
+        trace: The source of the log timestamps.
+        answered: The times of each pod's create request and of its response.
+        proxies: The recorded times of the proxies.
+        delegates: The recorded times of the delegates, by the name of their proxy.
+    """
+    observed, placed = await trace.read_times()
     stages: dict[str, list[float]] = {}
-    for name, (asked, done) in answered.items():
+    for name, (sent, done) in answered.items():
         proxy, delegate = proxies[name], delegates[name]
         for stage, begin, end in (
-            ("webhook", asked, done),
+            ("webhook", sent, done),
             ("observe", proxy.created, observed.get(name)),
             ("decide", observed.get(name), placed.get(name)),
             ("create", placed.get(name), delegate.created),

@@ -1,10 +1,11 @@
-"""Measures how long a standby scheduler needs to take over after ``kill -9`` of the active one.
+"""Measure how long a standby scheduler needs to take over after `kill -9` of the active one.
 
     python -m bench.takeover [--short] [--rounds 20]
 
-It uses real NATS, two real control planes and two schedulers. Each round kills the active
-scheduler, creates a pod at the same moment, and reads from DECISIONS when the standby took over and
-when it placed the pod. A standby waits for two seconds of silence, so that is the floor.
+The benchmark runs real NATS, two real control planes and two schedulers. Each round kills the
+active scheduler and immediately creates a pod. It then reads from DECISIONS when the standby took
+over and when it placed the pod. A standby takes over after two seconds without a message from the
+active scheduler, so that timeout is the floor (baseline).
 """
 
 from __future__ import annotations
@@ -40,61 +41,66 @@ POD = {
 }
 
 
-class Taken(NamedTuple):
-    """Seconds from the kill to the standby's claim, and to the placement of a new pod."""
+class TakeoverTimes(NamedTuple):
+    """The seconds from killing the scheduler until the standby's claim and its first placement."""
 
     claimed_s: float
     placed_s: float
 
 
-class Decisions:
-    """Reads new decisions, with the server's timestamps."""
+class DecisionReader:
+    """A reader of new decisions that reports their server timestamps."""
 
     def __init__(self, log: Any, reader: Any) -> None:
         self._log, self._reader = log, reader
 
     @classmethod
     async def begin(cls, federation: Federation) -> Self:
-        """Connect, and start at the end of the stream."""
+        """Connect to NATS, and start reading at the current end of DECISIONS."""
         log = await federation.connect("bench takeover")
         last = (await log.info(Stream.DECISIONS)).last
         return cls(log, await log.read(Stream.DECISIONS, after=last))
 
-    async def until(self, wanted: Callable[[Any], bool]) -> float:
-        """The Unix time at which the next matching event was stored."""
+    async def wait_for_event(self, matches: Callable[[Any], bool]) -> float:
+        """Wait for the next matching event, and return the Unix time at which it was stored."""
         async with asyncio.timeout(120):
             while True:
                 for stored in await self._reader.next(limit=1):
                     frame, _ = codec.decode_decision(stored.subject, stored.data)
-                    if any(map(wanted, frame.events)):
+                    if any(map(matches, frame.events)):
                         return float(stored.time_ns) / _NS
 
     async def close(self) -> None:
-        """Disconnect."""
+        """Close the connection to NATS."""
         await self._log.close()
 
 
-def active(schedulers: list[Process]) -> Process:
-    """The scheduler with the newest term, by their logs."""
+def find_active_scheduler(schedulers: list[Process]) -> Process:
+    """Return the running scheduler whose process log shows the highest term."""
 
     def term(scheduler: Process) -> int:
         return max(map(int, _ACTIVE.findall(scheduler.log.read_text())), default=0)
 
-    return max((each for each in schedulers if each.running), key=term)
+    return max(
+        (scheduler_process for scheduler_process in schedulers if scheduler_process.running),
+        key=term,
+    )
 
 
-async def take_over(federation: Federation, name: str) -> Taken:
-    """Kill the active scheduler, wait until the other one takes over, restart the first."""
-    victim, api = active(federation.schedulers), federation.planes["c1"].api
+async def take_over(federation: Federation, name: str) -> TakeoverTimes:
+    """Kill the active scheduler, time the standby's takeover, and restart the killed process."""
+    victim, api = find_active_scheduler(federation.schedulers), federation.planes["c1"].api
     body = {**POD, "metadata": {**POD["metadata"], "name": name}}  # type: ignore[dict-item]
-    decisions = await Decisions.begin(federation)
+    decisions = await DecisionReader.begin(federation)
     try:
         killed_s = time.time()
         victim.kill()
-        made = await api.create("/api/v1/namespaces/default/pods", body)
-        uid = made["metadata"]["uid"]
-        claimed_s = await decisions.until(lambda event: isinstance(event, SchedulerClaimed))
-        placed_s = await decisions.until(
+        created = await api.create("/api/v1/namespaces/default/pods", body)
+        uid = created["metadata"]["uid"]
+        claimed_s = await decisions.wait_for_event(
+            lambda event: isinstance(event, SchedulerClaimed)
+        )
+        placed_s = await decisions.wait_for_event(
             lambda event: isinstance(event, PodPlaced) and event.uid == uid
         )
     finally:
@@ -105,23 +111,23 @@ async def take_over(federation: Federation, name: str) -> Taken:
         "a standby", lambda: len(_FOLDED.findall(victim.log.read_text())) > before
     )
     await api.wait_pod(name, "Succeeded", timeout_s=90)
-    return Taken(claimed_s - killed_s, placed_s - killed_s)
+    return TakeoverTimes(claimed_s - killed_s, placed_s - killed_s)
 
 
 async def main() -> None:
-    """Run some rounds with the same two schedulers."""
-    chosen = arguments(__doc__, rounds=20)
-    rounds = 10 if chosen.short else chosen.rounds
+    """Measure several takeovers between the same two schedulers."""
+    options = arguments(__doc__, rounds=20)
+    rounds = 10 if options.short else options.rounds
     sync = {"jetstream": {"sync_interval": "always"}}
     async with Federation("c1", "c2", nats=sync) as federation:
         for plane in federation.planes.values():
             await plane.add_nodes(2)
         await federation.add_scheduler()
-        taken = [await take_over(federation, f"round-{number}") for number in range(rounds)]
+        takeovers = [await take_over(federation, f"round-{number}") for number in range(rounds)]
     report, floor = Report("takeover"), SchedulerSettings().silence_s
     for what, values in (
-        ("kill -9 to the claim", [each.claimed_s for each in taken]),
-        ("kill -9 to a new pod placed", [each.placed_s for each in taken]),
+        ("kill -9 to the claim", [takeover.claimed_s for takeover in takeovers]),
+        ("kill -9 to a new pod placed", [takeover.placed_s for takeover in takeovers]),
     ):
         report.add(f"{what}, median of {rounds}", median(values), "s", floor)
         report.add(f"{what}, p90", percentile(values, 90), "s", floor)

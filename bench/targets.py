@@ -1,12 +1,19 @@
-"""Performance targets, each for one figure of a benchmark."""
+"""The performance targets of mcs, each of which bounds one benchmark result."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
 
-class Target(NamedTuple):
-    """A target: the figure is at least ``value``, or at most ``value`` if ``most``."""
+class PerformanceTarget(NamedTuple):
+    """A lower or upper bound for one benchmark result.
+
+    Attributes:
+        bench: The name of the benchmark.
+        case: The name of the result, which is a key in `docs/performance/*.jsonl`.
+        value: The bound.
+        most: Whether `value` is an upper bound. Otherwise it is a lower bound.
+    """
 
     bench: str
     case: str
@@ -15,28 +22,28 @@ class Target(NamedTuple):
 
 
 TARGETS: Final = (
-    Target("scale", "memory, highest", 4096, most=True),
-    Target("scale", "resync: frame, longest", 100, most=True),
-    Target("scale", "resync: cycle, longest", 100, most=True),
-    Target("scale", "resync: snapshot, longest", 100, most=True),
-    Target("scale", "steady: frame, longest", 100, most=True),
-    Target("scale", "steady: cycle, longest", 100, most=True),
-    Target("scale", "steady: snapshot, longest", 100, most=True),
-    Target("fold", "full resync of nodes", 500_000),
-    Target("fold", "full resync of pods, as columns", 500_000),
-    Target("fold", "steady changes", 500_000),
-    Target("fold", "lives of elected pods", 500_000),
-    Target("fold", "mixed", 500_000),
-    Target("decide", "full scale", 50_000),
-    Target("decide", "rules: a placement, times one without", 1.2, most=True),
-    Target("pipeline", "saturation", 10_000),
-    Target("pipeline", "100 pods/s: p99", 20, most=True),
-    Target("pipeline", "1000 pods/s: p99", 20, most=True),
-    Target("agent", "memory after it: peak", 150, most=True),
-    Target("agent", "CPU at rest", 40, most=True),
-    Target("page", "moment: p99", 300, most=True),
-    Target("page", "pod: p99", 300, most=True),
-    Target("page", "live, 100 clusters of 5,000 nodes: p99", 200, most=True),
-    Target("streams", "logs: first byte, added at p50", 100, most=True),
-    Target("streams", "logs: throughput", 50),
+    PerformanceTarget("scale", "memory, highest", 4096, most=True),
+    PerformanceTarget("scale", "resync: frame, longest", 100, most=True),
+    PerformanceTarget("scale", "resync: cycle, longest", 100, most=True),
+    PerformanceTarget("scale", "resync: snapshot, longest", 100, most=True),
+    PerformanceTarget("scale", "steady: frame, longest", 100, most=True),
+    PerformanceTarget("scale", "steady: cycle, longest", 100, most=True),
+    PerformanceTarget("scale", "steady: snapshot, longest", 100, most=True),
+    PerformanceTarget("fold", "full resync of nodes", 500_000),
+    PerformanceTarget("fold", "full resync of pods, as columns", 500_000),
+    PerformanceTarget("fold", "steady changes", 500_000),
+    PerformanceTarget("fold", "lives of elected pods", 500_000),
+    PerformanceTarget("fold", "mixed", 500_000),
+    PerformanceTarget("decide", "full scale", 50_000),
+    PerformanceTarget("decide", "rules: a placement, times one without", 1.2, most=True),
+    PerformanceTarget("pipeline", "saturation", 10_000),
+    PerformanceTarget("pipeline", "100 pods/s: p99", 20, most=True),
+    PerformanceTarget("pipeline", "1000 pods/s: p99", 20, most=True),
+    PerformanceTarget("agent", "memory after it: peak", 150, most=True),
+    PerformanceTarget("agent", "CPU at rest", 40, most=True),
+    PerformanceTarget("page", "moment: p99", 300, most=True),
+    PerformanceTarget("page", "pod: p99", 300, most=True),
+    PerformanceTarget("page", "live, 100 clusters of 5,000 nodes: p99", 200, most=True),
+    PerformanceTarget("streams", "logs: first byte, added at p50", 100, most=True),
+    PerformanceTarget("streams", "logs: throughput", 50),
 )
