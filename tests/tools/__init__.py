@@ -1,1 +1,1 @@
-"""A package for its fixtures: see ``tests``."""
+"""Tests of `tools`. This folder is a package so that it can have package-scoped fixtures."""

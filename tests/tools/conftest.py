@@ -1,4 +1,4 @@
-"""One control plane for the tests that do not break it."""
+"""A control plane that is shared by all tests that do not disrupt it."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from tools.cluster.controlplane import ControlPlane
 
 @pytest.fixture(scope="package")
 def plane():
-    """A shared control plane with three nodes; tests pick names of their own."""
+    """Yield a shared control plane with three nodes. Each test must use its own object names."""
     shared = ControlPlane("shared")
     try:
         asyncio.run(shared.start())

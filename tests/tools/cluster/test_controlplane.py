@@ -1,4 +1,4 @@
-"""A control plane is real: it authorizes, evicts, and survives the death of its parts."""
+"""Tests that a control plane enforces RBAC, evicts pods, and survives crashes of its processes."""
 
 import asyncio
 import signal
@@ -16,8 +16,11 @@ from tools.polling import eventually
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 PODS = "/api/v1/namespaces/default/pods"
-AGAIN_S = 90.0  # controllers look for a server that died at longer and longer intervals
-EVICTED_S = 90.0  # a silent node is noticed after its grace, and one in ten seconds is tainted
+# Controllers reconnect to a restarted API server with exponential back-off.
+RECOVERY_TIMEOUT_S = 90.0
+# An unresponsive node is detected after the grace period, and at most one node is tainted every
+# ten seconds.
+EVICTION_TIMEOUT_S = 90.0
 
 
 def pod(name, annotations=None, **spec):
@@ -29,14 +32,14 @@ def pod(name, annotations=None, **spec):
     }
 
 
-async def test_it_and_its_nodes_are_of_the_version_that_was_built(plane):
-    minor = parts.version_of("kubernetes").rpartition(".")[0]
+async def test_the_api_server_and_nodes_report_the_pinned_kubernetes_version(plane):
+    minor = parts.get_version("kubernetes").rpartition(".")[0]
     assert plane.version.startswith(f"{minor}.")
     nodes = await plane.api.items("/api/v1/nodes")
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in nodes} == {plane.version}
 
 
-async def test_kubectl_speaks_to_it(plane):
+async def test_kubectl_connects_to_the_control_plane(plane):
     assert "node-0" in await plane.kubectl("get", "nodes")
     await plane.kubectl(
         "apply",
@@ -82,14 +85,15 @@ async def test_a_service_account_may_do_only_what_it_was_granted(plane):
 async def may_list_pods(plane, kubeconfig):
     try:
         return await plane.kubectl(f"--kubeconfig={kubeconfig}", "auth", "can-i", "list", "pods")
-    except KubectlFailed:  # "no" is an error
+    except KubectlFailed:
+        # `kubectl auth can-i` exits with an error if the answer is "no".
         return ""
 
 
-async def test_a_stranger_is_refused(plane):
-    stranger = Api(plane.url, Path(plane.folder / "ca.crt"))
+async def test_an_anonymous_request_is_forbidden(plane):
+    anonymous = Api(plane.url, Path(plane.folder / "ca.crt"))
     with pytest.raises(ApiError) as refused:
-        await stranger.get(PODS)
+        await anonymous.get(PODS)
     assert refused.value.status == 403
 
 
@@ -105,7 +109,8 @@ async def test_pods_of_nodes_that_kwok_does_not_manage_are_left_alone(plane):
     await plane.api.create(PODS, pod("proxy", nodeName="virtual"))
     await plane.api.create(PODS, pod("local"))
     await plane.api.wait_pod("local", "Running")
-    await asyncio.sleep(0.3)  # nothing to wait for: nothing must happen
+    # The test checks that nothing happens, so there is no condition to wait for.
+    await asyncio.sleep(0.3)
     proxy = await plane.api.get(f"{PODS}/proxy")
     assert proxy["status"]["phase"] == "Pending"
     assert "containerStatuses" not in proxy["status"]
@@ -113,14 +118,14 @@ async def test_pods_of_nodes_that_kwok_does_not_manage_are_left_alone(plane):
     await plane.api.delete("/api/v1/nodes/virtual")
 
 
-async def test_each_process_reports_what_it_uses(plane):
+async def test_each_process_reports_its_cpu_and_memory_usage(plane):
     for process in plane.processes.values():
         assert process.running
         assert 10e6 < process.rss_bytes() < 2e9
         assert process.cpu_seconds() > 0
 
 
-async def test_a_killed_api_server_comes_back_with_its_data():
+async def test_objects_survive_a_restart_of_the_api_server_and_etcd():
     async with ControlPlane("killed") as plane:
         await plane.add_nodes(1)
         await plane.api.create(PODS, pod("before"))
@@ -132,10 +137,10 @@ async def test_a_killed_api_server_comes_back_with_its_data():
         await plane.processes["apiserver"].start()
         await plane.api.wait_pod("before", "Running")
         await plane.api.create(PODS, pod("after"))
-        await plane.api.wait_pod("after", "Running", timeout_s=AGAIN_S)
+        await plane.api.wait_pod("after", "Running", timeout_s=RECOVERY_TIMEOUT_S)
 
 
-async def test_a_paused_api_server_does_not_answer_and_then_does():
+async def test_a_paused_api_server_is_unresponsive_until_it_is_resumed():
     async with ControlPlane("paused") as plane:
         plane.processes["apiserver"].pause()
         assert not await asyncio.to_thread(plane.api.answers, "/readyz")
@@ -143,7 +148,7 @@ async def test_a_paused_api_server_does_not_answer_and_then_does():
         await plane.processes["apiserver"].wait_ready()
 
 
-async def test_pods_of_a_silent_node_are_evicted_in_time():
+async def test_pods_of_an_unresponsive_node_are_evicted():
     options = Options(
         node_monitor_grace_period_s=4,
         default_not_ready_toleration_s=1,
@@ -157,29 +162,31 @@ async def test_pods_of_a_silent_node_are_evicted_in_time():
         await plane.api.wait_pod("kept", "Running")
         await plane.silence(dying)
         deleted = lambda item: "deletionTimestamp" in item["metadata"]  # noqa: E731
-        evicted = await plane.api.wait(f"{PODS}/evicted", deleted, EVICTED_S)
-        assert evicted["status"]["phase"] == "Running"  # stuck: nobody is there to end it
+        evicted = await plane.api.wait(f"{PODS}/evicted", deleted, EVICTION_TIMEOUT_S)
+        # The pod is stuck in Terminating, because no kubelet stops it.
+        assert evicted["status"]["phase"] == "Running"
         assert not deleted(await plane.api.get(f"{PODS}/kept"))
         await plane.revive(dying)
-        await plane.api.wait_gone(f"{PODS}/evicted", AGAIN_S)
-        # Else the taint that is still there may evict the next pod, too.
-        whole = lambda item: not item["spec"].get("taints")  # noqa: E731
-        await plane.api.wait(f"/api/v1/nodes/{dying}", whole, AGAIN_S)
+        await plane.api.wait_gone(f"{PODS}/evicted", RECOVERY_TIMEOUT_S)
+        # Wait until the taint is removed, or it could evict the next pod too.
+        is_untainted = lambda item: not item["spec"].get("taints")  # noqa: E731
+        await plane.api.wait(f"/api/v1/nodes/{dying}", is_untainted, RECOVERY_TIMEOUT_S)
         await plane.api.create(PODS, pod("next", nodeName=dying))
         await plane.api.wait_pod("next", "Running")
 
 
-async def test_kwok_resumes_after_its_death():
+async def test_kwok_starts_and_ends_pods_after_a_restart():
     async with ControlPlane("resumed") as plane:
         await plane.add_nodes(1)
-        timed = {"kwok.mcs/run-for": "4s"}  # long enough to be seen, and not to end before KWOK
+        # The pod must run long enough to be seen Running, and to outlast the first KWOK process.
+        timed = {"kwok.mcs/run-for": "4s"}
         await plane.api.create(PODS, pod("timed", timed, restartPolicy="Never"))
         await plane.api.wait_pod("timed", "Running")
         plane.processes["kwok"].kill()
         await plane.api.create(PODS, pod("waiting"))
         await plane.processes["kwok"].start()
-        await plane.api.wait_pod("waiting", "Running", timeout_s=AGAIN_S)
-        await plane.api.wait_pod("timed", "Succeeded", timeout_s=AGAIN_S)
+        await plane.api.wait_pod("waiting", "Running", timeout_s=RECOVERY_TIMEOUT_S)
+        await plane.api.wait_pod("timed", "Succeeded", timeout_s=RECOVERY_TIMEOUT_S)
 
 
 PARENT = """
@@ -194,17 +201,18 @@ asyncio.run(main())
 """
 
 
-def test_nothing_outlives_a_parent_that_was_killed(tmp_path, monkeypatch):
-    monkeypatch.setenv("TMPDIR", str(tmp_path))  # nobody is left to remove its folder
+def test_control_plane_processes_exit_when_their_parent_is_killed(tmp_path, monkeypatch):
+    # The killed parent cannot remove its temporary folder, so let pytest do that.
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
     command = [sys.executable, "-c", PARENT]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=Path.cwd()) as parent:
         children = [int(text) for text in parent.stdout.readline().split()]
         parent.send_signal(signal.SIGKILL)
     assert len(children) == 5
-    asyncio.run(eventually(lambda: not any(_runs(child) for child in children)))
+    asyncio.run(eventually(lambda: not any(_is_running(child) for child in children)))
 
 
-def _runs(child):
+def _is_running(child):
     try:
         state = Path(f"/proc/{child}/stat").read_text().rpartition(")")[2].split()[0]
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Machines: real containers, partitions, and nothing left behind."""
+"""Tests of simulated machines: real containers, network partitions and cleanup."""
 
 import asyncio
 import signal
@@ -35,16 +35,16 @@ async def main():
         os.kill(os.getpid(), signal.SIGKILL)
 asyncio.run(main())
 """
-CLEANING_S = 30.0
+CLEANUP_TIMEOUT_S = 30.0
 
 
-def reaches(machine, address):
-    """Whether a TCP packet from the machine is answered there, be it by a refusal."""
+def can_reach(machine, address):
+    """Return whether the machine gets a TCP reset from a closed port at this address."""
     command = [*machine.enter_network, "busybox", "nc", "-w", "1", address, "9"]
-    answer = subprocess.run(
+    result = subprocess.run(
         command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
     )
-    return "refused" in answer.stderr
+    return "refused" in result.stderr
 
 
 async def test_any_image_starts_in_a_real_container():
@@ -55,18 +55,18 @@ async def test_any_image_starts_in_a_real_container():
         assert "it works" in await plane.kubectl("exec", "web", "--", "cat", "/index.html")
 
 
-def test_a_partitioned_machine_is_still_reached_by_tests():
+def test_a_partitioned_machine_stays_reachable_over_the_control_link():
     machine = Machine("cut")
     asyncio.run(machine.start())
     try:
-        assert reaches(machine, machine.host)
+        assert can_reach(machine, machine.host)
         machine.cut()
-        assert not reaches(machine, machine.host)
+        assert not can_reach(machine, machine.host)
         command = ["busybox", "nc", "-w", "1", machine.address, "9"]
-        answer = subprocess.run(command, capture_output=True, text=True, check=False)
-        assert "refused" in answer.stderr
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert "refused" in result.stderr
         machine.heal()
-        assert reaches(machine, machine.host)
+        assert can_reach(machine, machine.host)
     finally:
         machine.close()
 
@@ -78,23 +78,27 @@ def test_a_killed_test_leaves_no_process_link_cgroup_or_file_of_its_cluster():
     assert output.returncode == -signal.SIGKILL, output.stderr
     folder, name = output.stdout.split()
     asyncio.run(
-        eventually(lambda: traces(folder, name), accept=lambda left: not left, timeout_s=CLEANING_S)
+        eventually(
+            lambda: list_leftovers(folder, name),
+            accept=lambda left: not left,
+            timeout_s=CLEANUP_TIMEOUT_S,
+        )
     )
 
 
-def traces(folder, name):
-    """What is left of a machine on this host."""
+def list_leftovers(folder, name):
+    """Return the processes, links, cgroups and files of a machine that remain on this host."""
     processes = [
         path.parent.name
         for path in Path("/proc").glob("[0-9]*/cmdline")
-        if folder.encode() in content(path)
+        if folder.encode() in read_if_exists(path)
     ]
     links = [path.name for path in Path("/sys/class/net").iterdir() if path.name.startswith(name)]
     groups = [str(path) for path in Path("/sys/fs/cgroup").glob(f"**/{name}")]
     return [*processes, *links, *groups, *([folder] if Path(folder).exists() else [])]
 
 
-def content(path):
+def read_if_exists(path):
     try:
         return path.read_bytes()
     except (FileNotFoundError, ProcessLookupError):

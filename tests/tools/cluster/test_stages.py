@@ -1,4 +1,4 @@
-"""Annotations steer how pods live on KWOK's nodes."""
+"""Tests of the annotations that control the lifecycle of pods on KWOK nodes."""
 
 from datetime import datetime
 
@@ -42,7 +42,7 @@ async def test_a_plain_pod_runs_and_is_ready(plane):
     assert "kwok.mcs/finish-at" not in pod["metadata"].get("annotations", {})
 
 
-async def test_a_pod_ends_when_its_time_is_over(plane):
+async def test_a_pod_succeeds_after_its_run_for_duration(plane):
     await run(plane, "timed", {"kwok.mcs/run-for": "4s"}, restartPolicy="Never")
     started = await plane.api.wait(f"{PODS}/timed", lambda pod: "startTime" in pod["status"])
     finish_at = started["metadata"]["annotations"][FINISH_AT]
@@ -60,24 +60,24 @@ async def test_a_pod_ends_when_its_time_is_over(plane):
     }.items()
 
 
-async def test_a_pod_fails_with_the_code_reason_and_message_asked_for(plane):
-    wishes = {
+async def test_a_pod_fails_with_the_annotated_exit_code_reason_and_message(plane):
+    outcome = {
         "kwok.mcs/exit-code": "3",
         "kwok.mcs/reason": "OOMKilled",
         "kwok.mcs/message": 'no "space" left: 0 bytes',
     }
-    await run(plane, "failing", wishes, restartPolicy="Never")
+    await run(plane, "failing", outcome, restartPolicy="Never")
     (end,) = terminated(await plane.api.wait_pod("failing", "Failed"))
     assert (end["exitCode"], end["reason"]) == (3, "OOMKilled")
     assert end["message"] == 'no "space" left: 0 bytes'
 
 
-async def test_every_container_is_reported_and_the_default_one_fails(plane):
-    wishes = {"kwok.mcs/exit-code": "1", "kubectl.kubernetes.io/default-container": "second"}
+async def test_all_containers_get_a_status_and_only_the_default_container_fails(plane):
+    outcome = {"kwok.mcs/exit-code": "1", "kubectl.kubernetes.io/default-container": "second"}
     await run(
         plane,
         "several",
-        {**wishes, "kwok.mcs/run-for": "3s"},
+        {**outcome, "kwok.mcs/run-for": "3s"},
         restartPolicy="Never",
         initContainers=[
             {"name": "first-of-all", "image": "none"},
@@ -96,13 +96,13 @@ async def test_every_container_is_reported_and_the_default_one_fails(plane):
     assert all("terminated" in item["state"] for item in failed["status"]["initContainerStatuses"])
 
 
-async def test_a_pod_waits_before_it_starts(plane):
+async def test_start_after_delays_the_start_of_a_pod(plane):
     await run(plane, "late", {"kwok.mcs/start-after": "2s"})
     pod = await plane.api.wait_pod("late", "Running")
     assert seconds_between(pod["metadata"]["creationTimestamp"], pod["status"]["startTime"]) >= 2
 
 
-async def test_a_running_pod_can_be_ended_by_a_test(plane):
+async def test_setting_finish_at_terminates_a_running_pod(plane):
     await run(plane, "ended", restartPolicy="Never")
     await plane.api.wait_pod("ended", "Running")
     end = {"kwok.mcs/finish-at": "2020-01-01T00:00:00Z", "kwok.mcs/exit-code": "7"}
@@ -110,7 +110,7 @@ async def test_a_running_pod_can_be_ended_by_a_test(plane):
     assert terminated(await plane.api.wait_pod("ended", "Failed"))[0]["exitCode"] == 7
 
 
-async def test_a_deleted_pod_ends_before_it_goes(plane):
+async def test_a_deleted_pod_terminates_before_it_is_removed(plane):
     await run(plane, "deleted")
     await plane.api.wait_pod("deleted", "Running")
     keep = {"metadata": {"finalizers": ["example.com/keep"]}}
@@ -125,7 +125,7 @@ async def test_a_deleted_pod_ends_before_it_goes(plane):
 
 
 @pytest.mark.parametrize(("stop_after_s", "grace_s"), [(2, 3600), (3600, 2)])
-async def test_a_pod_may_take_its_time_to_stop_but_not_more_than_its_grace(
+async def test_stop_after_delays_termination_by_at_most_the_grace_period(
     plane, stop_after_s, grace_s
 ):
     """If the longer of the two times applied, the pod would not end during this test."""
@@ -144,7 +144,7 @@ async def test_a_pod_may_take_its_time_to_stop_but_not_more_than_its_grace(
     await plane.api.wait_gone(f"{PODS}/{name}")
 
 
-async def test_a_job_runs_on_until_its_pods_are_told_to_end(plane):
+async def test_a_job_completes_only_if_its_pods_have_a_run_for_duration(plane):
     def job(name, annotations):
         template = {
             "metadata": {"annotations": annotations},

@@ -1,8 +1,8 @@
-"""Every staging module of Kubernetes is replaced by its published twin."""
+"""Tests of the go.mod that replaces Kubernetes staging modules with their published versions."""
 
 import pytest
 
-from tools.installation.kubernetes_module import go_mod
+from tools.installation.kubernetes_module import generate_go_mod
 
 UPSTREAM = """module k8s.io/kubernetes
 
@@ -15,14 +15,14 @@ replace (
 """
 
 
-def test_staging_modules_are_replaced():
-    text = go_mod("v1.36.3", UPSTREAM)
+def test_staging_modules_are_replaced_by_their_published_versions():
+    text = generate_go_mod("v1.36.3", UPSTREAM)
     assert "\tk8s.io/api => k8s.io/api v0.36.3\n" in text
     assert "\tk8s.io/client-go => k8s.io/client-go v0.36.3\n" in text
     assert "require k8s.io/kubernetes v1.36.3\n" in text
     assert "\ngo 1.26.0\n" in text
 
 
-def test_a_go_mod_of_another_form_is_refused():
-    with pytest.raises(ValueError, match="not as it used to be"):
-        go_mod("v1.99.0", "module k8s.io/kubernetes\n")
+def test_an_upstream_go_mod_without_staging_modules_is_rejected():
+    with pytest.raises(ValueError, match="has no staging modules"):
+        generate_go_mod("v1.99.0", "module k8s.io/kubernetes\n")

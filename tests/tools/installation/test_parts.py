@@ -1,4 +1,4 @@
-"""Parts are built once into a cache, or taken from what the machine offers."""
+"""Tests of how Go programs are taken from PATH, downloaded, or built into the cache."""
 
 import os
 import sys
@@ -20,7 +20,7 @@ def cache(tmp_path, monkeypatch):
 
 @pytest.fixture
 def builds(monkeypatch):
-    """What would be built; the programs appear without a compiler."""
+    """Replace the Go compiler with a fake, and return the list in which it records its builds."""
     made = []
 
     def build(title, command, folder):
@@ -28,25 +28,25 @@ def builds(monkeypatch):
         Path(command[command.index("-o") + 1]).write_text(folder.name)
 
     monkeypatch.setattr(parts, "_run_build", build)
-    monkeypatch.setattr(parts, "go_command", lambda cache: cache / "go")
+    monkeypatch.setattr(parts, "locate_go", lambda cache: cache / "go")
     return made
 
 
-def offer(folder, program, answer):
+def write_fake_program(folder, program, output):
     folder.mkdir(exist_ok=True)
-    (folder / program).write_text(f"#!/bin/sh\necho '{answer}'\n")
+    (folder / program).write_text(f"#!/bin/sh\necho '{output}'\n")
     (folder / program).chmod(0o755)
 
 
 @pytest.mark.parametrize("name", parts.PARTS)
-def test_every_part_names_the_tools_of_its_module(name):
+def test_every_program_is_declared_as_a_tool_in_its_go_mod(name):
     text = (parts.MODULES / name / "go.mod").read_text()
-    assert parts.version_of(name).startswith("v")
+    assert parts.get_version(name).startswith("v")
     for package in parts.PARTS[name].packages.values():
         assert f"\t{package}\n" in text or f"tool {package}\n" in text
 
 
-def test_a_part_is_built_once(cache, builds):
+def test_a_go_program_is_built_once_and_then_taken_from_the_cache(cache, builds):
     first = parts.locate("etcd")
     assert builds == ["etcd v3.6.5"]
     assert first["etcd"].is_relative_to(cache)
@@ -54,7 +54,7 @@ def test_a_part_is_built_once(cache, builds):
     assert len(builds) == 1
 
 
-def test_a_controller_is_built_by_name_only(cache, builds, monkeypatch):
+def test_a_third_party_controller_is_built_only_if_it_is_named(cache, builds, monkeypatch):
     monkeypatch.setattr(parts, "PARTS", {name: parts.PARTS[name] for name in ("etcd", "kueue")})
     monkeypatch.setattr(sys, "argv", ["parts"])
     parts.main()
@@ -65,17 +65,19 @@ def test_a_controller_is_built_by_name_only(cache, builds, monkeypatch):
     assert parts.is_built("kueue")
 
 
-def test_only_what_is_missing_is_built(cache, builds):
+def test_only_programs_that_are_missing_from_the_cache_are_built(cache, builds):
     parts.locate("kubernetes")["kubectl"].unlink()
     builds.clear()
     parts.locate("kubernetes")
-    assert builds == [f"kubectl {parts.version_of('kubernetes')}"]
+    assert builds == [f"kubectl {parts.get_version('kubernetes')}"]
 
 
-def test_a_program_of_our_minor_version_is_taken_as_it_is(cache, builds, tmp_path, monkeypatch):
-    minor = parts.version_of("kubernetes").rpartition(".")[0]
-    offer(tmp_path / "assets", "kube-apiserver", f"Kubernetes {minor}.0")
-    offer(tmp_path / "assets", "kubectl", "Client Version: v1.12.3")
+def test_a_preinstalled_program_of_the_pinned_minor_version_is_not_built(
+    cache, builds, tmp_path, monkeypatch
+):
+    minor = parts.get_version("kubernetes").rpartition(".")[0]
+    write_fake_program(tmp_path / "assets", "kube-apiserver", f"Kubernetes {minor}.0")
+    write_fake_program(tmp_path / "assets", "kubectl", "Client Version: v1.12.3")
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path / "assets"))
     found = parts.locate("kubernetes")
     assert found["kube-apiserver"] == tmp_path / "assets" / "kube-apiserver"
@@ -83,11 +85,9 @@ def test_a_program_of_our_minor_version_is_taken_as_it_is(cache, builds, tmp_pat
     assert len(builds) == 5
 
 
-def test_another_version_of_kubernetes_is_taken_if_it_is_asked_for(
-    cache, builds, tmp_path, monkeypatch
-):
+def test_mcs_kubernetes_selects_another_kubernetes_version(cache, builds, tmp_path, monkeypatch):
     for program in parts.PARTS["kubernetes"].packages:
-        offer(tmp_path / "assets", program, "v1.33.4")
+        write_fake_program(tmp_path / "assets", program, "v1.33.4")
     monkeypatch.setenv("KUBEBUILDER_ASSETS", str(tmp_path / "assets"))
     assert parts.locate("kubernetes")["kubelet"].is_relative_to(cache)
 
@@ -97,16 +97,16 @@ def test_another_version_of_kubernetes_is_taken_if_it_is_asked_for(
 
 
 def test_selecting_the_pinned_version_of_kubernetes_uses_the_pinned_module(cache, monkeypatch):
-    pinned = parts.version_of("kubernetes")
+    pinned = parts.get_version("kubernetes")
     monkeypatch.setenv("MCS_KUBERNETES", pinned.removeprefix("v").rpartition(".")[0])
 
-    assert parts.version_of("kubernetes") == pinned
+    assert parts.get_version("kubernetes") == pinned
     assert not cache.exists()
 
 
 @pytest.fixture
 def micromamba(tmp_path, monkeypatch):
-    """A function that puts a shell script on PATH in the place of micromamba."""
+    """Return a function that puts a shell script on PATH as a fake micromamba."""
 
     def install(script):
         (tmp_path / "micromamba").write_text(f"#!/bin/sh\nPATH={os.defpath}\n{script}\n")
@@ -116,7 +116,7 @@ def micromamba(tmp_path, monkeypatch):
     return install
 
 
-def test_a_part_on_conda_forge_is_downloaded_in_its_pinned_version(cache, builds, micromamba):
+def test_a_program_on_conda_forge_is_downloaded_in_its_pinned_version(cache, builds, micromamba):
     micromamba("""
         for each; do case $each in --prefix=*) bin=${each#*=}/bin;; esac; done
         mkdir -p "$bin" && echo "$@" > "$bin/helm"
@@ -124,28 +124,28 @@ def test_a_part_on_conda_forge_is_downloaded_in_its_pinned_version(cache, builds
 
     arguments = parts.locate("helm")["helm"].read_text().split()
 
-    assert f"kubernetes-helm=={parts.version_of('helm').removeprefix('v')}" in arguments
+    assert f"kubernetes-helm=={parts.get_version('helm').removeprefix('v')}" in arguments
     assert builds == []
 
 
 @pytest.mark.parametrize("script", [None, "echo no network >&2; exit 1"])
-def test_a_part_is_compiled_if_micromamba_is_missing_or_fails(
+def test_a_program_is_compiled_if_micromamba_is_missing_or_fails(
     cache, builds, micromamba, capsys, script
 ):
     if script:
         micromamba(script)
 
     assert parts.locate("helm")["helm"].exists()
-    assert builds == [f"helm {parts.version_of('helm')}"]
+    assert builds == [f"helm {parts.get_version('helm')}"]
     assert ("no network" if script else "micromamba is not installed") in capsys.readouterr().err
 
 
-def test_kubernetes_is_stamped_with_its_version():
-    flags = parts._linker_flags(parts.PARTS["kubernetes"], "v1.36.3")
+def test_linker_flags_embed_the_kubernetes_version():
+    flags = parts._format_linker_flags(parts.PARTS["kubernetes"], "v1.36.3")
     assert "-X k8s.io/component-base/version.gitVersion=v1.36.3" in flags
     assert "-X k8s.io/client-go/pkg/version.gitMinor=36" in flags
 
 
-def test_a_failed_build_shows_the_compilers_words(tmp_path):
+def test_a_failed_build_reports_the_compiler_output(tmp_path):
     with pytest.raises(parts.BuildFailed, match="no such compiler"):
         parts._run_build("x", ["sh", "-c", "echo no such compiler; exit 1"], tmp_path)

@@ -1,4 +1,4 @@
-"""Krew installs the plug-in, and kubectl finds it."""
+"""A test that Krew installs the plugin and that kubectl runs it."""
 
 import os
 import subprocess
@@ -8,7 +8,7 @@ import yaml
 
 from mcs import __version__
 from tools.installation import parts
-from tools.packaging.krew_plugin import build, manifest
+from tools.packaging.krew_plugin import build_krew_manifest, build_plugin_archive
 
 
 def run(*command, **environment):
@@ -21,21 +21,22 @@ def run(*command, **environment):
 
 @pytest.mark.needs("git", "krew", "kubernetes")
 def test_krew_installs_the_plug_in_and_kubectl_runs_it(tmp_path):
-    archive = build(tmp_path)
-    page = tmp_path / "mcs.yaml"
-    page.write_text(yaml.safe_dump(manifest(tmp_path, "https://example.com")))
-    index = tmp_path / "index"  # krew wants one, and clones it
+    archive = build_plugin_archive(tmp_path)
+    manifest_file = tmp_path / "mcs.yaml"
+    manifest_file.write_text(yaml.safe_dump(build_krew_manifest(tmp_path, "https://example.com")))
+    # Krew requires a plugin index to clone, even when it installs from a local manifest.
+    index = tmp_path / "index"
     run("git", "init", "--quiet", str(index))
-    who = ("-c", "user.name=test", "-c", "user.email=test@example.com")
-    run("git", "-C", str(index), *who, "commit", "--quiet", "--allow-empty", "--message=empty")
+    identity = ("-c", "user.name=test", "-c", "user.email=test@example.com")
+    run("git", "-C", str(index), *identity, "commit", "--quiet", "--allow-empty", "--message=empty")
     krew, root = parts.locate("krew")["krew"], tmp_path / "krew"
 
     run(
-        *(str(krew), "install", f"--manifest={page}", f"--archive={archive}"),
+        *(str(krew), "install", f"--manifest={manifest_file}", f"--archive={archive}"),
         KREW_ROOT=str(root),
         KREW_DEFAULT_INDEX_URI=str(index),
     )
 
     kubectl = parts.locate("kubernetes")["kubectl"]
-    answer = run(str(kubectl), "mcs", "--version", PATH=f"{root / 'bin'}:{os.environ['PATH']}")
-    assert answer == f"mcs, version {__version__}\n"
+    output = run(str(kubectl), "mcs", "--version", PATH=f"{root / 'bin'}:{os.environ['PATH']}")
+    assert output == f"mcs, version {__version__}\n"

@@ -1,4 +1,4 @@
-"""A release is made twice the same, and only of a commit that can be published."""
+"""Tests that release files are reproducible, and that only a valid tag is published."""
 
 import os
 import subprocess
@@ -9,8 +9,8 @@ import pytest
 
 import mcs
 from tools.installation import parts
-from tools.packaging.archives import pack
-from tools.packaging.release import image_of, notes
+from tools.packaging.archives import write_archive
+from tools.packaging.release import extract_release_notes, get_image_for_tag
 
 ROOT = Path(__file__).parents[3]
 CHANGELOG = """# Changelog
@@ -26,7 +26,7 @@ CHANGELOG = """# Changelog
 
 
 @pytest.mark.needs("git")
-def test_two_builds_of_the_wheel_are_the_same(tmp_path):
+def test_the_wheel_build_is_reproducible(tmp_path):
     wheels = []
     for name in ("one", "two"):
         copy = tmp_path / name
@@ -45,7 +45,7 @@ def test_two_builds_of_the_wheel_are_the_same(tmp_path):
     assert wheels[0] == wheels[1]
 
 
-def test_archives_of_the_same_files_are_the_same(tmp_path):
+def test_archives_do_not_depend_on_file_order_times_or_permissions(tmp_path):
     for name, time in (("one", 1_000_000_000), ("two", 1_700_000_000)):
         folder = tmp_path / name / "plugin"
         folder.mkdir(parents=True)
@@ -54,7 +54,7 @@ def test_archives_of_the_same_files_are_the_same(tmp_path):
             os.utime(folder / file, (time, time))
         (folder / "link").symlink_to("a")
         (folder / "b").chmod(0o700 if name == "one" else 0o755)
-        pack(folder, tmp_path / f"{name}.tar.gz")
+        write_archive(folder, tmp_path / f"{name}.tar.gz")
 
     assert (tmp_path / "one.tar.gz").read_bytes() == (tmp_path / "two.tar.gz").read_bytes()
 
@@ -63,26 +63,26 @@ def test_archives_of_the_same_files_are_the_same(tmp_path):
     ("version", "text"),
     [("1.2.0", "- Old.\n"), ("1.3.0", "- New and [known](https://example.com).\n")],
 )
-def test_the_notes_are_those_of_the_version_or_of_what_is_unreleased(version, text):
-    assert notes(CHANGELOG, version) == text
+def test_release_notes_come_from_the_versions_section_or_else_from_unreleased(version, text):
+    assert extract_release_notes(CHANGELOG, version) == text
 
 
-def test_only_the_tag_of_the_version_is_published(monkeypatch):
+def test_a_tag_that_does_not_match_the_version_is_not_published(monkeypatch):
     monkeypatch.setattr(mcs, "IMAGE", "registry.example.com/mcs:1")
 
-    assert image_of(f"v{mcs.__version__}") == "registry.example.com/mcs:1"
+    assert get_image_for_tag(f"v{mcs.__version__}") == "registry.example.com/mcs:1"
     with pytest.raises(SystemExit, match=r"v9.9.9.*__init__.py"):
-        image_of("v9.9.9")
+        get_image_for_tag("v9.9.9")
 
 
 def test_an_image_without_a_registry_is_not_published(monkeypatch):
     monkeypatch.setattr(mcs, "IMAGE", "mcs:1")
     with pytest.raises(SystemExit, match=r"registry.*CONTRIBUTING"):
-        image_of(f"v{mcs.__version__}")
+        get_image_for_tag(f"v{mcs.__version__}")
 
 
 @pytest.mark.needs("actionlint")
-def test_the_workflows_are_valid():
+def test_the_github_workflows_pass_actionlint():
     linter = parts.locate("actionlint")["actionlint"]
     done = subprocess.run([linter], cwd=ROOT, capture_output=True, text=True, check=False)
 

@@ -1,4 +1,4 @@
-"""A reserved port is nobody else's until it is released."""
+"""Tests that a reserved port is not handed out again until it is released."""
 
 import socket
 
@@ -12,7 +12,7 @@ def test_reserved_ports_differ_and_can_be_bound():
     leases = [reserve_port() for _ in range(50)]
     assert len({lease.port for lease in leases}) == 50
     with socket.socket() as listener:
-        # As servers do: of connections that somebody closed there a minute ago something is left.
+        # Set SO_REUSEADDR as servers do, because the port may still have TIME_WAIT connections.
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind(("127.0.0.1", leases[0].port))
     for lease in leases:
@@ -20,21 +20,21 @@ def test_reserved_ports_differ_and_can_be_bound():
         lease.release()
 
 
-def test_a_port_that_somebody_listens_on_is_not_given_out(monkeypatch):
+def test_a_port_that_is_in_use_is_not_reserved(monkeypatch):
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         listener.listen()
         port = listener.getsockname()[1]
-        monkeypatch.setattr(free_ports, "FIRST", port)
-        monkeypatch.setattr(free_ports, "_LAST", port)
+        monkeypatch.setattr(free_ports, "FIRST_PORT", port)
+        monkeypatch.setattr(free_ports, "_LAST_PORT", port)
         with pytest.raises(NoFreePort):
             reserve_port()
 
 
 def test_a_port_is_free_again_after_its_release(monkeypatch):
     lease = reserve_port()
-    monkeypatch.setattr(free_ports, "FIRST", lease.port)
-    monkeypatch.setattr(free_ports, "_LAST", lease.port)
+    monkeypatch.setattr(free_ports, "FIRST_PORT", lease.port)
+    monkeypatch.setattr(free_ports, "_LAST_PORT", lease.port)
     with pytest.raises(NoFreePort):
         reserve_port()
     lease.release()

@@ -1,19 +1,19 @@
-"""Only one process at a time holds a lock."""
+"""A test that a file lock has only one holder at a time."""
 
 import threading
 
-from tools.process.locks import exclusively
+from tools.process.locks import lock_exclusively
 
 
-def test_the_second_waits_for_the_first(tmp_path, capsys):
+def test_a_second_caller_waits_until_the_lock_is_released(tmp_path, capsys):
     order = []
     entered = threading.Event()
 
     def second():
-        with exclusively(tmp_path / "thing"):
+        with lock_exclusively(tmp_path / "thing"):
             order.append("second")
 
-    with exclusively(tmp_path / "thing"):
+    with lock_exclusively(tmp_path / "thing"):
         thread = threading.Thread(target=second)
         thread.start()
         while "waiting" not in capsys.readouterr().err:

@@ -1,4 +1,4 @@
-"""Processes start when ready, say why they do not, and come back."""
+"""Tests of starting, stopping and restarting child processes, and of startup errors."""
 
 import subprocess
 import sys
@@ -14,9 +14,9 @@ def process(tmp_path):
     marker = tmp_path / "ready"
     program = f"import time, pathlib; pathlib.Path({str(marker)!r}).touch(); time.sleep(600)"
     command = [sys.executable, "-c", program]
-    made = Process("sleeper", command, log=tmp_path / "log", ready=marker.exists)
-    yield made
-    made.kill()
+    sleeper = Process("sleeper", command, log=tmp_path / "log", ready=marker.exists)
+    yield sleeper
+    sleeper.kill()
 
 
 async def test_a_process_can_be_killed_and_started_again(process):
@@ -39,7 +39,7 @@ async def test_a_paused_process_can_be_stopped(process):
     assert not process.running
 
 
-async def test_its_use_of_memory_and_cpu_can_be_read(tmp_path):
+async def test_a_process_reports_its_memory_and_cpu_usage(tmp_path):
     marker = tmp_path / "ready"
     program = (
         "import pathlib, sys, time\n"
@@ -58,14 +58,14 @@ async def test_its_use_of_memory_and_cpu_can_be_read(tmp_path):
         process.kill()
 
 
-async def test_a_process_that_ends_at_once_shows_its_log(tmp_path):
+async def test_the_error_for_a_process_that_exits_at_startup_includes_its_log(tmp_path):
     command = [sys.executable, "-c", "import sys; sys.exit('the reason')"]
     process = Process("failing", command, log=tmp_path / "log", ready=lambda: False)
-    with pytest.raises(StartFailed, match=r"ended with 1:\nthe reason"):
+    with pytest.raises(StartFailed, match=r"exited with code 1:\nthe reason"):
         await process.start()
 
 
-async def test_a_process_that_is_never_ready_is_reported(tmp_path):
+async def test_starting_a_process_that_never_becomes_ready_times_out(tmp_path):
     process = Process(
         "silent",
         ["sleep", "600"],
@@ -78,7 +78,7 @@ async def test_a_process_that_is_never_ready_is_reported(tmp_path):
     process.kill()
 
 
-def test_nothing_is_left_when_the_interpreter_ends(tmp_path):
+def test_child_processes_are_killed_when_the_interpreter_exits(tmp_path):
     program = """
 import sys, pathlib
 from tools.process.processes import Process
@@ -87,6 +87,6 @@ process.spawn()
 print(process.pid)
 """
     command = [sys.executable, "-c", program, str(tmp_path / "log")]
-    answer = subprocess.run(command, capture_output=True, text=True, check=True)
+    result = subprocess.run(command, capture_output=True, text=True, check=True)
     with pytest.raises(FileNotFoundError):
-        Path(f"/proc/{int(answer.stdout)}/stat").read_text()
+        Path(f"/proc/{int(result.stdout)}/stat").read_text()

@@ -1,4 +1,4 @@
-"""The official NATS image runs by its name, through testcontainers."""
+"""A test that testcontainers can run the NATS image under its official name."""
 
 import nats
 import pytest
@@ -15,10 +15,10 @@ pytestmark = pytest.mark.docker
 @pytest.fixture
 def image(monkeypatch):
     monkeypatch.setattr(testcontainers_config, "ryuk_disabled", True)
-    return docker_engine.image_name()
+    return docker_engine.get_nats_image_name()
 
 
-async def test_the_official_image_runs_with_the_hosts_network(image):
+async def test_the_nats_image_runs_with_host_networking(image):
     lease = reserve_port()
     container = DockerContainer(image, network_mode="host")
     container.with_command(f"-a 127.0.0.1 -p {lease.port} -js")

@@ -1,4 +1,4 @@
-"""A nats-server is a child process that keeps its store through kills."""
+"""Tests of the nats-server child process, which keeps its store across restarts."""
 
 import nats
 import pytest
@@ -19,7 +19,7 @@ async def publish(server, count):
     return messages
 
 
-async def test_messages_survive_a_kill(tmp_path):
+async def test_messages_survive_a_kill_and_restart_of_the_server(tmp_path):
     async with NatsServer(tmp_path) as server:
         assert await publish(server, 3) == 3
         server.kill()
@@ -38,9 +38,9 @@ async def test_two_servers_run_side_by_side(tmp_path):
         assert await publish(second, 2) == 2
 
 
-async def test_settings_are_merged_over_ours(tmp_path):
-    wishes = {"jetstream": {"sync_interval": "always"}, "max_payload": 2_000_000}
-    async with NatsServer(tmp_path, configuration=wishes) as server:
+async def test_custom_configuration_is_merged_over_the_defaults(tmp_path):
+    overrides = {"jetstream": {"sync_interval": "always"}, "max_payload": 2_000_000}
+    async with NatsServer(tmp_path, configuration=overrides) as server:
         client = await nats.connect(server.url)
         assert client.max_payload == 2_000_000
         await client.close()

@@ -1,4 +1,4 @@
-"""Several nats-servers are one JetStream, which a minority's death does not stop."""
+"""A test that a JetStream cluster survives the loss of a minority of its servers."""
 
 import nats
 import pytest
@@ -16,7 +16,7 @@ async def retry_during_election(call):
     return await retry(call, ignoring=(nats.errors.Error,))
 
 
-async def test_a_message_survives_the_death_of_its_streams_leader(tmp_path):
+async def test_a_message_survives_a_crash_of_the_stream_leader(tmp_path):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster:
         assert all(
             "always" in file.read_text()
