@@ -73,10 +73,9 @@ def verified(recording: Recording) -> tuple[float, int, int]:
 
 def decided_again(recording: Recording) -> tuple[float, float, int]:
     """Seconds to read the log for ``mcs what-if``, and for each of its runs; the number of pods."""
-    state = Recorder()
-    state.begin(0)
-    read_s = replay(recording, state)
-    demand = state.recording(0)
+    recorder = Recorder(begin_ms=0)
+    read_s = replay(recording, State(recorder))
+    demand = recorder.recording(0)
     gc.collect()
     began = time.process_time()
     outcome = rerun(demand, Change())

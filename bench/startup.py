@@ -27,10 +27,11 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec
 from mcs.events.frames import DecisionFrame
-from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.reader import Ends, fold
 from mcs.log.snapshot_format import pack, unpack
 from mcs.log.snapshots import newest
 from mcs.ports import EventLog, Stream, StreamInfo
+from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.testing.nats_server import embedded_server
 from mcs.testing.snapshots import MemorySnapshots
@@ -69,7 +70,7 @@ async def snapshot_before(recording: Recording, tail: int) -> tuple[bytes, Recor
             raise _Taken
 
     with contextlib.suppress(_Taken):
-        await fold(log, TracingState(before_cycle), ends)
+        await fold(log, State(CycleListener(before_cycle)), ends)
     head, _ = unpack(taken[0])
     rest = Recording()
     rest.messages = {

@@ -31,67 +31,51 @@ from mcs.errors import (
     Unavailable,
     Uncertain,
 )
+from mcs.query.errors import NotInLog
 from mcs.text.phrases import printable
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
+# The summary of each command, by its section in the help.
 _GROUPS: Final = {
     "Try": {
-        "demo": ("mcs.commands.demo:demo", "Run two simulated clusters on this machine."),
-        "estimate": (
-            "mcs.commands.estimate:estimate",
-            "Compare a federation with separate clusters, for a workload.",
-        ),
+        "demo": "Run two simulated clusters on this machine.",
+        "estimate": "Compare a federation with separate clusters, for a workload.",
     },
     "Install": {
-        "install": ("mcs.commands.install:install", "Install mcs in clusters, and join them."),
-        "uninstall": ("mcs.commands.install:uninstall", "Remove mcs from clusters."),
-        "nats": ("mcs.commands.nats:nats", "Make accounts and certificates for nats-server."),
-        "streams": ("mcs.commands.streams:streams", "Create or check the streams in NATS."),
-        "manifests": ("mcs.commands.manifests:manifests", "Print YAML for `kubectl apply -f -`."),
-        "completion": (
-            "mcs.commands.completion:completion",
-            "Print the completion script for a shell.",
-        ),
+        "install": "Install mcs in clusters, and join them.",
+        "uninstall": "Remove mcs from clusters.",
+        "nats": "Make accounts and certificates for nats-server.",
+        "streams": "Create or check the streams in NATS.",
+        "manifests": "Print YAML for `kubectl apply -f -`.",
+        "completion": "Print the completion script for a shell.",
     },
     "Run": {
-        "scheduler": ("mcs.commands.run:scheduler", "Run a scheduler, active or standby."),
-        "agent": ("mcs.commands.run:agent", "Run the agent of one cluster."),
-        "cert-controller": (
-            "mcs.commands.run:cert_controller",
-            "Keep the webhooks' certificate, for agents that may not.",
-        ),
+        "scheduler": "Run a scheduler, active or standby.",
+        "agent": "Run the agent of one cluster.",
+        "cert-controller": "Keep the webhooks' certificate, for agents that may not.",
     },
     "Inspect": {
-        "ask": ("mcs.commands.ask:ask", "Say whether pods would start now, and where."),
-        "check": ("mcs.commands.check:check", "Find what is wrong with an installation."),
-        "status": ("mcs.commands.inspect:status", "Show clusters, waiting pods and stuck pods."),
-        "ui": ("mcs.commands.ui:ui", "Show the federation in a browser, now and in the past."),
-        "why": (
-            "mcs.commands.inspect:why",
-            "Explain why a pod waits, or runs where it runs.",
-        ),
-        "log": ("mcs.commands.inspect:log", "Print the events of the log."),
-        "history": ("mcs.commands.replay:history", "Show all events of one pod, with durations."),
-        "replay": ("mcs.commands.replay:replay", "Show the state at any past moment."),
-        "usage": ("mcs.commands.usage:usage", "Show who used what, where, over some time."),
-        "what-if": (
-            "mcs.commands.what_if:what_if",
-            "Decide again: another policy, other clusters, more pods.",
-        ),
-        "trace": ("mcs.commands.trace:trace", "Send traces of pods to OpenTelemetry."),
+        "ask": "Say whether pods would start now, and where.",
+        "check": "Find what is wrong with an installation.",
+        "status": "Show clusters, waiting pods and stuck pods.",
+        "ui": "Show the federation in a browser, now and in the past.",
+        "why": "Explain why a pod waits, or runs where it runs.",
+        "log": "Print the events of the log.",
+        "history": "Show all events of one pod, with durations.",
+        "replay": "Show the state at any past moment.",
+        "usage": "Show who used what, where, over some time.",
+        "what-if": "Decide again: another policy, other clusters, more pods.",
+        "trace": "Send traces of pods to OpenTelemetry.",
     },
     "Operate": {
-        "cluster": ("mcs.commands.cluster:cluster", "Cordon, uncordon or remove a cluster."),
-        "release": (
-            "mcs.commands.cluster:release",
-            "Finish the deletion of a pod whose target is unreachable.",
-        ),
+        "cluster": "Cordon, uncordon or remove a cluster.",
+        "release": "Finish the deletion of a pod whose target is unreachable.",
     },
     "Audit": {
-        "verify": ("mcs.commands.verify:verify", "Check the log and derive each decision again."),
-        "export": ("mcs.commands.export:export", "Copy the log to a folder."),
-        "erase": ("mcs.commands.erase:erase", "Erase what the log has of the past."),
+        "verify": "Check the log and derive each decision again.",
+        "export": "Copy the log to a folder.",
+        "erase": "Erase what the log has of the past.",
     },
 }
 _COMMANDS: Final = {name: each for group in _GROUPS.values() for name, each in group.items()}
@@ -111,6 +95,12 @@ Exit codes: 0 done, 1 a cluster refused a request, 2 wrong usage, 3 NATS does no
   the help of `streams apply`, `verify`, `check` and `ask` has the others."""
 
 
+class _UnknownName(click.ClickException):
+    """The command line names a pod or a cluster that is not in the log."""
+
+    exit_code = 5
+
+
 class LazyGroup(click.Group):
     """A group that imports a command when it is used."""
 
@@ -126,8 +116,8 @@ class LazyGroup(click.Group):
         """Import one command."""
         if cmd_name not in _COMMANDS:
             return None
-        module, _, name = _COMMANDS[cmd_name][0].partition(":")
-        found = getattr(importlib.import_module(module), name)
+        name = cmd_name.replace("-", "_")
+        found = getattr(importlib.import_module(f"mcs.commands.{name}"), name)
         assert isinstance(found, click.Command)
         return found
 
@@ -135,7 +125,7 @@ class LazyGroup(click.Group):
         """Commands with their summaries from the table above, else options."""
         found = [
             CompletionItem(name, help=summary)
-            for name, (_, summary) in _COMMANDS.items()
+            for name, summary in _COMMANDS.items()
             if name.startswith(incomplete)
         ]
         return found or super().shell_complete(ctx, incomplete)
@@ -147,6 +137,8 @@ class LazyGroup(click.Group):
         except BrokenPipeError:  # caught before click does, which would exit with 1
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
+        except NotInLog as error:
+            raise _UnknownName(printable(str(error))) from error
 
     def format_commands(
         self,
@@ -157,7 +149,7 @@ class LazyGroup(click.Group):
         width = max(map(len, _COMMANDS))
         for title, group in _GROUPS.items():
             with formatter.section(title):
-                rows = [(f"{name:<{width}}", summary) for name, (_, summary) in group.items()]
+                rows = [(f"{name:<{width}}", summary) for name, summary in group.items()]
                 formatter.write_dl(rows)
 
 

@@ -7,7 +7,12 @@ from pathlib import Path
 import click
 
 from mcs.cli import mcs_group
-from mcs.commands.options import VARIABLES, nats_options, process_options, reading_options
+from mcs.commands.cli_support.options import (
+    VARIABLES,
+    nats_options,
+    process_options,
+    reading_options,
+)
 
 PAGE = Path(__file__).parents[1] / "docs" / "reference.md"
 

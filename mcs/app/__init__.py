@@ -1,6 +1,6 @@
-"""Composition root: builds adapters from settings and passes them to services.
+"""The composition root, which builds adapters from settings and connects them to the roles.
 
-One module for each process that mcs runs (``scheduler``, ``agent`` with its ``webhook``), one for
-the log that all commands read (``log_source``), and one for what both processes share
-(``process``). Commands import them when they run.
+There is one module for each process that mcs runs (`scheduler`, `agent`, `cert_controller`), and
+`process` has what they share. `log_source` opens the log and `history` connects the queries to it.
+`export`, `traces` and `operator_commands` do the work of commands that also write somewhere.
 """

@@ -1,4 +1,5 @@
-"""The commands of ``mcs``: options, and what each command does with them.
+"""The commands of `mcs`, one module for each, named after the command.
 
-Heavy modules are imported inside the commands, so that help is fast.
+A command parses its options, calls the code that does the work, and prints the result. It imports
+heavy modules inside its function, so that `--help` and completion are fast.
 """

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
-import asyncio
-from typing import Any
+import sys
+from pathlib import Path
+from typing import Any, Final
 
 import click
 
-from mcs.commands.options import (
+from mcs.commands.cli_support.name_completion import source_option
+from mcs.commands.cli_support.options import (
     epilog,
     json_option,
     log_source,
     option,
     reading_options,
-    source_option,
 )
+from mcs.errors import BadSettings
+
+WAITS: Final = 10
+NEVER: Final = 11
+# An API server accepts no larger object.
+MAX_BYTES: Final = 3 * 1024 * 1024
 
 
 @click.command(
@@ -45,10 +52,39 @@ def ask(
 
     Takes anything with a pod template. Nothing is written, to no log and no cluster.
     """
-    from mcs.commands import try_manifests
+    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.queries import run_query
+    from mcs.kubernetes.pods.templates import pod_templates
+    from mcs.names import Keys
+    from mcs.planning.ask.trial_view import answer_data, answer_view
+    from mcs.query.ask import parse_documents
 
     source = log_source(options)
-    code = asyncio.run(
-        try_manifests.ask(source, files, namespace=namespace, cluster=cluster, as_json=as_json)
+    documents = [each for file in files for each in parse_documents(_read_file(file), file)]
+    # Reject documents without a pod before connecting.
+    pod_templates(documents, namespace)
+    result = run_query(
+        source, lambda history: history.ask(documents, namespace=namespace, cluster=cluster)
     )
-    click.get_current_context().exit(code)
+    if as_json:
+        echo_json(answer_data(result.answers, result.source, Keys()))
+    else:
+        Output().print(answer_view(result.answers, result.source, Keys()))
+    if any(answer.waiting for answer in result.answers):
+        can_all_run = all(answer.ever for answer in result.answers)
+        raise click.exceptions.Exit(WAITS if can_all_run else NEVER)
+
+
+def _read_file(name: str) -> bytes:
+    """Read a file of limited size, or standard input if the name is `-`."""
+    try:
+        if name == "-":
+            data = sys.stdin.buffer.read(MAX_BYTES + 1)
+        else:
+            with Path(name).open("rb") as file:
+                data = file.read(MAX_BYTES + 1)
+    except OSError as error:
+        raise BadSettings(f"{name} cannot be read: {error.strerror}") from error
+    if len(data) > MAX_BYTES:
+        raise BadSettings(f"{name} has more than {MAX_BYTES >> 20} MiB: ask about fewer objects")
+    return data

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from mcs.commands.options import epilog, json_option, log_source, nats_options, option
+from mcs.commands.cli_support.options import epilog, json_option, log_source, nats_options, option
 
 BROKEN: Final = 9
 
@@ -35,7 +35,7 @@ def check(*, as_json: bool, **options: Any) -> None:
 
     Nothing is changed: pods are created by dry runs only.
     """
-    from mcs.commands.output import Output, echo_json
+    from mcs.commands.cli_support.output import Output, echo_json
     from mcs.install.checks.check import Level
     from mcs.install.checks.report import check_json, check_report
     from mcs.install.diagnosis import check as run

@@ -7,7 +7,7 @@ from typing import Final
 import click
 from click.shell_completion import get_completion_class
 
-from mcs.commands.options import epilog
+from mcs.commands.cli_support.options import epilog
 
 VARIABLE: Final = "_MCS_COMPLETE"
 """The environment variable by which the script asks mcs (see click's documentation)."""

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from mcs.commands.options import epilog, option
+from mcs.commands.cli_support.options import epilog, option
 
 
 @click.command(

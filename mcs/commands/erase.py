@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import time
-from typing import Any, Final
+from typing import Any
 
 import click
 
-from mcs.app.log_source import LogSource, open_nats
-from mcs.commands import operator_command
-from mcs.commands.cluster import by_option
-from mcs.commands.options import epilog, log_source, nats_options
-from mcs.errors import Unavailable
-from mcs.ports import Stream
-
-_PATIENCE_S: Final = 120.0
-_POLL_S: Final = 0.5
+from mcs.commands.cli_support.options import (
+    by_option,
+    epilog,
+    log_source,
+    nats_options,
+)
 
 
 @click.command(
@@ -36,30 +32,16 @@ def erase(*, by: str, confirm: bool, **options: Any) -> None:
     Pods run on, and `mcs verify` still checks what is left. Exports are not changed: delete them
     yourself.
     """
+    from mcs.app.operator_commands import erase_log
+    from mcs.ports import Stream
+
     if not confirm:
         raise click.UsageError(
             "`mcs why`, `mcs replay` and `mcs history` cannot show the past any more after this. "
             "To keep it elsewhere, run `mcs export` first. Then run: mcs erase --confirm"
         )
-    asyncio.run(_erase(log_source(options), by))
-
-
-async def _erase(source: LogSource, by: str) -> None:
-    """Command it, then wait until both streams begin later.
-
-    Raises:
-        Unavailable: NATS does not answer, or no scheduler carries it out.
-    """
-    async with open_nats(source, name="mcs erase") as log:
-        before = (await log.info(Stream.OBSERVATIONS)).last
-        click.echo(await operator_command.append(source, "erase", by=by))
-        deadline_s = time.monotonic() + _PATIENCE_S
-        while (await log.info(Stream.OBSERVATIONS)).first <= before:
-            if time.monotonic() > deadline_s:
-                raise Unavailable(
-                    "no scheduler has erased anything yet. The command stays in the log; the "
-                    "active scheduler's log says what hinders it"
-                )
-            await asyncio.sleep(_POLL_S)
-        heads = [(await log.info(stream)).first for stream in Stream]
-    click.echo(f"Erased. The log begins at decision {heads[1]}, observation {heads[0]}.")
+    first = asyncio.run(erase_log(log_source(options), by=by, on_sent=click.echo))
+    click.echo(
+        f"Erased. The log begins at decision {first[Stream.DECISIONS]}, "
+        f"observation {first[Stream.OBSERVATIONS]}."
+    )

@@ -2,26 +2,10 @@
 
 from __future__ import annotations
 
-import os
-from pathlib import Path
-from typing import TYPE_CHECKING, Final
-
 import click
 
-from mcs.commands.options import epilog, option, typed
-
-if TYPE_CHECKING:
-    from mcs.planning.workload import Workload
-
-_MOST_PODS: Final = 1_000_000
-
-
-load_option = option(
-    "--load X",
-    type=click.FloatRange(0.001, 1000),
-    default=1.0,
-    help="Let pods arrive X times as fast.",
-)
+from mcs.commands.cli_support.options import epilog, option, typed
+from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
 @click.command(
@@ -140,41 +124,11 @@ def estimate(
     growth = Growth(
         pools=tuple(map(parse_pool, pools)), boot_s=boot_s, idle_s=idle_s, after_s=after_s
     )
-    found = workload_of(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed).faster(load)
+    found = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed).faster(
+        load
+    )
     compared = compare(found, policies, growth, separate=separate, trials=trials, seed=seed)
     if as_json:
         click.echo(msgspec.json.encode(compared))
     else:
         print_comparison(found, compared)
-
-
-def workload_of(
-    names: tuple[str, ...],
-    *,
-    clusters: int = 4,
-    nodes: int | None = None,
-    pods: int | None = None,
-    seed: int = 0,
-) -> Workload:
-    """The workload that arguments name: a model, or the files of a trace. Raises BadSettings."""
-    from mcs.planning.estimate.alibaba_trace import read
-    from mcs.planning.estimate.synthetic import MODELS, Size, generate
-
-    models = [name for name in names if name in MODELS]
-    if models and len(names) > 1:
-        raise click.UsageError(f"one workload at a time: {models[0]} is a model, not a file")
-    if models:
-        if pods is not None and pods > _MOST_PODS:
-            raise click.UsageError(
-                f"--pods {pods}: a model has {_MOST_PODS} pods at most, which take hours"
-            )
-        defaults = Size()
-        size = Size(clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods)
-        return generate(models[0], size, seed)
-    paths = [Path(name) for name in names]
-    for path in paths:
-        if not os.path.isfile(path):  # noqa: PTH113 (a name that is too long is no file either)
-            raise click.UsageError(f"{path}: no such file, and no model ({', '.join(MODELS)})")
-    if nodes is not None:
-        raise click.UsageError("--nodes is for models: a trace has its own nodes")
-    return read(paths, clusters=clusters, seed=seed, limit=pods)

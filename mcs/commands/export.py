@@ -3,25 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import aclosing
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from mcs.adapters.archive.writer import open_archive
-from mcs.adapters.extras import install_advice
-from mcs.adapters.process.clock import SystemClock
-from mcs.app.log_source import LogSource, open_log
-from mcs.commands.options import epilog, log_source, option, reading_options
-from mcs.commands.progress import ProgressDisplay
-from mcs.errors import BadSettings
-from mcs.log.reader import Ends, chronicle
-from mcs.ports import Stream
-from mcs.query.audit.export import ExportProgress
-from mcs.query.audit.export import export as copy
+from mcs.commands.cli_support.options import (
+    epilog,
+    log_source,
+    option,
+    reading_options,
+)
 
-_SHOWN: Final = 1000  # messages between two reports of progress
+if TYPE_CHECKING:
+    from mcs.app.log_source import LogSource
 
 
 @click.command(
@@ -45,19 +40,19 @@ def export(*, target: Path, parquet: bool, **options: Any) -> None:
     The next run adds what is new, also after an interruption. It refuses a FOLDER that holds
     another log, or more of this log than NATS has now.
     """
-    work = _export_tables if parquet else _export
-    asyncio.run(work(log_source(options), target))
+    source = log_source(options)
+    if parquet:
+        _export_tables(source, target)
+    else:
+        _export_log(source, target)
 
 
-async def _export(source: LogSource, folder: Path) -> None:
-    with open_archive(folder, SystemClock()) as archive, ProgressDisplay("messages") as display:
+def _export_log(source: LogSource, folder: Path) -> None:
+    from mcs.app.export import export_log
+    from mcs.commands.cli_support.progress import QueryProgressDisplay
 
-        def progress(copied: ExportProgress) -> None:
-            display.show(copied.stream, copied.messages, copied.total)
-
-        async with open_log(source, name="mcs export") as log:
-            copied = await copy(log, archive, progress, log.snapshots)
-        manifest = archive.manifest
+    with QueryProgressDisplay(delay_s=0.0) as progress:
+        manifest, copied = asyncio.run(export_log(source, folder, progress))
     segments = [each for kept in manifest.streams.values() for each in kept.segments]
     for each in copied:
         kept = manifest.streams[each.stream]
@@ -68,26 +63,12 @@ async def _export(source: LogSource, folder: Path) -> None:
     click.echo(f"Checkpoint {manifest.checkpoint}")
 
 
-async def _export_tables(source: LogSource, folder: Path) -> None:
-    try:
-        from mcs.adapters.parquet import open_tables
-    except ImportError as error:
-        raise BadSettings(
-            f"--parquet needs pyarrow ({error}). {install_advice('parquet')}"
-        ) from error
+def _export_tables(source: LogSource, folder: Path) -> None:
+    from mcs.app.export import export_tables
+    from mcs.commands.cli_support.progress import QueryProgressDisplay
 
-    async with open_log(source, name="mcs export") as log:
-        decided = await log.info(Stream.DECISIONS)  # first: it names observations, not vice versa
-        observed = await log.info(Stream.OBSERVATIONS)
-        messages = chronicle(log, Ends(decided.last, observed.last))
-        total = decided.last - decided.first + observed.last - observed.first + 2
-        streams = {Stream.DECISIONS: decided, Stream.OBSERVATIONS: observed}
-        with open_tables(folder, streams) as tables, ProgressDisplay("messages") as display:
-            async with aclosing(messages):
-                async for stored in messages:
-                    tables.add(stored)
-                    if tables.messages % _SHOWN == 0:
-                        display.show("tables", tables.messages, total)
+    with QueryProgressDisplay(delay_s=0.0) as progress:
+        tables = asyncio.run(export_tables(source, folder, progress))
     if tables.skipped:
         click.echo(
             f"this version of mcs cannot read {tables.skipped} of the events, which are left out: "

@@ -7,24 +7,11 @@ from typing import Any
 import click
 import msgspec
 
-import mcs
-from mcs.commands.object_text import DOMAIN, IMAGE, NAMESPACE, NETWORK, SECRET
-from mcs.commands.options import epilog, log_source, option, reading_options, together
-from mcs.commands.run import REFUSE
+from mcs.commands.cli_support.install_options import image_option, replicas_option
+from mcs.commands.cli_support.option_types import DOMAIN, NAMESPACE, NETWORK, SECRET
+from mcs.commands.cli_support.options import epilog, log_source, option, reading_options, together
+from mcs.commands.cli_support.processes import REFUSE_HELP
 
-image_option = option(
-    "--image",
-    metavar="IMAGE",
-    type=IMAGE,
-    default=mcs.IMAGE,
-    help="Image, built from the Dockerfile; best by digest: REGISTRY/mcs@sha256:…",
-)
-replicas_option = option(
-    "--replicas",
-    type=click.IntRange(1, 9),
-    default=2,
-    help="One is active, the others stand by.",
-)
 domain_option = option(
     "--domain",
     metavar="NAME",
@@ -78,7 +65,7 @@ def manifests() -> None:
     is_flag=True,
     help="cert-manager keeps the webhooks' certificate, with a Certificate mcs-webhook of yours.",
 )
-@option("--refuse-while-away", is_flag=True, help=REFUSE)
+@option("--refuse-while-away", is_flag=True, help=REFUSE_HELP)
 @option(
     "--api-server",
     metavar="CIDR",
@@ -160,17 +147,16 @@ def kueue(
     *, queue: str, namespace: str, share: int, agent_namespace: str, domain: str, **options: Any
 ) -> None:
     """Print a queue of Kueue with a share of what all clusters have now, by the log."""
-    import asyncio
-
-    from mcs.commands.read_log import capacity
+    from mcs.commands.cli_support.queries import run_query
     from mcs.deployment.manifests import to_yaml
     from mcs.deployment.queues import QueueSettings, queue_objects
+    from mcs.query.status.model import sum_target_capacity
 
     settings = QueueSettings(
         name=queue, namespace=namespace, share=share, agent=agent_namespace, domain=domain
     )
-    found = asyncio.run(capacity(log_source(options)))
-    click.echo(to_yaml(queue_objects(settings, found)), nl=False)
+    state = run_query(log_source(options), lambda history: history.at())
+    click.echo(to_yaml(queue_objects(settings, sum_target_capacity(state))), nl=False)
 
 
 @manifests.command(

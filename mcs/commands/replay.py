@@ -1,23 +1,28 @@
-"""``mcs replay`` and ``mcs history``: past states, and the past of a pod."""
+"""`mcs replay`: shows the status at a point in the past, or plays back the log."""
 
 from __future__ import annotations
 
-import asyncio
-from typing import Any
+import sys
+import time
+from contextlib import aclosing, nullcontext
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from mcs.commands import log_names
-from mcs.commands.options import (
+from mcs.commands.cli_support.options import (
     at_option,
     epilog,
     json_option,
     log_source,
     option,
     reading_options,
-    source_option,
     typed,
 )
+
+if TYPE_CHECKING:
+    from mcs.app.log_source import LogSource
+    from mcs.query.history import History
+    from mcs.query.playback import Player
 
 
 @click.command(
@@ -46,38 +51,56 @@ def replay(*, at: str, as_json: bool, follow: bool, **options: Any) -> None:
     With --follow, play the history: a live view on a terminal, lines elsewhere. Pauses of more than
     two seconds are shortened.
     """
-    source = log_source(options)  # takes its own ones out
+    from mcs.commands.cli_support.queries import check_points_in_time
+    from mcs.commands.cli_support.status_output import print_status
+
+    source = log_source(options)
     if follow and as_json:
         raise click.UsageError("--follow and --json cannot be combined: leave out one of them")
     for name in ("since", "speed", "plain"):
         if typed(name) and not follow:
             raise click.UsageError(f"--{name} needs --follow: add it, or leave out --{name}")
+    check_points_in_time(at)
     if follow:
-        from mcs.commands import live_replay
-
-        asyncio.run(live_replay.play(source, at=at, **options))
+        check_points_in_time(options["since"])
+        _play(source, at=at, **options)
     else:
-        from mcs.commands import read_log
-
-        asyncio.run(read_log.status(source, as_json=as_json, at=at))
+        print_status(source, as_json=as_json, at=at)
 
 
-@click.command(
-    epilog=epilog(
-        ("mcs history default/step-3", ""),
-        ("mcs history default/step-3 --json | jq '.[].stages_s'", "seconds by stage"),
+def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) -> None:
+    """Play back the log from `since` to `at`, in a live view or as lines."""
+    from mcs.commands.cli_support.output import Output
+    from mcs.commands.cli_support.progress import QueryProgressDisplay
+    from mcs.commands.cli_support.queries import run_query
+    from mcs.query.status.replay_view import ReplayView, format_step
+    from mcs.text.amounts import lasting
+    from mcs.text.styles import paint
+
+    console, progress = Output(highlight=False), QueryProgressDisplay()
+    is_live = console.is_terminal and not plain
+
+    async def play(history: History) -> tuple[Player, int, float]:
+        end = await history.locate(at)
+        player = await history.replay(since, end, speed=speed)
+        progress.close()
+        view = ReplayView(console, player, speed, end) if is_live else None
+        began_s, events = time.monotonic(), 0
+        async with view or nullcontext(), aclosing(player.play()) as steps:
+            async for step in steps:
+                events += len(step.lines)
+                if view is not None:
+                    view.add_step(step)
+                    continue
+                for line in format_step(step):
+                    console.print(paint(line), soft_wrap=True)
+                    sys.stdout.flush()
+        return player, events, time.monotonic() - began_s
+
+    player, events, took_s = run_query(source, play, progress=progress)
+    click.echo(
+        f"Played {events} events in {lasting(took_s)}, "
+        f"to decision {player.state.decided.sequence}, "
+        f"observation {player.state.observed.sequence}.",
+        err=not is_live,
     )
-)
-@reading_options
-@source_option
-@at_option
-@json_option
-@click.argument("pod", metavar="NS/NAME", shell_complete=log_names.pods)
-def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -> None:
-    """Show all events of a pod with the time between them, and the duration of each stage.
-
-    Pods that had the same name one after the other are shown separately.
-    """
-    from mcs.commands import why
-
-    asyncio.run(why.history(log_source(options), pod, cluster, at=at, as_json=as_json))

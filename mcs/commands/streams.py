@@ -9,7 +9,7 @@ import click
 
 from mcs.adapters.nats.streams import AppliedStream, AppliedStreams, apply_streams
 from mcs.app.log_source import open_nats
-from mcs.commands.options import epilog, log_source, nats_options, option
+from mcs.commands.cli_support.options import epilog, log_source, nats_options, option
 
 DIFFERS = 6
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import click
 
-from mcs.commands.options import epilog, log_source, option, reading_options
+from mcs.commands.cli_support.options import epilog, log_source, option, reading_options
 
 
 @click.command(
@@ -29,8 +28,12 @@ def trace(*, pod: str, since: str, follow: bool, **options: Any) -> None:
     A trace has the pod's uid as its id, and a span for each stage of `mcs history`, sent when the
     stage has ended. Spans that are sent again have the same ids.
     """
-    from mcs.commands import send_traces
-    from mcs.commands.read_log import Selection
+    from mcs.app.traces import send_traces
+    from mcs.commands.cli_support.queries import check_event_filter, run_query
 
-    selection = Selection.of(pod=pod, since=since, follow=follow)
-    asyncio.run(send_traces.send_traces(log_source(options), selection))
+    check_event_filter(pod=pod, since=since)
+    sent = run_query(
+        log_source(options),
+        lambda history: send_traces(history, pod=pod, since=since, follow=follow),
+    )
+    click.echo(f"sent {sent} spans")

@@ -11,7 +11,13 @@ from prometheus_client import CollectorRegistry
 
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, run_process, serve_metrics
-from mcs.commands.options import epilog, log_source, option, process_options, reading_options
+from mcs.commands.cli_support.options import (
+    epilog,
+    log_source,
+    option,
+    process_options,
+    reading_options,
+)
 from mcs.ui import backend
 
 
@@ -48,4 +54,12 @@ async def _main(source: LogSource, listen: str, process: ProcessSettings) -> Non
             async with contextlib.AsyncExitStack() as connection:
                 await wait_for_log(connection, source, "mcs ui")
             missing = ""
-        await backend.serve(source, listen)
+        await backend.serve(source, listen, on_started=_print_address, on_error=_print_error)
+
+
+def _print_address(url: str) -> None:
+    click.echo(f"Open {url} in a browser. Ctrl+C ends it.")
+
+
+def _print_error(error: Exception) -> None:
+    click.echo(f"{error}; trying again", err=True)

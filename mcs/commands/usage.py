@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import click
 
-from mcs.commands.options import epilog, json_option, log_source, option, reading_options
+from mcs.commands.cli_support.options import (
+    epilog,
+    json_option,
+    log_source,
+    option,
+    reading_options,
+)
 
 BY = ("source", "namespace", "user", "target")
 
@@ -33,9 +38,20 @@ def usage(*, since: str, by: str, as_json: bool, **options: Any) -> None:
     The sums follow from the log alone, so all who read the same export get the same ones; `mcs
     verify --expect` with the printed checkpoint shows that it was the same log.
     """
-    from mcs.commands import read_usage
+    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.query.status.status_table import checkpoint_line
+    from mcs.query.usage import format_usage, usage_to_json
 
     fields = tuple(each.strip() for each in by.split(","))
     if wrong := [each for each in fields if each not in BY]:
         raise click.UsageError(f"--by {wrong[0]!r}: use some of {', '.join(BY)}")
-    asyncio.run(read_usage.usage(log_source(options), since, fields, as_json=as_json))
+    source = log_source(options)
+    check_points_in_time(since)
+    report = run_query(source, lambda history: history.usage(since, by=fields))
+    if as_json:
+        echo_json(usage_to_json(report))
+        return
+    console = Output()
+    console.print(format_usage(report, fields))
+    console.print(checkpoint_line(report.checkpoint), soft_wrap=True)

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import click
 
-from mcs.commands import log_names
-from mcs.commands.estimate import load_option, workload_of
-from mcs.commands.options import epilog, json_option, log_source, option, reading_options, typed
+from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.options import (
+    epilog,
+    json_option,
+    log_source,
+    option,
+    reading_options,
+    typed,
+)
+from mcs.commands.cli_support.workloads import load_option, load_workload
 
 
 @click.command(
@@ -34,7 +40,7 @@ from mcs.commands.options import epilog, json_option, log_source, option, readin
     "--without CLUSTER",
     multiple=True,
     help="Take this cluster's nodes away; may be repeated.",
-    shell_complete=log_names.clusters,
+    shell_complete=name_completion.clusters,
 )
 @option(
     "--add CLUSTER=N",
@@ -72,15 +78,29 @@ def what_if(
 
     WORKLOAD is what `mcs estimate` takes: the files of a trace, or a model. It replaces the log.
     """
-    from mcs.commands import decide_again
+    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.commands.cli_support.progress import QueryProgressDisplay
+    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.planning.what_if.comparison_view import answer_view
+    from mcs.query.what_if import Alternatives, simulate_workload
 
     if workload and (typed("since") or typed("until")):
         raise click.UsageError("--since and --until are for the log: a trace is taken as a whole")
     if typed("clusters") and not workload:
         raise click.UsageError("--clusters is for a trace: the log has clusters of its own")
-    changes = decide_again.changes_of(policies, without, added, load)
+    alternatives = Alternatives.from_options(
+        policies=policies, without=without, add=added, load=load
+    )
     source = log_source(options)
-    if workload:
-        decide_again.trace(workload_of(workload, clusters=clusters), changes, load, as_json=as_json)
+    with QueryProgressDisplay() as progress:
+        if workload:
+            trace = load_workload(workload, clusters=clusters)
+            answer = simulate_workload(trace, alternatives, progress)
+        else:
+            check_points_in_time(since, until)
+            period = run_query(source, lambda history: history.record(since, until))
+            answer = period.what_if(alternatives, progress)
+    if as_json:
+        echo_json(answer)
     else:
-        asyncio.run(decide_again.log(source, (since, until), changes, load, as_json=as_json))
+        Output(highlight=False).print(answer_view(answer))

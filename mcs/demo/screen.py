@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, Self
 
+import numpy as np
 from rich.console import Console, Group
 from rich.text import Text
 
@@ -15,8 +16,9 @@ from mcs.demo.scenarios import Capacity, Scenario
 from mcs.demo.summary import ScenarioResult, chart
 from mcs.kubernetes.pods.resource_requests import effective_requests
 from mcs.quantities import CPU, parse
-from mcs.query.status.live_scene import Gauge, Pair, Place, Scene
+from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.live_view import LiveView
+from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, sentence
 from mcs.text.phrases import good, phrase, quiet, verb
 from mcs.text.styles import paint
@@ -102,7 +104,7 @@ class LiveScreen(LiveView):
                 verb(self._scenario.title), good(f"   {passed:.0f} s, {done} of {steps} done")
             ),
             heading=phrase(quiet(self._heading)),
-            places=tuple(_place(cluster) for cluster in self._federation.clusters),
+            places=tuple(_build_panel(cluster) for cluster in self._federation.clusters),
             pairs=tuple(_pair(work) for work in works),
             tail=tuple(sentence(line) for line in list(watcher.tail)[-_TAIL:]),
             tail_title=f"events appended: {watcher.appended}",
@@ -121,16 +123,24 @@ def heading(scenario: Scenario, fastest_s: float, capacities: Mapping[str, Capac
     return f"{each}; at best {fastest_s:.0f} s"
 
 
-def _place(cluster: DemoCluster) -> Place:
-    gauges = {node: Gauge(node=node, whole=parse(CPU, NODE[CPU])) for node in cluster.nodes}
+def _build_panel(cluster: DemoCluster) -> ClusterPanel:
+    """Describe a cluster's nodes from its API server, because some scenarios run without mcs."""
+    names = list(cluster.nodes)
+    used = np.zeros(len(names), np.int64)
+    steps = []
     for pod in cluster.active():
-        gauge, milli = gauges[str(pod.spec.node_name)], effective_requests(pod.spec).get(CPU, 0)
+        node, millicores = str(pod.spec.node_name), effective_requests(pod.spec).get(CPU, 0)
+        used[names.index(node)] += millicores
         if pod.metadata.namespace == NAMESPACE:
-            gauge.ours += milli
-            gauge.count += 1
-        else:
-            gauge.others += milli
-    return Place(cluster=cluster.name, gauges=tuple(gauges.values()))
+            steps.append(ElectedPodUsage(node, cluster.name, millicores))
+    nodes = ClusterNodes(
+        names,
+        allocatable={CPU: np.full(len(names), parse(CPU, NODE[CPU]), np.int64)},
+        used={CPU: used},
+        ready=np.ones(len(names), np.bool_),
+        cordoned=np.zeros(len(names), np.bool_),
+    )
+    return ClusterPanel(cluster=cluster.name, gauges=nodes.group(steps))
 
 
 def _pair(work: StepRun) -> Pair:

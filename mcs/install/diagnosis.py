@@ -16,6 +16,7 @@ from mcs.adapters.certificates import days_left
 from mcs.adapters.kubernetes.configuration import context_names
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
+from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, find_login, open_nats
 from mcs.deployment.manifests import SCHEDULER
 from mcs.errors import BadSettings, Unavailable
@@ -23,10 +24,10 @@ from mcs.events.frames import SCHEMA
 from mcs.install.checks.agent import IN_LOG, INSTALLED, REACHED
 from mcs.install.checks.api_server import API_SERVER
 from mcs.install.checks.catalogue import CLUSTER
-from mcs.install.checks.check import Result, command, missing_context, run_checks
+from mcs.install.checks.check import CheckResult, command, missing_context, run_checks
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors.cluster import read_cluster, workflow_namespaces
-from mcs.install.checks.collectors.log import agent_schema, read_log
+from mcs.install.checks.collectors.log import read_log
 from mcs.install.checks.federation import FEDERATION, LogFacts
 from mcs.install.checks.nats import NATS, NatsFacts
 from mcs.install.contexts import Context, open_contexts
@@ -48,7 +49,7 @@ async def check(
     kubeconfig: str = "",
     contexts: Sequence[str] = (),
     namespace: str = "mcs-system",
-) -> tuple[Result, ...]:
+) -> tuple[CheckResult, ...]:
     """The results of all checks: of NATS, of the federation, and of each cluster. Without
     ``contexts``: of all in the kubeconfig.
 
@@ -70,7 +71,7 @@ async def check(
     return tuple(_typed(each, kubeconfig) for each in results)
 
 
-def _typed(result: Result, kubeconfig: str | None) -> Result:
+def _typed(result: CheckResult, kubeconfig: str | None) -> CheckResult:
     """The result with commands that read the given kubeconfig."""
     if not kubeconfig or not result.problems:
         return result
@@ -101,7 +102,7 @@ def _scheduler_context(clusters: Sequence[ClusterFacts]) -> str:
     return next(found, "")
 
 
-def _check_cluster(facts: ClusterFacts, *, asked: bool) -> tuple[Result, ...]:
+def _check_cluster(facts: ClusterFacts, *, asked: bool) -> tuple[CheckResult, ...]:
     """``asked``: the user named this cluster's context."""
     subject = facts.name or facts.claimed or facts.context
     if not facts.context:
@@ -125,8 +126,9 @@ async def _read_log(connection: JetStream, source: LogSource) -> _Log:
     nats, ahead_s = await read_server(connection, source)
     if nats.unsuitable or nats.missing:
         return _Log(nats=nats, ahead_s=ahead_s)
-    log = await read_log(connection, connection.snapshots, time.time() + (ahead_s or 0.0))
-    schemas = {name: await agent_schema(connection, name) for name in log.state.membership.members}
+    history = create_history(connection)
+    log = await read_log(history, time.time() + (ahead_s or 0.0))
+    schemas = {name: await history.agent_schema(name) for name in log.state.membership.members}
     return _Log(nats=nats, log=log, schemas=schemas, ahead_s=ahead_s)
 
 

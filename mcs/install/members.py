@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.app.log_source import open_nats
+from mcs.app.history import connect_history
 from mcs.deployment.nats_accounts import Role
 from mcs.deployment.rights import AGENT
 from mcs.install.nats import source
@@ -13,10 +13,8 @@ from mcs.install.rollouts import last_line
 from mcs.install.sites import NAMESPACE, Site
 from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.kinds import PODS
-from mcs.log.reader import Ends, fold
-from mcs.log.starting_state import starting_state
 from mcs.projections.state import State
-from mcs.query.status.overview import states_of
+from mcs.query.status.model import states_of
 
 _LIMIT_S = 120.0
 
@@ -27,12 +25,11 @@ async def wait_for_members(sites: Sequence[Site], folder: CredentialsFolder, ste
     Raises:
         NotReady: one has not joined; the message has the last line of its agent's log.
     """
-    async with open_nats(source(folder, Role.OPERATOR), name="mcs install") as log:
-        ends = await Ends.of(log)
-        state = await starting_state(log, log.snapshots, ends, State, whole=False)
+    async with connect_history(source(folder, Role.OPERATOR), name="mcs install") as history:
+        state = await history.at()
 
         async def look() -> str:
-            await fold(log, state, await Ends.of(log))
+            await history.catch_up(state)
             for site in sites:
                 if lacks := _lacks(state, site.name):
                     return f"{site.name} {lacks}: {await _agents_log(site)}"

@@ -12,7 +12,6 @@ from contextlib import aclosing
 from itertools import chain
 from typing import Final
 
-from mcs.events.frames import DecisionFrame
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.ranges import read_range
 from mcs.ports import EventLog, Stored, Stream
@@ -55,20 +54,6 @@ class Ends:
     def total(self) -> int:
         """Messages of both streams up to here, if their heads are there."""
         return self.decisions + self.observations
-
-
-class TracingState(State):
-    """A state that calls ``before_cycle`` with the state in which each cycle was decided."""
-
-    def __init__(self, before_cycle: Callable[[State, DecisionFrame], None] | None = None) -> None:
-        super().__init__()
-        self._before_cycle = before_cycle
-
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        if frame.index == 0 and self._before_cycle is not None:
-            self._before_cycle(self, frame)
-        super().decide(sequence, subject, data, frame)
 
 
 Progress = Callable[[int, int], None]

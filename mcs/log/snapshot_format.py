@@ -70,9 +70,8 @@ def pack(state: State, streams: Mapping[Stream, StreamInfo], taken_s: float) -> 
     return _checksum(rest) + b" " + rest
 
 
-def unpack(data: bytes, into: State | None = None) -> tuple[Head, State]:
-    """A snapshot's head and state; they are not compared with the log yet. ``into``: a new state,
-    maybe of a subclass.
+def unpack(data: bytes) -> tuple[Head, State]:
+    """Decode the head and the state of a snapshot, without comparing them with the log.
 
     Raises:
         BadSnapshot: it is damaged.
@@ -84,7 +83,7 @@ def unpack(data: bytes, into: State | None = None) -> tuple[Head, State]:
     if _checksum(rest) != checksum:
         raise BadSnapshot("its bytes are damaged (checksum)")
     head = _decoded(line, Head)
-    state = restore(body, into)
+    state = restore(body)
     if (state.decided, state.observed) != (head.decided, head.observed):
         raise BadSnapshot("its state is not the one that its head names")
     if head.rules == RULES and (found := state.digest()) != head.state:

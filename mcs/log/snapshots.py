@@ -16,7 +16,7 @@ import asyncio
 import logging
 import re
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from mcs.errors import BadFrame, BadSnapshot, LogLost, McsError, NewerFormat, Unavailable
 from mcs.events import codec
@@ -24,8 +24,6 @@ from mcs.log.snapshot_format import Head, pack, unpack
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Stream, StreamInfo
 from mcs.projections.state import RULES, State
 from mcs.settings import SchedulerSettings
-
-S = TypeVar("S", bound=State)
 
 _BASE: Final = "base-"
 _logger = logging.getLogger(__name__)
@@ -58,7 +56,7 @@ async def newest(
     snapshots: Snapshots | None, log: EventLog, clock: Clock, infos: Mapping[Stream, StreamInfo]
 ) -> Start:
     """The newest snapshot that fits this log, else an empty state. Raises: as ``fitting``."""
-    found = await fitting(snapshots, log, infos, State, level=logging.WARNING)
+    found = await fitting(snapshots, log, infos, level=logging.WARNING)
     if found is None:
         messages = sum(info.last - info.first + 1 for info in infos.values())
         return Start(State(), f"no snapshot: from the log's head, {messages:,} messages")
@@ -73,14 +71,21 @@ async def fitting(
     snapshots: Snapshots | None,
     log: EventLog,
     infos: Mapping[Stream, StreamInfo],
-    new: Callable[[], S],
     *,
     wanted: Callable[[int], bool] = lambda _decided: True,
     level: int = logging.DEBUG,
-) -> tuple[Head, S, int] | None:
-    """The newest snapshot that fits this log, of those whose last decision is ``wanted``: its head,
-    its state (``new()``, filled) and its bytes. ``infos``: of both streams now; ``level``: of log
-    lines about others.
+) -> tuple[Head, State, int] | None:
+    """Find the newest usable snapshot that matches this log.
+
+    Args:
+        snapshots: The store of snapshots, if there is one.
+        log: The log that the snapshot must match.
+        infos: The current information about both streams.
+        wanted: A filter on the sequence of the last decision in a snapshot.
+        level: The level at which skipped snapshots are logged.
+
+    Returns:
+        The head, the state and the size in bytes of the snapshot, or None if there is none.
 
     Raises:
         LogLost, NewerFormat: the log was trimmed, and no snapshot can be used.
@@ -96,10 +101,9 @@ async def fitting(
             problems["store"] = error
     for name in filter(lambda name: wanted(sequence_of(name)), names):
         assert snapshots is not None, "it has names"
-        state = new()
         try:
             data = await snapshots.load(name)
-            head, _ = unpack(data, state)
+            head, state = unpack(data)
         except (BadSnapshot, Unavailable) as error:
             problems[name] = error
         else:

@@ -6,20 +6,15 @@ folded. For the present state, the newest snapshot is enough, and much faster.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TypeVar
-
 from mcs.log.reader import Ends
 from mcs.log.snapshots import fitting
 from mcs.ports import EventLog, Snapshots, Stream
 from mcs.projections.state import State
 
-S = TypeVar("S", bound=State)
-
 
 async def starting_state(
-    log: EventLog, snapshots: Snapshots | None, ends: Ends, new: Callable[[], S], *, whole: bool
-) -> S:
+    log: EventLog, snapshots: Snapshots | None, ends: Ends, *, whole: bool
+) -> State:
     """A state before ``ends``. ``whole``: the one with which the log begins, so that all of it can
     be folded; else the newest.
 
@@ -30,10 +25,10 @@ async def starting_state(
     infos = {stream: await log.info(stream) for stream in Stream}
     before = infos[Stream.DECISIONS].first - 1
     if whole and all(info.first == 1 for info in infos.values()):
-        return new()
+        return State()
 
     def wanted(decided: int) -> bool:
         return decided == before if whole else before <= decided < ends.decisions
 
-    found = await fitting(snapshots, log, infos, new, wanted=wanted)
-    return found[1] if found is not None else new()
+    found = await fitting(snapshots, log, infos, wanted=wanted)
+    return found[1] if found is not None else State()

@@ -1,7 +1,7 @@
-"""How often forecasts held: each is made again for a moment of the past, beside what happened then.
+"""Measures how often forecasts held, by repeating them for past states of the log.
 
-A forecast depends on nothing but the state, so a log holds all that could have been made. Fold it
-into a ``Reviewing`` state, and look at its ``reviews``.
+A forecast depends only on the state, so the log contains every forecast that could have been made.
+Fold the log with a `ForecastReviewer`, and compare its forecasts with the actual waits.
 """
 
 from __future__ import annotations
@@ -10,9 +10,8 @@ import msgspec
 
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
-from mcs.events.frames import DecisionFrame
 from mcs.planning.forecast import forecast
-from mcs.projections.state import State
+from mcs.projections.state import DecodedDecision, Listener, State
 
 
 class Review(msgspec.Struct, kw_only=True):
@@ -48,49 +47,47 @@ def score(reviews: list[Review], field: str) -> Score:
     return Score(held=known.count(True), of=known.count(True) + known.count(False))
 
 
-class Reviewing(State):
-    """A state that makes a forecast when a pod is deferred, at most one in ``every_s``."""
+class ForecastReviewer(Listener):
+    """A listener that makes a forecast when a pod is deferred, at most one in `every_s`."""
 
     def __init__(self, every_s: float) -> None:
-        super().__init__()
         self._reviews: dict[str, Review] = {}
         self._every_ns = int(every_s * 1e9)
         self._deferred: list[str] = []
         self._due_ns = 0
 
-    @property
-    def reviews(self) -> list[Review]:
-        """All reviews, oldest first."""
+    def collect_reviews(self, state: State) -> list[Review]:
+        """Return all reviews, oldest first, with the waits up to the time of `state`."""
         for uid, review in self._reviews.items():
-            if not review.placed and uid in self.backlog.proxies:
-                review.waited_s = (self.now_ns - review.made_ns) / 1e9
+            if not review.placed and uid in state.backlog.proxies:
+                review.waited_s = (state.now_ns - review.made_ns) / 1e9
         return list(self._reviews.values())
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        super().decide(sequence, subject, data, frame)
+    def after_decision(self, state: State, message: DecodedDecision) -> None:
+        """Record which pods were deferred or placed, and make a forecast after a whole cycle."""
+        frame = message.frame
         for event in frame.events:
             if isinstance(event, PodDeferred) and event.group is None:
                 self._deferred.append(event.uid)
             elif isinstance(event, PodPlaced):
                 review = self._reviews.get(event.uid)
                 if review is not None and not review.placed:
-                    review.waited_s = (self.now_ns - review.made_ns) / 1e9
+                    review.waited_s = (state.now_ns - review.made_ns) / 1e9
                     review.placed = True
-        if frame.index + 1 == frame.count:  # the cycle is whole
-            self._review()
+        if frame.index + 1 == frame.count:
+            self._make_forecast(state)
 
-    def _review(self) -> None:
+    def _make_forecast(self, state: State) -> None:
         deferred, self._deferred = self._deferred, []
         new = [uid for uid in deferred if uid not in self._reviews]
-        if not new or self.now_ns < self._due_ns or not self.history.kinds:
+        if not new or state.now_ns < self._due_ns or not state.history.kinds:
             return
-        self._due_ns = self.now_ns + self._every_ns
-        proxy = self.backlog.proxies[new[0]]
+        self._due_ns = state.now_ns + self._every_ns
+        proxy = state.backlog.proxies[new[0]]
         self._reviews[proxy.uid] = Review(
             source=proxy.source,
             namespace=proxy.namespace,
             name=proxy.name,
-            made_ns=self.now_ns,
-            forecast=forecast(self, [proxy.uid])[proxy.uid],
+            made_ns=state.now_ns,
+            forecast=forecast(state, [proxy.uid])[proxy.uid],
         )

@@ -12,9 +12,9 @@ from collections.abc import Iterable
 import msgspec
 
 from mcs.names import pool_to_grow
+from mcs.projections.listeners import PlacementListener
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
-from mcs.projections.usage import Attentive
 from mcs.quantities import Resources
 
 
@@ -45,21 +45,28 @@ class Run(msgspec.Struct, kw_only=True):
         return self.ended_ms - self.placed_ms if known else None
 
 
-class Runs:
-    """All runs that a state went through: those that ``ended``, in this order, and those that are
-    ``running``, by placement (some may not have started yet).
+class RunTracker(PlacementListener):
+    """A listener that records the runs of pods.
+
+    Attributes:
+        ended: The runs that have ended, in the order of their end.
+        running: The other runs, by placement id. Some of them may not have started yet.
     """
 
     def __init__(self) -> None:
         self.ended: list[Run] = []
         self.running: dict[str, Run] = {}
 
-    def begin(self, state: State) -> None:
-        """Take over what runs in a state that was not followed so far."""
+    def on_attach(self, state: State) -> None:
+        """Take over the runs that are in progress. Their start time is unknown."""
         self.update(state, state.ledger.placements, 0)
 
+    def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
+        """Update the runs of these placements at the time of the last observation."""
+        self.update(state, placements, state.now_ns // 1_000_000)
+
     def update(self, state: State, placements: Iterable[str], now_ms: int) -> None:
-        """Note which of these placements run now; call it after each of their events."""
+        """Begin, update or end the runs of these placements at the Unix time `now_ms`."""
         for id in placements:
             placement = state.ledger.placements.get(id)
             run = self.running.get(id)
@@ -80,28 +87,6 @@ class Runs:
         if run.started:
             run.ended_ms = now_ms
             self.ended.append(run)
-
-
-class Remembering(Attentive):
-    """A state with the ``runs`` that it went through since ``remember`` was called."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.runs = Runs()
-
-    @property
-    def now_ms(self) -> int:
-        """When the last observation was stored (Unix)."""
-        return self.now_ns // 1_000_000
-
-    def remember(self) -> None:
-        """Begin here."""
-        self.runs = Runs()
-        self.runs.begin(self)
-
-    def notice(self, placements: Iterable[str]) -> None:
-        """See ``Attentive``."""
-        self.runs.update(self, placements, self.now_ms)
 
 
 def _has_node(placement: Placement) -> bool:

@@ -92,8 +92,8 @@ def dump(state: State) -> bytes:
     )
 
 
-def restore(data: bytes, state: State | None = None) -> State:
-    """Decode a state, into ``state`` if that is given: a new one, maybe of a subclass.
+def restore(data: bytes) -> State:
+    """Decode a state that `dump` encoded.
 
     Raises:
         BadSnapshot: these bytes are not a state of this version.
@@ -102,7 +102,7 @@ def restore(data: bytes, state: State | None = None) -> State:
         dumped = _decoder.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise BadSnapshot(f"it holds no state: {error}") from error
-    state = state or State()
+    state = State()
     state.membership.restore(dumped.membership)
     state.inventory.restore(dumped.inventory)
     state.objects.restore(dumped.objects)

@@ -6,7 +6,7 @@ states that fold the same log have the same digest at every cycle.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -28,6 +28,7 @@ folded or decided differently.
 """
 
 _NS_PER_MS: Final = 1_000_000
+_NOT_AGENTS: Final = frozenset({OPERATOR, CLOCK})
 
 
 MAX_SKIPPED: Final = 64
@@ -52,6 +53,65 @@ class Skipped(msgspec.Struct):
     writers: dict[str, int] = {}
 
 
+class DecodedObservation(NamedTuple):
+    """A decoded message of OBSERVATIONS, as listeners receive it.
+
+    Attributes:
+        digest: The digest of the subject and the data. It is empty unless an agent wrote the frame.
+    """
+
+    sequence: int
+    subject: str
+    digest: str
+    frame: ObservationFrame
+
+
+class DecodedDecision(NamedTuple):
+    """A decoded message of DECISIONS with its stored bytes, as listeners receive it."""
+
+    sequence: int
+    subject: str
+    data: bytes
+    frame: DecisionFrame
+
+
+class Listener:
+    """An object that a `State` calls for each frame that it folds.
+
+    Override the methods that you need, and pass the listener to `State.add_listener`. A listener
+    keeps its results in its own attributes and must leave the state as it found it, so that any
+    listeners can be combined. It is not called for messages that are skipped as unreadable or
+    foreign.
+    """
+
+    def on_attach(self, state: State) -> None:
+        """Take over what the state already contains when the listener is added to it."""
+
+    def before_observation(self, state: State, message: DecodedObservation) -> None:
+        """Handle an observation frame whose events are not folded yet.
+
+        The position and the time of the state already include the message.
+        """
+
+    def after_observation(
+        self, state: State, message: DecodedObservation, admission: Admission | None
+    ) -> None:
+        """Handle an observation frame that was just folded.
+
+        Args:
+            state: The state that includes the frame.
+            message: The frame and its position.
+            admission: Whether the frame of an agent was accepted, or why it was ignored. It is None
+                for operator commands and clock ticks.
+        """
+
+    def before_decision(self, state: State, message: DecodedDecision) -> None:
+        """Handle a decision frame that is not folded yet."""
+
+    def after_decision(self, state: State, message: DecodedDecision) -> None:
+        """Handle a decision frame that was just folded."""
+
+
 class State(Tables):
     """All projections, folded up to ``observed`` and ``decided``.
 
@@ -62,7 +122,11 @@ class State(Tables):
     a later message that does not.
     """
 
-    def __init__(self) -> None:
+    # The default is on the class, so that a state without listeners has no attribute but its data.
+    # Tests and the simulator compare states attribute by attribute.
+    _listeners: tuple[Listener, ...] = ()
+
+    def __init__(self, *listeners: Listener) -> None:
         super().__init__()
         self.cycle = 0
         self.longest_gap_ms = 0
@@ -71,6 +135,13 @@ class State(Tables):
         self.tip = ""
         self.foreign = ""
         self.lasts: dict[str, LogPosition] = {}
+        for listener in listeners:
+            self.add_listener(listener)
+
+    def add_listener(self, listener: Listener) -> None:
+        """Call a listener for each frame from now on, after the listeners added before it."""
+        self._listeners = (*self._listeners, listener)
+        listener.on_attach(self)
 
     @property
     def position(self) -> int:
@@ -95,10 +166,20 @@ class State(Tables):
             return
         for event in unknown:
             self._skip(f"unreadable event {event.named}", sequence, subject)
-        if frame.cluster == OPERATOR:
+        frame_digest = "" if frame.cluster in _NOT_AGENTS else digest(subject, data)
+        # This is the hottest path of the scheduler, so it builds no message without listeners.
+        listeners = self._listeners
+        if listeners:
+            message = DecodedObservation(sequence, subject, frame_digest, frame)
+            for listener in listeners:
+                listener.before_observation(self, message)
+        admission = None
+        if frame_digest:
+            admission = self._admit(frame, sequence, subject, frame_digest)
+        elif frame.cluster == OPERATOR:
             self._command(frame, sequence, subject)
-        elif frame.cluster != CLOCK:
-            self._admit(frame, sequence, subject, digest(subject, data))
+        for listener in listeners:
+            listener.after_observation(self, message, admission)
 
     def open(
         self, sequence: int, subject: str, data: bytes
@@ -133,10 +214,17 @@ class State(Tables):
 
     def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
         """Fold one frame of DECISIONS that ``open`` returned; ``data`` are its bytes."""
+        listeners = self._listeners
+        if listeners:
+            message = DecodedDecision(sequence, subject, data, frame)
+            for listener in listeners:
+                listener.before_decision(self, message)
         self.tip, self.foreign = digest(subject, data), ""
         self.decided = self.lasts[subject] = LogPosition(sequence=sequence, digest=self.tip)
         self.cycle = frame.cycle
         fold_decisions(self, frame.events, sequence)
+        for listener in listeners:
+            listener.after_decision(self, message)
 
     def digest(self) -> str:
         """Digest of the whole state, between two cycles."""
@@ -187,16 +275,17 @@ class State(Tables):
 
     def _admit(
         self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
-    ) -> None:
+    ) -> Admission:
         admission = self.membership.admit(frame, sequence, frame_digest, self.elapsed_ms)
         if admission is not Admission.ACCEPTED:
             if problem := _NOT_ADMITTED.get(admission):
                 self._skip(problem, sequence, subject)
-            return
+            return admission
         channel = self.membership.members[frame.cluster].channels[frame.channel]
         for event in frame.events:
             if problem := OBSERVED[type(event)](self, frame, channel.resync, event):
                 self._skip(problem, sequence, subject)
+        return admission
 
     def _command(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
         for event in frame.events:

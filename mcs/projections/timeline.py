@@ -24,7 +24,7 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
     running: dict[str, int]
 
 
-class Mark(msgspec.Struct, frozen=True, array_like=True):
+class ClusterMark(msgspec.Struct, frozen=True, array_like=True):
     """What happened to a cluster: it ``joined``, ``is lost``, ``is back`` …"""
 
     time_ms: int
@@ -38,7 +38,7 @@ class TimeLine(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     samples: list[msgspec.Raw]
-    marks: list[Mark]
+    marks: list[ClusterMark]
     gap_ms: int
     begins_ms: int
 

@@ -1,7 +1,7 @@
 """Sums up what pods held: amount by time, for each source, namespace, user and target.
 
 A pod holds what it requests, from the decision that places it until its delegate has ended.
-``Usage`` follows a state: what was held between two moments is the difference of ``upto`` at both.
+The usage between two points in time is the difference of `UsageMeter.upto` at both.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from mcs.events import DecisionFrame, ObservationFrame
+from mcs.projections.listeners import PlacementListener
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS, Resources, gpus
 
@@ -43,22 +43,25 @@ class Hours(msgspec.Struct, frozen=True, kw_only=True):
     gpu_hours: float
 
 
-class Usage:
-    """What was held so far. ``sums``: what was held before it began; ``running``: how many pods
-    hold something in each cluster.
+class UsageMeter(PlacementListener):
+    """A listener that adds up the resources that pods hold over time.
+
+    Attributes:
+        running: The number of pods that hold resources, by target cluster.
     """
 
     def __init__(self, sums: Sums | None = None) -> None:
+        """Create a meter that continues from `sums`, the usage before it was attached."""
         self.running: dict[str, int] = {}
         self._sums: Sums = {holder: dict(held) for holder, held in (sums or {}).items()}
         self._holding: dict[str, tuple[int, Holder, Resources]] = {}  # since when, by placement
 
-    def begin(self, state: State) -> None:
-        """Take over what is held in a state that was not followed so far."""
-        self.update(state, state.ledger.placements)
+    def on_attach(self, state: State) -> None:
+        """Start metering the placements that already hold resources."""
+        self.after_placement_events(state, state.ledger.placements)
 
-    def update(self, state: State, placements: Iterable[str]) -> None:
-        """Note which of these placements hold something now; call it after each of their events."""
+    def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
+        """Start or stop metering these placements, depending on whether they hold resources."""
         for id in placements:
             placement = state.ledger.placements.get(id)
             if placement is not None and placement.holds:
@@ -84,42 +87,6 @@ class Usage:
             self.running[target] = count
         else:
             del self.running[target]
-
-
-class Attentive(State):
-    """A state that calls ``notice`` with the placements of each frame, once that is folded."""
-
-    def notice(self, placements: Iterable[str]) -> None:
-        """Something happened to these placements."""
-        raise NotImplementedError
-
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        super().decide(sequence, subject, data, frame)
-        self._heard(frame)
-
-    def _admit(
-        self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
-    ) -> None:
-        super()._admit(frame, sequence, subject, frame_digest)
-        self._heard(frame)
-
-    def _heard(self, frame: DecisionFrame | ObservationFrame) -> None:
-        ids = [id for event in frame.events if (id := getattr(event, "placement", ""))]
-        if ids:
-            self.notice(ids)
-
-
-class Metered(Attentive):
-    """A state with its ``usage``."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.usage = Usage()
-
-    def notice(self, placements: Iterable[str]) -> None:
-        """See ``Attentive``."""
-        self.usage.update(self, placements)
 
 
 def plus(one: Sums, other: Sums, sign: int = 1) -> Sums:

@@ -20,10 +20,13 @@ from mcs.errors import BadFrame
 from mcs.events import DecisionFrame, codec
 from mcs.events.frames import digest
 from mcs.log.merged_streams import MergedStreams
+from mcs.log.moments import Moment
 from mcs.log.ranges import read_range
 from mcs.log.reader import Ends, Progress, chronicle
 from mcs.ports import Clock, EventLog, Stored, Stream
 from mcs.projections.state import State
+from mcs.query.progress import QueryProgress
+from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 
 _LOOK_S: Final = 1.0
@@ -179,6 +182,18 @@ class Player:
                 self._next = stored.sequence, frame.based_on
                 self._tip = digest(stored.subject, stored.data)
         return self._next[1]
+
+
+async def prepare_player(
+    reader: StateReader, start: Moment | None, end: Moment, speed: float
+) -> Player:
+    """Create a player, and fold the log up to `start`. Without `start`, it plays the whole log."""
+    begin = start.ends if start is not None else Ends(0, 0)
+    state = await reader.snapshot_before(begin)
+    pace = PlaybackSpeed(speed=speed, since_ns=start.time_ns if start else 0)
+    player = Player(reader.log, reader.clock, pace, start=begin, ends=end.ends, state=state)
+    await player.wind(lambda done, total: reader.on_progress(QueryProgress("reading", done, total)))
+    return player
 
 
 def _decoded(stored: Stored) -> DecisionFrame | None:

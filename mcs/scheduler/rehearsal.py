@@ -15,12 +15,11 @@ import msgspec
 from mcs.decisions.cycle import schedule
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.events.frames import DecisionFrame
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.reader import Ends
 from mcs.log.starting_state import starting_state
 from mcs.ports import Clock, EventLog, Snapshots
-from mcs.projections.state import State
+from mcs.projections.state import DecodedDecision, Listener, State
 
 REPORT_S = 3600.0
 _LOOK_S = 1.0
@@ -28,35 +27,38 @@ _MAX_MOVES = 6
 _logger = logging.getLogger(__name__)
 
 
-class Rehearsing(State):
-    """A state that knows where the policy ``score`` would have placed pods. ``choices``: how many,
-    by their cluster and the one that it would have chosen; empty: none yet.
+class Rehearsal(Listener):
+    """A listener that computes where the policy `score` would have placed each pod.
+
+    Attributes:
+        choices: The number of pods, by their actual target and the target that the other policy
+            would have chosen. The latter is empty if that policy would not have placed the pod yet.
     """
 
     def __init__(self, score: str) -> None:
-        super().__init__()
         self.choices: Counter[tuple[str, str]] = Counter()
         self._score = score
-        self._chosen: dict[str, str] = {}  # in this cycle, by pod
+        # The targets that the other policy chooses in the current cycle, by pod uid.
+        self._chosen: dict[str, str] = {}
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        if frame.index == 0:
-            self._chosen = self._rehearse() if self.backlog.queue.count else {}
-        for event in frame.events:
+    def before_decision(self, state: State, message: DecodedDecision) -> None:
+        """Compare the placements in a frame with those of the other policy."""
+        if message.frame.index == 0:
+            self._chosen = self._rehearse(state) if state.backlog.queue.count else {}
+        for event in message.frame.events:
             if isinstance(event, PodPlaced):
                 self.choices[event.target, self._chosen.get(event.uid, "")] += 1
-        super().decide(sequence, subject, data, frame)
 
-    def _rehearse(self) -> dict[str, str]:
-        """Where the other policy would place pods now. It leaves no trace in this state."""
-        real = self.policy
-        self.policy = msgspec.structs.replace(real, score=self._score)
+    def _rehearse(self, state: State) -> dict[str, str]:
+        """Return where the other policy would place pods now, and leave the state unchanged."""
+        real = state.policy
+        state.policy = msgspec.structs.replace(real, score=self._score)
         try:
-            events = schedule(self)
+            events = schedule(state)
         finally:
-            self.policy = real
-            self.inventory.cache = self.inventory.prospects.cache = None  # it has the bookings
+            state.policy = real
+            # The caches contain the reservations of the rehearsed cycle.
+            state.inventory.cache = state.inventory.prospects.cache = None
         return {event.uid: event.target for event in events if isinstance(event, PodPlaced)}
 
     def report(self) -> str:
@@ -80,7 +82,9 @@ async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, sco
         LogLost: the log lost messages, or is another one.
     """
     ends = await Ends.of(log)
-    state = await starting_state(log, snapshots, ends, lambda: Rehearsing(score), whole=False)
+    state = await starting_state(log, snapshots, ends, whole=False)
+    rehearsal = Rehearsal(score)
+    state.add_listener(rehearsal)
     reported_s = clock.monotonic()
     _logger.info("rehearsing %s from decision %d on", score, state.decided.sequence)
     try:
@@ -92,11 +96,11 @@ async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, sco
                     await streams.follow(timeout_s=_LOOK_S)
                     if clock.monotonic() - reported_s >= REPORT_S:
                         reported_s = clock.monotonic()
-                        _logger.info(state.report())
+                        _logger.info(rehearsal.report())
             except Unavailable as error:
                 _logger.warning("the log cannot be reached: %s; trying again", error)
                 await clock.sleep(_LOOK_S)
             finally:
                 await streams.close()
     finally:
-        _logger.info(state.report())
+        _logger.info(rehearsal.report())

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import signal
 import sys
 import time
@@ -20,8 +19,6 @@ from typing import Final
 import msgspec
 
 from mcs.app.log_source import LogSource
-from mcs.commands.options import source_variables
-from mcs.commands.try_manifests import answered, documents_in
 from mcs.decisions.policies.registry import PLAIN
 from mcs.decisions.reason_text import NO_FORECAST, forecast_text
 from mcs.errors import BadSettings, McsError, Unavailable
@@ -31,8 +28,11 @@ from mcs.planning.ask.trial_view import answer_data
 from mcs.planning.forecast import QUICK, quick_forecasts
 from mcs.ports import Fork
 from mcs.projections.state import State
+from mcs.query.ask import parse_documents, simulate_submission
 from mcs.runtime.control.forecasts import decoded
 from mcs.scheduler.forecaster import PODS_MOST
+from mcs.ui import what_if_worker
+from mcs.ui.what_if_worker import WhatIfRequest, WorkerLine
 
 EVERY_S: Final = 60.0  # between two forecasts for a pod
 ASK_S: Final = 120.0  # for one manifest, during which all others wait
@@ -41,8 +41,8 @@ _ENDING_S: Final = 3.0
 _CHANGES: Final = ("since", "until", "policy", "without", "add", "load")
 _NICE: Final = 10
 _MS: Final = 1_000_000
-_LONGEST: Final = 2**20  # a refusal may name a thousand clusters
-_PREFIX: Final = re.compile("^(mcs|Error): ")
+# The worker's answer is one line, with a timeline and figures for every cluster.
+_MAX_LINE_BYTES: Final = 2**30
 
 
 class Questions:
@@ -106,7 +106,7 @@ class Questions:
         """What ``mcs what-if --json`` prints with these options. It ends with the page's request.
 
         Raises:
-            BadSettings: another one is under way, or the command refuses.
+            BadSettings: another one is under way, or an option is invalid.
         """
         try:
             async with asyncio.timeout(_ENDING_S):  # who stops one may ask again at once
@@ -116,9 +116,8 @@ class Questions:
                 "another what-if is under way: wait for its end, or stop it on its page"
             ) from None
         try:
-            options = [f"--{name}={asked[name]}" for name in _CHANGES if asked.get(name)]
-            process = await _begin(["what-if", "--json", *options], self._source)
-            async with aclosing(_followed(process)) as reports:
+            options = {name: asked[name] for name in _CHANGES if asked.get(name)}
+            async with aclosing(_run_worker(WhatIfRequest(self._source, **options))) as reports:
                 async for report in reports:
                     yield report
         finally:
@@ -152,50 +151,36 @@ class _RecentForecasts:
 
 def _try(state: State, asked: Mapping[str, str], body: bytes) -> bytes:
     """In a process of its own: the answers for a manifest, or why there are none."""
-    keys, namespace = Keys(), asked.get("namespace") or "default"
+    namespace, cluster = asked.get("namespace") or "default", asked.get("cluster", "")
     try:
-        answers, created_in = answered(
-            state,
-            documents_in(body, "this text"),
-            keys,
-            namespace=namespace,
-            cluster=asked.get("cluster", ""),
-        )
-        return msgspec.json.encode({"answer": answer_data(answers, created_in, keys)})
+        documents = parse_documents(body, "this text")
+        result = simulate_submission(state, documents, namespace=namespace, cluster=cluster)
+        return msgspec.json.encode({"answer": answer_data(result.answers, result.source, Keys())})
     except McsError as error:
         return msgspec.json.encode({"error": str(error)})
 
 
-async def _begin(arguments: Sequence[str], source: LogSource) -> asyncio.subprocess.Process:
-    """Start a command that reads the same log, at low priority. Raises BadSettings."""
-    others = {name: text for name, text in os.environ.items() if not name.startswith("MCS_")}
-    try:
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "mcs", *arguments),
-            env={**others, **source_variables(source)},
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-            limit=_LONGEST,
-        )
-    except ValueError as error:
-        raise BadSettings(f"an option has a character that is not allowed: {error}") from error
-    with suppress(ProcessLookupError):
-        os.setpriority(os.PRIO_PROCESS, process.pid, _NICE)
-    return process
+async def _run_worker(request: WhatIfRequest) -> AsyncGenerator[bytes, None]:
+    """Run a what-if in a child process, and yield its progress and then its answer.
 
-
-async def _followed(process: asyncio.subprocess.Process) -> AsyncGenerator[bytes, None]:
-    """The progress of a command, then its output.
+    Closing the generator terminates the process.
 
     Raises:
-        BadSettings: with its error.
-        Unavailable: something ended it.
+        BadSettings: The worker has reported an error.
+        Unavailable: The worker has ended without a result.
     """
-    said = deque([""], maxlen=1)
-    work = asyncio.create_task(_output(process, said))
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-m", what_if_worker.__name__),
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        limit=_MAX_LINE_BYTES,
+    )
+    progress = deque([""], maxlen=1)
+    work = asyncio.create_task(_exchange(process, request, progress))
     try:
-        async with aclosing(_reports(work, said)) as reports:
+        with suppress(ProcessLookupError):
+            os.setpriority(os.PRIO_PROCESS, process.pid, _NICE)
+        async with aclosing(_reports(work, progress)) as reports:
             async for report in reports:
                 yield report
         if (status := await process.wait()) < 0:
@@ -204,26 +189,34 @@ async def _followed(process: asyncio.subprocess.Process) -> AsyncGenerator[bytes
                 "maybe as it took too much memory: ask about a shorter time"
             )
         if status:
-            raise BadSettings(_PREFIX.sub("", said[0]))
-        answer = msgspec.json.decode(work.result())  # without its escapes
-        yield msgspec.json.encode({"answer": answer})
+            raise Unavailable(
+                f"the what-if process failed with exit code {status}: see the output of `mcs ui`"
+            )
+        if error := msgspec.json.decode(work.result(), type=WorkerLine).error:
+            raise BadSettings(error)
+        yield work.result()
     finally:
         with suppress(ProcessLookupError):
             process.terminate()
         await process.wait()
 
 
-async def _output(process: asyncio.subprocess.Process, said: deque[str]) -> bytes:
-    """What a process prints; ``said`` gets its lines on standard error."""
+async def _exchange(
+    process: asyncio.subprocess.Process, request: WhatIfRequest, progress: deque[str]
+) -> bytes:
+    """Send the request to a worker, collect its progress, and return its last line."""
+    assert process.stdin is not None
     assert process.stdout is not None
-    assert process.stderr is not None
-    output = asyncio.create_task(process.stdout.read())
-    try:
-        async for line in process.stderr:
-            said.append(line.decode(errors="replace").strip())
-        return await output
-    finally:
-        output.cancel()
+    # The request contains credentials, which other users could read in the process's arguments.
+    process.stdin.write(msgspec.json.encode(request))
+    process.stdin.close()
+    line = b""
+    async for line in process.stdout:
+        # The last line is incomplete if the process was killed while writing it.
+        with suppress(msgspec.DecodeError):
+            if text := msgspec.json.decode(line, type=WorkerLine).progress:
+                progress.append(text)
+    return line.rstrip()
 
 
 async def _reports(work: asyncio.Task[bytes], said: deque[str]) -> AsyncGenerator[bytes, None]:

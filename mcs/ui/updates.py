@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Iterator
 
 import msgspec
 
-from mcs.query.status.picture import Picture
+from mcs.query.status.web_view import WebView
 
 
 class Standing(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,7 +40,7 @@ class News:
         self._texts: dict[int, bytes] = {}  # of this version, by the one that a page has
         self._changed = asyncio.Event()
 
-    def show(self, standing: Standing, picture: Picture) -> None:
+    def show(self, standing: Standing, picture: WebView) -> None:
         """Show pages a new picture."""
         self._version += 1
         self._standing = msgspec.json.encode(standing)[1:-1]
@@ -86,7 +86,7 @@ class News:
             yield "clusters", b"[%b]" % b",".join(clusters)
 
 
-def _parts(picture: Picture) -> Iterator[tuple[tuple[str, str], object]]:
+def _parts(picture: WebView) -> Iterator[tuple[tuple[str, str], object]]:
     yield ("names", ""), [each.name for each in picture.clusters]
     for field in picture.__struct_fields__:
         if field != "clusters":

@@ -16,7 +16,7 @@ from mcs.quantities import Resources
 from simulator.checkers.free_capacity import FreeCapacity, exit_codes
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ENDED, ObjectHistory, PodHistory, claims
-from simulator.checkers.replay import CheckedState
+from simulator.checkers.plain_state import PlainState
 from simulator.checkers.violations import Violations
 from simulator.checkers.waiting_reasons import WaitingReasons
 
@@ -102,9 +102,11 @@ class FinalState:
 def check_inventory(
     violations: Violations,
     capacity: FreeCapacity,
-    state: CheckedState,
+    state: State,
     clusters: Collection[str],
     forged: Collection[int] = (),
+    *,
+    plain_state: PlainState,
 ) -> None:
     """I5: the scheduler's inventory and the plain state agree with the clusters.
 
@@ -121,7 +123,7 @@ def check_inventory(
         projected = {node: known.allocatable for node, known in observed.items()}
         plain = {
             place[1]: node.allocatable
-            for place, (node, _) in state.plain.nodes.items()
+            for place, (node, _) in plain_state.nodes.items()
             if place[0] == name
         }
         for whose, nodes in (("the scheduler", projected), ("the log", plain)):
@@ -134,7 +136,7 @@ def check_inventory(
             taken = _some(used.get(node, {}))
             for whose, load in (
                 ("the scheduler", state.inventory.used(name, node)),
-                ("the log", state.plain.used((name, node))),
+                ("the log", plain_state.used((name, node))),
             ):
                 if _some(load) != taken:
                     text = f"{whose} has {_some(load)} of {name}/{node} as used"

@@ -18,7 +18,7 @@ from mcs.ports import Stored, Stream
 from mcs.projections.serialization import dump
 from mcs.projections.state import State
 from mcs.testing.event_log import MemoryBroker
-from simulator.checkers.replay import CheckedState
+from simulator.checkers.replay import ReplayChecker
 from simulator.checkers.violations import Violations
 
 Frame = ObservationFrame | DecisionFrame
@@ -33,7 +33,8 @@ class Journal:
     """
 
     def __init__(self, broker: MemoryBroker, violations: Violations) -> None:
-        self.replayed = CheckedState(violations)
+        self.checker = ReplayChecker(violations)
+        self.replayed = State(self.checker)
         self.listeners: list[Callable[[Stored, Frame | None], None]] = []
         self.damaged = False
         self.stopped = False

@@ -12,16 +12,14 @@ ends or is tried again (I1, I7), ``GangPlacements`` which pods are placed togeth
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Final
 
 from mcs.decisions.derivation import Derivation, claim_problem, derivation, derive
-from mcs.errors import BadFrame
-from mcs.events import codec, subjects
+from mcs.events import subjects
 from mcs.events.decisions import Decision
-from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.projections.membership import Admission, Membership
-from mcs.projections.state import State
+from mcs.events.frames import DecisionFrame
+from mcs.projections.membership import Admission
+from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from simulator.checkers.causes import Causes
 from simulator.checkers.gang_placements import GangPlacements
 from simulator.checkers.plain_state import PlainState
@@ -30,27 +28,14 @@ from simulator.checkers.violations import Violations
 _COMMANDS: Final = subjects.operator("")
 
 
-class _RecordingMembership(Membership):
-    """Remembers the last frame it judged, with sequence, digest and verdict."""
+class ReplayChecker(Listener):
+    """A listener that checks every frame of the log, and passes it on to the other checkers.
 
-    judged: tuple[ObservationFrame, int, str, Admission] | None = None
-
-    def admit(
-        self, frame: ObservationFrame, sequence: int, digest: str, elapsed_ms: int
-    ) -> Admission:
-        verdict = super().admit(frame, sequence, digest, elapsed_ms)
-        self.judged = (frame, sequence, digest, verdict)
-        return verdict
-
-
-class CheckedState(State):
-    """A state that checks what it folds, in the order of the log. ``cycles``: number of derived
-    ones.
+    Attributes:
+        cycles: The number of cycles that were recomputed.
     """
 
     def __init__(self, violations: Violations) -> None:
-        super().__init__()
-        self.membership: _RecordingMembership = _RecordingMembership()
         self.plain = PlainState(violations)
         self.causes = Causes(violations)
         self.groups = GangPlacements(self.plain, self.causes, violations)
@@ -58,56 +43,60 @@ class CheckedState(State):
         self._violations = violations
         self._expected: Sequence[tuple[str, bytes]] = ()
         self._events: list[Decision] = []
-        self._next = 0  # the index that the next frame must have
+        self._next_index = 0
+        self._sequence = 0
 
-    def observe(self, sequence: int, subject: str, time_ns: int, data: bytes) -> None:
-        """See ``State.observe``."""
-        self.membership.judged = None
-        super().observe(sequence, subject, time_ns, data)
-        if self.membership.judged is not None:
-            self._account(subject, *self.membership.judged)
-        elif subject.startswith(_COMMANDS):
-            with suppress(BadFrame):
-                self.causes.command(codec.decode_observation(subject, data)[0])
+    def after_observation(
+        self, state: State, message: DecodedObservation, admission: Admission | None
+    ) -> None:
+        """Check whether the frame was rightly accepted or ignored."""
+        if admission is not None:
+            self._account(state, message, admission)
+        elif message.subject.startswith(_COMMANDS):
+            self.causes.command(message.frame)
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        if frame.index != self._next:
-            self._find("I4", frame, f"has frame {frame.index} instead of {self._next}")
+    def before_decision(self, state: State, message: DecodedDecision) -> None:
+        """Compare the frame with the one that is recomputed in the replayed state."""
+        self._sequence, subject, data, frame = message
+        if frame.index != self._next_index:
+            self._find("I4", frame, f"has frame {frame.index} instead of {self._next_index}")
         if frame.index == 0:
-            self._begin(frame)
+            self._begin(state, frame)
         if frame.index < len(self._expected) and self._expected[frame.index] != (subject, data):
             self._report_difference(frame, subject, data)
         self._events += frame.events
-        super().decide(sequence, subject, data, frame)
-        self._next = (frame.index + 1) % frame.count
-        if not self._next:
+
+    def after_decision(self, state: State, message: DecodedDecision) -> None:
+        """Pass a complete cycle to the other checkers."""
+        frame = message.frame
+        self._next_index = (frame.index + 1) % frame.count
+        if not self._next_index:
             self.groups.decide(frame.cycle, self._events)
-            self.causes.decide(frame.cycle, self._events, self.plain.live, self.now_ns)
+            self.causes.decide(frame.cycle, self._events, self.plain.live, state.now_ns)
             self.plain.decide(frame.cycle, self._events)
             self._events, self._expected = [], ()
 
-    def _begin(self, frame: DecisionFrame) -> None:
-        if frame.cycle != self.cycle + 1:
-            self._find("I4", frame, f"follows cycle {self.cycle}")
-        if frame.based_on != self.observed.sequence:
-            text = f"is based on {frame.based_on}, but the replay is at {self.observed.sequence}"
+    def _begin(self, state: State, frame: DecisionFrame) -> None:
+        if frame.cycle != state.cycle + 1:
+            self._find("I4", frame, f"follows cycle {state.cycle}")
+        if frame.based_on != state.observed.sequence:
+            text = f"is based on {frame.based_on}, but the replay is at {state.observed.sequence}"
             self._find("I3", frame, text)
-        if frame.observations_digest != self.observed.digest:
+        if frame.observations_digest != state.observed.digest:
             self._find("I3", frame, f"was decided over other observations up to {frame.based_on}")
-        kind = derivation(self, frame)
+        kind = derivation(state, frame)
         if kind is Derivation.FOREIGN_RULES:
-            self._find("I4", frame, f"has rules {self.rules}, which this version does not know")
+            self._find("I4", frame, f"has rules {state.rules}, which this version does not know")
             return
-        if frame.state_digest != (mine := self.digest()):
+        if frame.state_digest != (mine := state.digest()):
             self._find("I3", frame, f"was decided in state {frame.state_digest}; replay has {mine}")
         claims = kind is Derivation.CLAIMED
-        if claims and (problem := claim_problem(self, frame)):
+        if claims and (problem := claim_problem(state, frame)):
             self._find("I4", frame, f"is a wrong claim: {problem}")
-        if frame.term != self.term + claims:
-            self._find("I4", frame, f"has term {frame.term}, but {self.term} is active")
+        if frame.term != state.term + claims:
+            self._find("I4", frame, f"has term {frame.term}, but {state.term} is active")
         self.cycles += not claims
-        self._expected = derive(self, frame).messages
+        self._expected = derive(state, frame).messages
         if len(self._expected) != frame.count:
             text = f"has {frame.count} frames; derived again, {len(self._expected)}"
             self._find("I4", frame, text)
@@ -120,18 +109,12 @@ class CheckedState(State):
         self._find("I4", frame, text + _excerpt(mine, same))
 
     def _find(self, invariant: str, frame: DecisionFrame, text: str) -> None:
-        cycle = f"cycle {frame.cycle} (decision {self.decided.sequence + 1})"
+        cycle = f"cycle {frame.cycle} (decision {self._sequence})"
         self._violations.add(invariant, f"{cycle} {text}")
 
-    def _account(
-        self,
-        subject: str,
-        frame: ObservationFrame,
-        sequence: int,
-        digest: str,
-        verdict: Admission,
-    ) -> None:
+    def _account(self, state: State, message: DecodedObservation, verdict: Admission) -> None:
         """Pass a frame to the other checkers, if it counts by their own rules."""
+        sequence, subject, digest, frame = message
         expected = self.plain.admits(frame, sequence, digest)
         if (verdict is Admission.ACCEPTED) != expected:
             what = f"frame {frame.number} of {frame.cluster}/{frame.channel}, epoch {frame.epoch}"
@@ -143,7 +126,7 @@ class CheckedState(State):
             self._violations.add("I9", text)
         if expected:
             self.plain.observe(frame, sequence)
-            self.causes.observe(frame, sequence, self.now_ns)
+            self.causes.observe(frame, sequence, state.now_ns)
             self.groups.observe(frame)
 
 

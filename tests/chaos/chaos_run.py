@@ -104,8 +104,8 @@ class Run:
         """Check repeatedly: the scheduler may still have to decide on new observations."""
 
         async def check():
-            state = await check_log(self.federation, skipped=await self._skipped())
-            verdict.check_waiting(state, waiting)
+            audit = await check_log(self.federation, skipped=await self._skipped())
+            verdict.check_waiting(audit.state, waiting)
 
         def is_outdated_reason(error):
             return isinstance(error, AssertionError) and "waited for a reason" in str(error)
@@ -120,10 +120,10 @@ class Run:
         assert not findings, "\n\n".join(findings)
         compared = verdict.check_acknowledged(acknowledged, self.ack_recorder.doubly, messages)
         repeated = verdict.check_writers(messages, self.planted)
-        state = await check_log(federation, skipped=await self._skipped())
+        audit = await check_log(federation, skipped=await self._skipped())
         check_pods(
             self.recorder,
-            state,
+            audit,
             namespace=self.traffic.namespace,
             deleted=self.traffic.deleted,
         )
@@ -139,7 +139,7 @@ class Run:
             "ended by themselves": sum(record.ended for record in records),
             "delegates seen": len(self.recorder.delegates()),
             "bad frames": len(self.plan.bad_frames),
-            "terms": state.terms,
+            "terms": audit.terms,
             "messages": len(messages),
             "acknowledgements compared": compared,
             "frames stored twice by a retry": repeated,

@@ -23,9 +23,11 @@ from mcs.events.frames import DecisionFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ResyncCompleted, ResyncStarted
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.log.reader import Ends, TracingState, chronicle, fold
+from mcs.log.reader import Ends, chronicle, fold
 from mcs.ports import Stream
-from mcs.query.status.overview import overview
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
+from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
 from mcs.runtime.control.resyncs import answer_resyncs
 from mcs.scheduler.scheduler import Scheduler
@@ -228,12 +230,12 @@ async def _people_read_it(log, live):
         assert state.digest() == frame.state_digest, f"I3 at cycle {frame.cycle}"
         cycles.append(frame.cycle)
 
-    state = TracingState(same)
+    state = State(CycleListener(same))
     ends = await Ends.of(log)
     await fold(log, state, ends)
     assert len(cycles) > 5
     assert {**live.skipped} == {kind: state.skipped[kind] for kind in live.skipped}
-    assert status_view(overview(state, now_s=0))
+    assert status_view(build_status(state, now_s=0))
     formatter, count = LogFormatter(), 0
     async for stored in chronicle(log, ends):
         count += len([as_json(line) for line in formatter.lines(stored)])

@@ -25,13 +25,13 @@ ROUNDS = int(os.environ.get("MCS_CHAOS_ROUNDS", "10"))
 
 
 async def settled(federation, recorder, namespace):
-    """Wait until all pods have settled; returns the checked state."""
+    """Wait until all pods have settled; returns the audit of the log."""
     await federation.wait("settled", lambda: not unfinished(recorder, namespace), 120)
-    state = await check_log(federation)
-    check_pods(recorder, state, namespace=namespace)
+    audit = await check_log(federation)
+    check_pods(recorder, audit, namespace=namespace)
     assert not crashed(federation.schedulers)
     await federation.mcs("verify")
-    return state
+    return audit
 
 
 async def test_a_paused_scheduler_loses_its_term_and_becomes_a_standby(federation, recorder):
@@ -78,8 +78,8 @@ async def test_a_standby_takes_over_from_a_killed_scheduler(federation, recorder
 
     taken = [await take_over(federation, f"round-{number}") for number in range(ROUNDS)]
 
-    state = await settled(federation, recorder, "default")
-    assert state.terms >= before + ROUNDS
+    audit = await settled(federation, recorder, "default")
+    assert audit.terms >= before + ROUNDS
     claimed = [each.claimed_s for each in taken]
     placed = [each.placed_s for each in taken]
     with capsys.disabled():

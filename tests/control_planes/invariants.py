@@ -16,18 +16,23 @@ from mcs.events.decisions import (
 )
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.reader import Ends
-from tests.control_planes.replayed_log import ReplayedState
+from mcs.projections.state import State
+from tests.control_planes.replayed_log import StrictChecker
 
 
-class AuditedState(ReplayedState):
-    """A state that checks each decision with the simulator's rules, and records it.
+class LogAudit(StrictChecker):
+    """A listener that checks each decision with the simulator's rules, and records it.
 
-    ``ordered``: the decisions that allow a deletion, by proxy uid (for the proxy) and by placement
-    id (for its delegate). ``terms``: the number of schedulers that became active.
+    Attributes:
+        state: The state that the listener was added to.
+        ordered: The decisions that allow a deletion, by proxy uid (for the proxy) and by placement
+            id (for its delegate).
+        terms: The number of schedulers that became active.
     """
 
     def __init__(self):
         super().__init__()
+        self.state = None
         self.ordered = {}
         self.terms = 0
 
@@ -36,9 +41,12 @@ class AuditedState(ReplayedState):
         """The proxy uid of each placement ever decided."""
         return {id: placed.uid for id, placed in self.plain.placed.items()}
 
-    def decide(self, sequence, subject, data, frame):
-        super().decide(sequence, subject, data, frame)
-        for event in frame.events:
+    def on_attach(self, state):
+        self.state = state
+
+    def after_decision(self, state, message):
+        super().after_decision(state, message)
+        for event in message.frame.events:
             self._note(event)
 
     def _note(self, event):
@@ -53,23 +61,25 @@ class AuditedState(ReplayedState):
 
 
 async def check_log(federation, *, skipped=0):
-    """Fold and check the whole log; returns the state at its end. ``skipped``: the number of bad
-    frames that the test has stored; None: any.
+    """Fold and check the whole log, and return its `LogAudit`.
+
+    `skipped` is the number of bad frames that the test has stored, or None to allow any number.
     """
-    async with _history(federation) as (log, history):
+    audit = LogAudit()
+    async with _history(federation, audit) as (log, history):
         ends = await Ends.of(log)
         while history.state.decided.sequence < ends.decisions:
             await history.follow(timeout_s=1.0)
         await history.observe_to(ends.observations)
     state = history.state
-    assert state.cycles, "no cycle was derived again: the check of I4 is empty"
+    assert audit.cycles, "no cycle was derived again: the check of I4 is empty"
     found = sum(each.count for each in state.skipped.values())
     assert skipped in {found, None}, f"I6: skipped frames {state.skipped}"
     assert not state.membership.broken(), f"I6: gaps in {state.membership.broken()}"
-    return state
+    return audit
 
 
-def check_pods(recorder, state, *, namespace, deleted=()):
+def check_pods(recorder, audit, *, namespace, deleted=()):
     """Compare the recorded pods with the log: I1 and I7. ``deleted``: uids of the proxies that the
     test itself deleted.
     """
@@ -81,7 +91,7 @@ def check_pods(recorder, state, *, namespace, deleted=()):
             could_run.setdefault(delegate.proxy_uid, []).append(delegate)
         if delegate.attempt:  # else it was created while mcs was away, so it runs at home
             by_placement.setdefault(delegate.placement, []).append(delegate)
-            assert delegate.placement in state.placements, f"I7: nobody placed {delegate}"
+            assert delegate.placement in audit.placements, f"I7: nobody placed {delegate}"
     for placement, records in by_placement.items():
         assert len(records) == 1, f"I1: {placement} was created {len(records)} times"
     for uid, records in could_run.items():
@@ -90,10 +100,10 @@ def check_pods(recorder, state, *, namespace, deleted=()):
         assert len(records) == 1, f"I1: {proxies[uid]} could run more than once: {names}"
     for delegate in delegates:
         if delegate.uid not in proxies and (delegate.deleting or delegate.gone):
-            assert delegate.placement in state.ordered, f"I7: {delegate} deleted without a decision"
+            assert delegate.placement in audit.ordered, f"I7: {delegate} deleted without a decision"
     for uid, proxy in proxies.items():
         if proxy.deleting or proxy.gone:
-            known = uid in deleted or uid in state.ordered
+            known = uid in deleted or uid in audit.ordered
             assert known, f"I7: {proxy} deleted, and nobody asked for it"
         if proxy.phase == "Running":
             # If its API server was down, the recorder may have seen only its end.
@@ -129,9 +139,9 @@ def unfinished(recorder, namespace):
 
 
 @contextlib.asynccontextmanager
-async def _history(federation):
+async def _history(federation, audit):
     log = await federation.connect("invariants")
-    history = MergedStreams(log, AuditedState())
+    history = MergedStreams(log, State(audit))
     try:
         await history.open()
         yield log, history

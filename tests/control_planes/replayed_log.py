@@ -11,16 +11,17 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.events.decisions import PodPlaced
 from mcs.log.merged_streams import MergedStreams
 from mcs.log.reader import Ends
-from simulator.checkers.replay import CheckedState
+from mcs.projections.state import State
+from simulator.checkers.replay import ReplayChecker
 from simulator.checkers.violations import Violations
 from tools.polling import eventually
 
 
-class ReplayedState(CheckedState):
-    """A state that derives each decision again, with the simulator's checkers.
+class StrictChecker(ReplayChecker):
+    """The simulator's checker, but a violation fails the test at once and names the frame.
 
-    ``cycles``: the number of compared cycles; ``placed``: all placements, with their cycles. A
-    violation fails the test and names the frame.
+    Attributes:
+        placed: All `PodPlaced` events, each with the number of its cycle.
     """
 
     def __init__(self):
@@ -28,10 +29,10 @@ class ReplayedState(CheckedState):
         super().__init__(self.violations)
         self.placed = []
 
-    def decide(self, sequence, subject, data, frame):
-        super().decide(sequence, subject, data, frame)
-        placed = (event for event in frame.events if isinstance(event, PodPlaced))
-        self.placed += [(frame.cycle, event) for event in placed]
+    def after_decision(self, state, message):
+        super().after_decision(state, message)
+        placed = (event for event in message.frame.events if isinstance(event, PodPlaced))
+        self.placed += [(message.frame.cycle, event) for event in placed]
         assert not self.violations.found, "; ".join(map(str, self.violations.found))
 
 
@@ -39,7 +40,8 @@ class ReplayedLog:
     """The state after the last decision that was read; ``read_to`` reads on."""
 
     def __init__(self, log):
-        self.state = ReplayedState()
+        self.checker = StrictChecker()
+        self.state = State(self.checker)
         self._history = MergedStreams(log, self.state)
 
     async def open(self, ends):

@@ -362,6 +362,6 @@ async def test_replaying_the_whole_log_gives_the_same_states_and_decisions(feder
     """Runs after all other tests of this module; ``ReplayedLog`` compares each cycle."""
     async with replayed_log(federation) as log:
         again = log.state
-        assert again.cycles == again.cycle - 1, "all but the scheduler's claim"
+        assert log.checker.cycles == again.cycle - 1, "all but the scheduler's claim"
         assert again.skipped == {}
         assert not again.membership.broken()

@@ -49,7 +49,9 @@ def fielded(namespace, **fields):
 async def placements(federation, namespace):
     """The placements of this namespace so far, each with its cycle, which is one append."""
     async with replayed_log(federation) as log:
-        return [(cycle, event) for cycle, event in log.state.placed if event.namespace == namespace]
+        return [
+            (cycle, event) for cycle, event in log.checker.placed if event.namespace == namespace
+        ]
 
 
 async def placed_at_once(federation, members, namespace):

@@ -5,7 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
-from tests.control_planes.invariants import AuditedState, check_pods, unfinished
+from mcs.projections.state import State
+from tests.control_planes.invariants import LogAudit, check_pods, unfinished
 from tests.control_planes.pod_recorder import PodRecord, PodRecorder
 from tests.log_builder import World, node, proxy
 
@@ -33,13 +34,14 @@ def placement(id, *, cpu=200):
 
 
 def audit(world, disturb=lambda state: None):
-    state = AuditedState()
+    checker = LogAudit()
+    state = State(checker)
     for sequence, subject, data, frame in world.decisions:
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])
         disturb(state)
         state.decide(sequence, subject, data, frame)
-    return state
+    return checker
 
 
 def test_a_correct_log_passes():
@@ -48,10 +50,10 @@ def test_a_correct_log_passes():
     made.cycle()
     made.mark()
 
-    state = audit(made)
+    checker = audit(made)
 
-    assert state.placements == {"u1.1": "u1", "u2.1": "u2"}
-    assert (state.terms, state.cycles) == (1, 2)
+    assert checker.placements == {"u1.1": "u1", "u2.1": "u2"}
+    assert (checker.terms, checker.cycles) == (1, 2)
 
 
 @pytest.mark.parametrize(

@@ -131,8 +131,8 @@ class Scene:
             return not unfinished(self._recorder, self.namespace)
 
         await self._federation.wait("all settled", calm, 90)
-        state = await check_log(self._federation)
-        check_pods(self._recorder, state, namespace=self.namespace, deleted=deleted)
+        audit = await check_log(self._federation)
+        check_pods(self._recorder, audit, namespace=self.namespace, deleted=deleted)
 
 
 def ready(status):

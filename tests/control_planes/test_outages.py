@@ -155,8 +155,8 @@ async def test_an_outage_deletes_no_pod_and_work_continues_afterwards(federation
             item = await source.api.wait(path(namespace, record.name), is_ready, 90)
             assert item["metadata"]["uid"] == record.uid
     await federation.wait("all settled", lambda: not unfinished(recorder, namespace), 90)
-    state = await check_log(federation)
-    check_pods(recorder, state, namespace=namespace, deleted={doomed.uid})
+    audit = await check_log(federation)
+    check_pods(recorder, audit, namespace=namespace, deleted={doomed.uid})
     survivors = [record for record in recorder.proxies(namespace) if record.uid in uids]
     assert [record for record in survivors if record.deleting or record.gone] == [doomed]
     evicted = [

@@ -125,9 +125,9 @@ class Stream:
             for plane in self._federation.planes.values():
                 error.add_note(await plane.kubectl("get", "pods", "-n", self._namespace, "-o=yaml"))
             raise
-        state = await check_log(self._federation)
-        check_pods(self._recorder, state, namespace=self._namespace, deleted=self.deleted)
-        return state
+        audit = await check_log(self._federation)
+        check_pods(self._recorder, audit, namespace=self._namespace, deleted=self.deleted)
+        return audit
 
     def problems(self):
         seen = {record.uid for record in self.records()}

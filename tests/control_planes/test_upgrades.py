@@ -140,9 +140,9 @@ async def test_each_process_works_with_those_of_the_previous_version(previous):
             await change_agent(federation, "c2", THIS)
             await works(federation, names)
         recorder.end()
-        state = await check_log(federation)
+        audit = await check_log(federation)
         deleted = {each.uid for each in recorder.proxies(NAMESPACE) if each.name in LASTING}
-        check_pods(recorder, state, namespace=NAMESPACE, deleted=deleted)
+        check_pods(recorder, audit, namespace=NAMESPACE, deleted=deleted)
         assert "derived again" in await federation.mcs("verify")
 
 

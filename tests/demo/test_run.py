@@ -17,7 +17,8 @@ from mcs.demo.run import DemoSettings, demo
 from mcs.demo.scenarios import STEP_S
 from mcs.errors import Unavailable
 from mcs.events.decisions import PodPlaced
-from mcs.log.reader import Ends, TracingState, chronicle, fold
+from mcs.log.reader import Ends, chronicle, fold
+from mcs.projections.state import State
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 from mcs.text.log_lines import LogFormatter
 from tools.polling import eventually
@@ -101,7 +102,7 @@ async def test_the_log_it_leaves_can_be_read_and_folded(played):
     source = LogSource(url="nats://127.0.0.1:1", demo_dir=str(folder))
     async with open_log(source, name="test") as log:
         ends = await Ends.of(log)
-        state = TracingState()
+        state = State()
         await fold(log, state, ends)
         teller = LogFormatter()
         events = [

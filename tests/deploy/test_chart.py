@@ -10,7 +10,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from mcs.commands import run, ui
+from mcs.commands import agent, scheduler, ui
 from mcs.commands.manifests import manifests
 from mcs.names import DEFAULT_DOMAIN
 from tests.deploy.monitoring import ALERTS, DASHBOARD
@@ -76,7 +76,7 @@ def test_the_chart_is_up_to_date_else_run_make_chart():
         assert (CHART / path).read_text() == text, path
 
 
-@pytest.mark.parametrize("command", [run.agent, run.scheduler, ui.ui])
+@pytest.mark.parametrize("command", [agent.agent, scheduler.scheduler, ui.ui])
 def test_every_option_is_a_value_or_has_a_reason(command):
     schema = json.loads(values_schema())
     process = schema["properties"][command.name]["properties"]

@@ -5,8 +5,10 @@ from contextlib import aclosing
 
 import pytest
 
-from mcs.log.reader import Ends, TracingState, chronicle, fold, stored_at
+from mcs.log.reader import Ends, chronicle, fold, stored_at
 from mcs.ports import Stream
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
 from mcs.testing.event_log import MemoryBroker
 from tests.log_builder import World, node, proxy
 from tests.support.clocks import START_S, LeapingClock, turns
@@ -144,7 +146,7 @@ def stored(made):
 async def test_a_fold_reaches_the_end_of_both_logs():
     made = world()
     log = stored(made)
-    state = TracingState()
+    state = State()
 
     await fold(log.connection, state, await Ends.of(log.connection))
 
@@ -157,7 +159,7 @@ async def test_a_fold_ends_at_the_given_position():
     made = world()
     made.proxies("c1", proxy("u3", cpu=1))
     made.cycle()
-    log, state, reports = stored(made), TracingState(), []
+    log, state, reports = stored(made), State(), []
 
     await fold(
         log.connection,
@@ -175,8 +177,10 @@ async def test_a_tracing_state_shows_each_cycle_before_it_is_folded():
     made = world()
     log = stored(made)
     seen = []
-    state = TracingState(
-        lambda state, frame: seen.append((frame.cycle, len(state.backlog.queue.waiting)))
+    state = State(
+        CycleListener(
+            lambda state, frame: seen.append((frame.cycle, len(state.backlog.queue.waiting)))
+        )
     )
 
     await fold(log.connection, state, await Ends.of(log.connection))

@@ -7,7 +7,8 @@ import pytest
 from mcs import cli
 from mcs.events.forecasts import Forecast
 from mcs.log.reader import Ends, fold
-from mcs.planning.forecast_review import Review, Reviewing, Score, score
+from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
+from mcs.projections.state import State
 from tests.log_builder import node
 from tests.planning.histories import Working
 from tests.stored_log import StoredLog, exported
@@ -25,9 +26,10 @@ def world():
 
 
 async def test_each_forecast_stands_beside_what_happened(world):
-    log, state = StoredLog.of(world), Reviewing(every_s=0)
+    reviewer = ForecastReviewer(every_s=0)
+    log, state = StoredLog.of(world), State(reviewer)
     await fold(log, state, await Ends.of(log))
-    reviews = state.reviews
+    reviews = reviewer.collect_reviews(state)
     assert len(reviews) > 6
     assert all(each.placed and 19 < each.waited_s < 61 for each in reviews)
     known = [each for each in reviews if each.forecast.likely_s is not None]

@@ -2,16 +2,17 @@
 
 from mcs.events.observations import DelegateGone, End, Phase
 from mcs.log.reader import Ends, fold
-from mcs.projections.runs import Remembering
+from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import dump, restore
+from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.stored_log import StoredLog
 
 
-async def remembered(world):
-    log, state = StoredLog.of(world), Remembering()
-    await fold(log, state, await Ends.of(log))
-    return state
+async def track_runs(world):
+    log, runs = StoredLog.of(world), RunTracker()
+    await fold(log, State(runs), await Ends.of(log))
+    return runs
 
 
 def world_of(*uids):
@@ -28,10 +29,10 @@ async def test_a_run_lasts_from_its_placement_to_the_end_of_its_delegate():
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))
     world.tick(60)
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.SUCCEEDED))
-    state = await remembered(world)
-    (run,) = state.runs.ended
+    runs = await track_runs(world)
+    (run,) = runs.ended
     assert run.length_ms // 1000 == 60
-    assert list(state.runs.running) == [two.placement]
+    assert list(runs.running) == [two.placement]
 
 
 async def test_what_was_deleted_or_never_started_says_nothing_about_lengths():
@@ -43,18 +44,17 @@ async def test_what_was_deleted_or_never_started_says_nothing_about_lengths():
         DelegateGone(placement=each.placement, namespace="default", name="d", end=End.DELETED)
         for each in (one, two)
     ))  # fmt: skip
-    state = await remembered(world)
-    assert [(run.uid, run.length_ms) for run in state.runs.ended] == [("7", None)]
+    runs = await track_runs(world)
+    assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]
 
 
 async def test_what_ran_before_the_first_state_has_no_length():
     world = world_of("7")
     (one,) = world.cycle()
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.RUNNING))
-    state = Remembering()
-    restore(dump(world.state), state)
-    state.remember()
+    state, runs = restore(dump(world.state)), RunTracker()
+    state.add_listener(runs)
     world.delegates("c1", "c1", delegate(one.placement, phase=Phase.SUCCEEDED))
     log = StoredLog.of(world)
     await fold(log, state, await Ends.of(log))
-    assert [(run.uid, run.length_ms) for run in state.runs.ended] == [("7", None)]
+    assert [(run.uid, run.length_ms) for run in runs.ended] == [("7", None)]

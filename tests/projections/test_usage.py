@@ -3,34 +3,39 @@
 import pytest
 
 from mcs.log.reader import Ends, fold
-from mcs.projections.usage import Holder, hours, plus
+from mcs.projections.state import Listener, State
+from mcs.projections.usage import Holder, UsageMeter, hours, plus
 from mcs.quantities import PODS
-from mcs.query.cache.segment import Measured, Spacing, Stretch
-from mcs.testing.fork import InlineFork
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
 
 
-class Summing(Measured):
-    """Adds up, message by message, what is held until the next one."""
+class StepwiseSum(Listener):
+    """A listener that adds up, message by message, what pods hold until the next message."""
 
     def __init__(self):
-        super().__init__(Stretch(Spacing(0, 0), InlineFork()))
         self.summed = {}
         self.users = {}
+        self.last_ms = 0
 
-    def observe(self, sequence, subject, time_ns, data):
-        before_ms, held = self.now_ns // 1_000_000, self.held()
-        super().observe(sequence, subject, time_ns, data)
-        passed_ms = self.now_ns // 1_000_000 - before_ms
+    def before_observation(self, state, message):
+        self.add_elapsed_time(state)
+
+    def before_decision(self, state, message):
+        # Unreadable observations advance the time without a call of the listener.
+        self.add_elapsed_time(state)
+
+    def add_elapsed_time(self, state):
+        held, now_ms = self.held(state), state.now_ns // 1_000_000
+        passed_ms, self.last_ms = now_ms - self.last_ms, now_ms
         self.summed = plus(self.summed, {
             holder: {name: amount * passed_ms for name, amount in amounts.items()}
             for holder, amounts in held.items()
         })  # fmt: skip
 
-    def held(self):
-        found, users = {}, self.backlog.users
-        live = [each for each in self.ledger.placements.values() if each.holds]
+    def held(self, state):
+        found, users = {}, state.backlog.users
+        live = [each for each in state.ledger.placements.values() if each.holds]
         # Random histories change who created a pod; nobody can.
         self.users = {each.id: self.users.get(each.id, users.get(each.uid, "")) for each in live}
         for each in live:
@@ -42,10 +47,12 @@ class Summing(Measured):
 @pytest.mark.parametrize("seed", range(20))
 async def test_it_is_the_sum_over_all_moments(seed):
     log = WorldLog(RandomWorld(seed).run(300)).connection
-    state = Summing()
+    meter, expected = UsageMeter(), StepwiseSum()
+    state = State(meter, expected)
     await fold(log, state, await Ends.of(log))
-    assert hours(state.usage.upto(state.now_ns // 1_000_000)) == hours(state.summed)
+    expected.add_elapsed_time(state)
+    assert hours(meter.upto(state.now_ns // 1_000_000)) == hours(expected.summed)
     targets = {}
-    for holder, amounts in state.held().items():
+    for holder, amounts in expected.held(state).items():
         targets[holder.target] = targets.get(holder.target, 0) + amounts[PODS]
-    assert state.usage.running == targets
+    assert meter.running == targets

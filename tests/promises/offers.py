@@ -22,7 +22,7 @@ from mcs.cli import exit_code, mcs_group
 ROOT = Path(__file__).parents[2]
 LOGS = ROOT / "tests/histories/exports/5ecdc32"
 PYTHON = (
-    *("mcs.testing", "mcs.events", "mcs.decisions.policies"),
+    *("mcs.testing", "mcs.events", "mcs.decisions.policies", "mcs.history"),
     *("mcs.ports", "mcs.quantities", "mcs.errors", "mcs.kubernetes.kinds"),
 )
 PRINTED = (
@@ -56,7 +56,8 @@ def modules():
 
 
 def defined(module):
-    """The public names that a module defines."""
+    """Yield the public names that a module defines or exports."""
+    yield from getattr(module, "__all__", ())
     for node in ast.parse(inspect.getsource(module)).body:
         targets = getattr(node, "targets", [getattr(node, "target", node)])
         for target in targets:

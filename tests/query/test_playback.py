@@ -3,8 +3,10 @@
 import pytest
 
 from mcs.events.observations import Phase
-from mcs.log.reader import Ends, TracingState
+from mcs.log.reader import Ends
 from mcs.ports import Stored, Stream
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
 from mcs.query.playback import PlaybackSpeed, Player
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.clocks import LeapingClock
@@ -46,7 +48,7 @@ class Played:
         log = self.log.connection
         ends = self.ends or await Ends.of(log)
         self.player = Player(log, self.clock, self.pace, start=self.start, ends=ends)
-        self.player.state = self.player._streams.state = TracingState(self._check)
+        self.player.state = self.player._streams.state = State(CycleListener(self._check))
         await self.player.wind(lambda *progress: self.progress.append(progress))
         async for beat in self.player.play():
             self.beats.append(beat)

@@ -6,7 +6,8 @@ import logging
 import pytest
 
 from mcs.ports import Stream
-from mcs.scheduler.rehearsal import REPORT_S, Rehearsing, rehearse
+from mcs.projections.state import State
+from mcs.scheduler.rehearsal import REPORT_S, Rehearsal, rehearse
 from tests.log_builder import node
 from tests.planning.histories import Working
 from tests.random_histories import RandomWorld, fold_tail
@@ -26,19 +27,19 @@ def two_sizes():
 
 
 def test_it_knows_where_the_other_policy_would_have_placed_pods():
-    state = fold_tail(Rehearsing("binpack"), two_sizes())
-    assert state.choices == {("large", "small"): 3}
-    assert state.report() == (
+    other, same = Rehearsal("binpack"), Rehearsal("most-replicas")
+    fold_tail(State(other, same), two_sizes())
+    assert other.choices == {("large", "small"): 3}
+    assert other.report() == (
         "binpack would have placed 0 of 3 pods where they are; elsewhere: 3 large → small"
     )
-    same = fold_tail(Rehearsing("most-replicas"), two_sizes())
     assert same.report() == "most-replicas would have placed 3 of 3 pods where they are"
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_state_stays_that_of_the_log(seed):
     world = RandomWorld(seed).run(200)
-    fold_tail(Rehearsing("spread"), world)  # compares the digest before each cycle
+    fold_tail(State(Rehearsal("spread")), world)  # compares the digest before each cycle
 
 
 class HourlyClock(LeapingClock):

@@ -5,14 +5,12 @@ import gc
 import json
 from contextlib import aclosing
 
-import click
+import msgspec
 import pytest
-from click.testing import CliRunner
 
 from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.process.fork import ProcessFork
 from mcs.app.log_source import LogSource
-from mcs.commands.options import log_source, reading_options, source_variables
 from mcs.errors import BadSettings, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.projections.serialization import dump
@@ -20,6 +18,7 @@ from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import run_virtually
 from mcs.ui import questions as page_questions
 from mcs.ui.questions import Questions
+from mcs.ui.what_if_worker import WhatIfRequest
 from tests.log_builder import node, proxy
 from tests.planning.histories import Working, busy
 from tests.stored_log import exported
@@ -117,16 +116,10 @@ async def test_many_looks_at_waiting_pods_make_one_forecast(monkeypatch):
         LogSource(folder="log"),
     ],
 )
-def test_another_command_reads_the_same_log(source):
-    found = []
+def test_the_what_if_worker_receives_the_same_log_source(source):
+    request = msgspec.json.encode(WhatIfRequest(source))
 
-    @click.command()
-    @reading_options
-    def command(**options):
-        found.append(log_source(options))
-
-    CliRunner(env=source_variables(source)).invoke(command, [], catch_exceptions=False)
-    assert found == [source]
+    assert msgspec.json.decode(request, type=WhatIfRequest).source == source
 
 
 @pytest.fixture(scope="module")
@@ -134,7 +127,7 @@ def log(tmp_path_factory):
     return exported(busy(1, pods=30), tmp_path_factory.mktemp("log") / "log")
 
 
-async def test_what_if_is_answered_by_the_command_one_at_a_time(log, monkeypatch):
+async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
     monkeypatch.setattr("mcs.ui.questions._ENDING_S", 0.0)
     monkeypatch.setenv("MCS_WITHOUT", "c9")  # of another command
     asked = questions(None, LogSource(folder=log))
@@ -144,9 +137,28 @@ async def test_what_if_is_answered_by_the_command_one_at_a_time(log, monkeypatch
         await anext(asked.what_if({}, b""))
     outcomes = (await last(first))["answer"]["outcomes"]
     assert [each["name"] for each in outcomes] == ["recorded", "decided again", "binpack, c1 +2"]
-    for policy, message in (("best", "there is no policy"), ("\0", "null byte")):
-        with pytest.raises(BadSettings, match=message):
-            await last(asked.what_if({"policy": policy}, b""))
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"policy": "best"}, "^there is no policy"),
+        ({"policy": "\0"}, "no policy"),
+        ({"load": "nan"}, "^load 'nan' is invalid"),
+        ({"load": "fast"}, "^load 'fast' is invalid"),
+        ({"without": "c9"}, "^no cluster 'c9' had nodes"),
+    ],
+)
+async def test_a_what_if_with_an_invalid_option_reports_the_error(log, options, message):
+    with pytest.raises(BadSettings, match=message):
+        await last(questions(None, LogSource(folder=log)).what_if(options, b""))
+
+
+async def test_a_what_if_whose_worker_crashes_reports_the_exit_code(log, monkeypatch):
+    monkeypatch.setattr(page_questions.sys, "executable", "false")
+
+    with pytest.raises(Unavailable, match="failed with exit code 1"):
+        await last(questions(None, LogSource(folder=log)).what_if({}, b""))
 
 
 async def test_signs_that_turn_text_round_reach_the_page_as_they_are(tmp_path):

@@ -4,7 +4,7 @@ import json
 
 import msgspec
 
-from mcs.query.status.picture import picture
+from mcs.query.status.web_view import build_web_view
 from mcs.ui.updates import News, Standing
 from tests.log_builder import World, node, proxy
 
@@ -39,7 +39,7 @@ async def test_a_page_gets_what_changed_since_it_looked_last():
         return got["picture"]
 
     def draw():
-        drawn = picture(world.state, world.state.now_ns)
+        drawn = build_web_view(world.state, world.state.now_ns)
         news.show(STANDING, drawn)
         return drawn
 

@@ -41,7 +41,7 @@ class Check(NamedTuple, Generic[F_contra]):
     after: tuple[str, ...] = ()
 
 
-class Result(msgspec.Struct, frozen=True, kw_only=True):
+class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a check. ``subject``: what was checked, such as a cluster."""
 
     subject: str
@@ -59,7 +59,7 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
 
 def run_checks(
     checks: Sequence[Check[F_contra]], facts: F_contra, subject: str
-) -> tuple[Result, ...]:
+) -> tuple[CheckResult, ...]:
     """The results of ``checks``, in their order, without those that an earlier problem explains."""
     unsound: set[str] = set()
     results = []
@@ -71,7 +71,7 @@ def run_checks(
         if problems:
             unsound.add(check.name)
         results.append(
-            Result(subject=subject, check=check.name, title=check.title, problems=problems)
+            CheckResult(subject=subject, check=check.name, title=check.title, problems=problems)
         )
     return tuple(results)
 

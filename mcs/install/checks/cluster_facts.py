@@ -19,7 +19,7 @@ from mcs.settings import SOURCE, TARGET
 ACCOUNT: Final = "ServiceAccount"
 
 
-class Difference(msgspec.Struct, frozen=True):
+class ObjectDifference(msgspec.Struct, frozen=True):
     """An installed object that is missing, or is not that of `mcs manifests agent`."""
 
     kind: str
@@ -27,7 +27,7 @@ class Difference(msgspec.Struct, frozen=True):
     missing: bool = False
 
 
-class Workload(msgspec.Struct, frozen=True, kw_only=True):
+class InstalledWorkload(msgspec.Struct, frozen=True, kw_only=True):
     """A Deployment of mcs; ``problem``: why one of its pods does not start."""
 
     name: str
@@ -85,8 +85,8 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     schema: int = SCHEMA
     domain: str = ""
     domains: Mapping[str, str] = {}
-    differences: tuple[Difference, ...] = ()
-    workloads: tuple[Workload, ...] = ()
+    differences: tuple[ObjectDifference, ...] = ()
+    workloads: tuple[InstalledWorkload, ...] = ()
     lease_age_s: float | None = None
     webhook: Webhook | None = None
     election: str = ""

@@ -11,7 +11,7 @@ from mcs.events.frames import SCHEMA
 from mcs.install.checks.check import Check, Problem, command, kubectl, missing_context
 from mcs.projections.placement import REJECTED
 from mcs.projections.state import State
-from mcs.query.status.overview import SILENT_S
+from mcs.query.status.model import SILENT_S
 from mcs.query.status.stuck_pods import stuck_things
 
 

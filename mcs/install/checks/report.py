@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
 
-from mcs.install.checks.check import Level, Result
+from mcs.install.checks.check import CheckResult, Level
 from mcs.text.phrases import Phrase, bad, command, good, phrase, quiet, verb, wait
 
 MAX_PROBLEMS: Final = 5  # of one check; most are alike
 _MARKS: Final = {Level.OK: good("✓"), Level.WARNING: wait("!"), Level.ERROR: bad("×")}  # noqa: RUF001 (a cross)
 
 
-def check_report(results: Sequence[Result]) -> list[Phrase]:
+def check_report(results: Sequence[CheckResult]) -> list[Phrase]:
     """The lines of the report."""
     lines: list[Phrase] = []
     for subject, group in groupby(results, lambda each: each.subject):
@@ -21,7 +21,7 @@ def check_report(results: Sequence[Result]) -> list[Phrase]:
     return [*lines, _summary(results)]
 
 
-def check_json(results: Sequence[Result]) -> list[dict[str, object]]:
+def check_json(results: Sequence[CheckResult]) -> list[dict[str, object]]:
     """The results as data."""
     return [
         {
@@ -35,7 +35,7 @@ def check_json(results: Sequence[Result]) -> list[dict[str, object]]:
     ]
 
 
-def _lines(result: Result) -> list[Phrase]:
+def _lines(result: CheckResult) -> list[Phrase]:
     lines = [phrase("  ", _MARKS[result.level], " ", result.title)]
     for problem in result.problems[:MAX_PROBLEMS]:
         text = " ".join(problem.text.split())  # an API server's message may have lines
@@ -45,7 +45,7 @@ def _lines(result: Result) -> list[Phrase]:
     return lines
 
 
-def _summary(results: Sequence[Result]) -> Phrase:
+def _summary(results: Sequence[CheckResult]) -> Phrase:
     counts = {level: sum(each.level is level for each in results) for level in Level}
     if counts[Level.ERROR]:
         return phrase(bad(f"{counts[Level.ERROR]} of {len(results)} checks failed"))

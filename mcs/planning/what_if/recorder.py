@@ -1,6 +1,6 @@
-"""Makes a recording of a log.
+"""Records the demand and the supply in a period of the log, as input for `mcs what-if`.
 
-Fold the log to the moment in question into a ``Recorder``, call ``begin``, and fold the rest.
+Fold the log to the beginning of the period, add a `Recorder` to the state, and fold the rest.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.events import DecisionFrame, ObservationFrame, subjects
+from mcs.events import ObservationFrame, subjects
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -39,9 +39,12 @@ from mcs.planning.what_if.outcome import Demand, Outcome, Stay, Supply
 from mcs.planning.what_if.recording import Bound, Fact, Happening, Recording
 from mcs.planning.workload import Node
 from mcs.projections.history import kind_of
+from mcs.projections.listeners import PlacementListener
+from mcs.projections.membership import Admission
 from mcs.projections.proxy import Proxy
-from mcs.projections.runs import Remembering, Run
+from mcs.projections.runs import Run, RunTracker
 from mcs.projections.serialization import dump
+from mcs.projections.state import DecodedDecision, DecodedObservation, State
 
 _AT_ONCE_MS: Final = 100  # room that comes and goes so fast may escape a scheduler
 
@@ -51,13 +54,15 @@ class _Arrival(NamedTuple):
     proxy: Proxy
 
 
-class Recorder(Remembering):
-    """A state that records what happens to it, once ``begin`` was called."""
+class Recorder(PlacementListener):
+    """A listener that records what happens from `begin_ms` (Unix time) on."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    _state: State
+
+    def __init__(self, begin_ms: int) -> None:
         self._base = b""
-        self._begin_ms = 0
+        self._begin_ms = begin_ms
+        self._runs = RunTracker()
         self._facts: list[Fact] = []
         self._arrivals: dict[str, _Arrival] = {}
         self._left: dict[str, int] = {}
@@ -68,25 +73,23 @@ class Recorder(Remembering):
         self._placing = (0, 0)  # the last observation before a cycle that placed, and its time
         self._supply: list[Supply] = []
         self._there: dict[tuple[str, str], Supply] = {}
+        # These two describe the state before the observation frame that is being folded.
+        self._pods_before: set[str] = set()
+        self._commands_before = 0
 
-    @property
-    def now_ms(self) -> int:
-        """See ``Remembering``. What a cycle did not know yet happens in a later millisecond."""
-        sequence, at_ms = self._placing
-        return max(super().now_ms, at_ms + (self.observed.sequence > sequence))
-
-    def begin(self, begin_ms: int) -> None:
-        """Record from now on, which is ``begin_ms`` (Unix)."""
-        self._base, self._begin_ms = dump(self), max(begin_ms, self.now_ms)
-        self.remember()
-        running = {run.uid for run in self.runs.running.values()}
-        for uid, proxy in self.backlog.proxies.items():
+    def on_attach(self, state: State) -> None:
+        """Record the initial state, with the pods and the nodes that it already has."""
+        self._state = state
+        self._base, self._begin_ms = dump(state), max(self._begin_ms, self._now_ms)
+        self._runs.on_attach(state)
+        running = {run.uid for run in self._runs.running.values()}
+        for uid, proxy in self._state.backlog.proxies.items():
             leaves = proxy.ended or proxy.deleting or proxy.gone
             if uid in running or not (leaves or proxy.gated):
                 self._arrivals[uid] = _Arrival(0, proxy)
                 if leaves:
                     self._leave(uid)
-        for cluster in self.inventory.nodes:
+        for cluster in self._state.inventory.nodes:
             self._look(cluster)
         self._await_cycle()
 
@@ -95,9 +98,9 @@ class Recorder(Remembering):
         length_ms = max(self._elapsed_ms, end_ms - self._begin_ms)
         for supply in self._there.values():
             supply.end_ms = length_ms
-        ended = {run.uid for run in self.runs.ended if not run.deleted}
+        ended = {run.uid for run in self._runs.ended if not run.deleted}
         left = {uid: at_ms for uid, at_ms in self._left.items() if uid not in ended}
-        runs = {run.uid: run for run in (*self.runs.ended, *self.runs.running.values())}
+        runs = {run.uid: run for run in (*self._runs.ended, *self._runs.running.values())}
         stays = [self._stay(run, length_ms) for uid, run in runs.items() if uid in self._arrivals]
         graces = {
             stay.uid: stay.end_ms - left[stay.uid]
@@ -118,57 +121,64 @@ class Recorder(Remembering):
         lags = sorted(self._lags.items())
         return Recording(base=self._base, facts=self._facts, left=left, lags=lags, outcome=outcome)
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        super().decide(sequence, subject, data, frame)
-        if self._base and any(isinstance(event, PodPlaced) for event in frame.events):
-            self._placing = self.observed.sequence, self.now_ms
+    def after_decision(self, state: State, message: DecodedDecision) -> None:
+        """Record how late the scheduler placed pods, and what it decided about clusters."""
+        super().after_decision(state, message)
+        frame = message.frame
+        if any(isinstance(event, PodPlaced) for event in frame.events):
+            self._placing = state.observed.sequence, self._now_ms
             cycle, since_ms = self._unanswered
             if cycle == frame.cycle - 1 and since_ms < self._elapsed_ms:
                 self._lags[since_ms] = self._elapsed_ms
-        for event in frame.events if self._base and subject == subjects.GLOBAL_DECISIONS else ():
+        for event in frame.events if message.subject == subjects.GLOBAL_DECISIONS else ():
             if isinstance(event, ClusterLost | ClusterRecovered | PolicyActivated):
                 self._note(event)
             elif isinstance(event, ClusterRemoved):
                 self._look(event.cluster)
 
-    def notice(self, placements: Iterable[str]) -> None:
-        """See ``Attentive``."""
-        runs, ended = self.runs, len(self.runs.ended)
-        for id in placements if self._base else ():
-            run, charge = runs.running.get(id), self.inventory.placed.get(id)
+    def after_placement_events(self, state: State, placements: Iterable[str]) -> None:
+        """Record delegates that were not bound as reserved, and runs that have ended."""
+        runs, ended = self._runs, len(self._runs.ended)
+        for id in placements:
+            run, charge = runs.running.get(id), state.inventory.placed.get(id)
             if run and charge and (run.node, run.requests) != (charge.node, charge.requests):
                 booked = self._placed_ms(run), run.target, run.node
                 self._note(Bound(run.uid, booked, charge.node, charge.requests))
                 self._await_cycle()
-        super().notice(placements)
-        for run in runs.ended[ended:] if self._base else ():
+        runs.update(state, placements, self._now_ms)
+        for run in runs.ended[ended:]:
             if run.deleted:
                 self._leave(run.uid)
             self._await_cycle()
 
-    def _command(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
-        known = len(self.commands)
-        super()._command(frame, sequence, subject)
-        for event in frame.events if self._base and len(self.commands) > known else ():
-            if isinstance(event, OperatorCommanded) and event.verb is not Verb.ERASE:
-                self._note(event)
+    def before_observation(self, state: State, message: DecodedObservation) -> None:
+        """Remember what is needed to find out what the frame changes."""
+        frame = message.frame
+        self._commands_before = len(state.commands)
+        # A completed resync removes the pods that it did not list, without an event for each.
+        self._pods_before = self._present(frame.cluster) if _completes_resync(frame) else set()
 
-    def _admit(
-        self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
+    def after_observation(
+        self, state: State, message: DecodedObservation, admission: Admission | None
     ) -> None:
-        if not self._base:
-            super()._admit(frame, sequence, subject, frame_digest)
-            return
-        lists = any(isinstance(event, ResyncCompleted) for event in frame.events)
-        before = self._present(frame.cluster) if lists else set()
-        super()._admit(frame, sequence, subject, frame_digest)
-        member = self.membership.members.get(frame.cluster)
+        """Record the observations that do not depend on the scheduler's decisions."""
+        super().after_observation(state, message, admission)
+        if admission is not None:
+            self._record_agent_frame(message)
+        elif len(state.commands) > self._commands_before:
+            for event in message.frame.events:
+                if isinstance(event, OperatorCommanded) and event.verb is not Verb.ERASE:
+                    self._note(event)
+
+    def _record_agent_frame(self, message: DecodedObservation) -> None:
+        frame = message.frame
+        member = self._state.membership.members.get(frame.cluster)
         channel = member.channels.get(frame.channel) if member is not None else None
-        if channel is None or channel.digest != frame_digest:
-            return  # it was not accepted
-        if lists:
-            for uid in before - self._present(frame.cluster):
+        # The channel has the digest of its last accepted frame.
+        if channel is None or channel.digest != message.digest:
+            return
+        if _completes_resync(frame):
+            for uid in self._pods_before - self._present(frame.cluster):
                 self._leave(uid)
             self._look(frame.cluster)
         events = tuple(event for event in frame.events if self._is_given(frame, event))
@@ -180,7 +190,7 @@ class Recorder(Remembering):
         """Whether an event would have happened under any scheduler; notes who came and went."""
         match event:
             case ProxyObserved():
-                proxy = self.backlog.proxies.get(event.uid)
+                proxy = self._state.backlog.proxies.get(event.uid)
                 if proxy is None or not (proxy.waits or proxy.gated):
                     return False  # it is as it is because of what was decided, or leaves
                 if proxy.waits and event.uid not in self._arrivals:
@@ -200,21 +210,32 @@ class Recorder(Remembering):
                 return frame.channel == subjects.CAPACITY
 
     @property
+    def _now_ms(self) -> int:
+        """The Unix time of the last observation.
+
+        An observation that a placing cycle was not based on counts as a later millisecond than that
+        cycle, so that the simulation keeps their order.
+        """
+        sequence, at_ms = self._placing
+        is_later = self._state.observed.sequence > sequence
+        return max(self._state.now_ns // 1_000_000, at_ms + is_later)
+
+    @property
     def _elapsed_ms(self) -> int:
-        return max(0, self.now_ms - self._begin_ms)
+        return max(0, self._now_ms - self._begin_ms)
 
     def _note(self, what: Happening) -> None:
-        self._facts.append(Fact(self._elapsed_ms, self.observed.sequence, what))
+        self._facts.append(Fact(self._elapsed_ms, self._state.observed.sequence, what))
 
     def _await_cycle(self) -> None:
         """Note news that may let a waiting pod start. The log does not say when the scheduler
         looked at them, unless it then placed a pod.
         """
-        if not self.backlog.queue.count:
+        if not self._state.backlog.queue.count:
             return
         now_ms = self._elapsed_ms
-        if self._unanswered[0] != self.cycle:
-            self._unanswered, self._burst_ms = (self.cycle, now_ms), now_ms
+        if self._unanswered[0] != self._state.cycle:
+            self._unanswered, self._burst_ms = (self._state.cycle, now_ms), now_ms
         elif now_ms > self._burst_ms + _AT_ONCE_MS:
             self._burst_ms = now_ms
         elif now_ms > self._burst_ms:
@@ -225,24 +246,24 @@ class Recorder(Remembering):
         if uid in self._left:
             return
         self._left[uid] = self._elapsed_ms
-        placement = self.ledger.live(uid)
-        target = self.membership.members.get(placement.target) if placement else None
+        placement = self._state.ledger.live(uid)
+        target = self._state.membership.members.get(placement.target) if placement else None
         if target is not None and target.lost:
             self._stranded.add(uid)
 
     def _present(self, cluster: str) -> set[str]:
-        proxies = self.backlog.proxies.items()
+        proxies = self._state.backlog.proxies.items()
         return {uid for uid, proxy in proxies if proxy.source == cluster and not proxy.gone}
 
     def _look(self, cluster: str) -> None:
         """Note which nodes a cluster has now."""
         gone = [name for of, name in self._there if of == cluster]
-        for name in dict.fromkeys((*gone, *self.inventory.nodes.get(cluster, {}))):
+        for name in dict.fromkeys((*gone, *self._state.inventory.nodes.get(cluster, {}))):
             self._see(cluster, name)
 
     def _see(self, cluster: str, name: str) -> None:
         """Note whether a node is there now, and what it has."""
-        seen = self.inventory.nodes.get(cluster, {}).get(name)
+        seen = self._state.inventory.nodes.get(cluster, {}).get(name)
         known = self._there.get((cluster, name))
         if seen is None:
             if known is not None:
@@ -259,13 +280,13 @@ class Recorder(Remembering):
         """The pods that arrived. One that never ran would run as long as others of its kind, or as
         all others.
         """
-        known = [ms for run in self.runs.ended if (ms := run.length_ms) is not None]
+        known = [ms for run in self._runs.ended if (ms := run.length_ms) is not None]
         of_all = median_low(known) if known else None
         found = {}
         for uid, (arrived_ms, proxy) in self._arrivals.items():
             run, length_ms = runs.get(uid), None
             if run is None:
-                past = self.history.kinds.get(kind_of(proxy))
+                past = self._state.history.kinds.get(kind_of(proxy))
                 length_ms = median_low(past.lengths_s) * 1000 if past is not None else of_all
             elif run.ended_ms and not run.deleted:
                 length_ms = run.ended_ms - max(run.placed_ms, self._begin_ms)
@@ -286,3 +307,7 @@ class Recorder(Remembering):
     def _placed_ms(self, run: Run) -> int:
         """When a run began, in the time of this recording."""
         return max(0, run.placed_ms - self._begin_ms)
+
+
+def _completes_resync(frame: ObservationFrame) -> bool:
+    return any(isinstance(event, ResyncCompleted) for event in frame.events)

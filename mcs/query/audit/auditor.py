@@ -21,8 +21,8 @@ from mcs.events.observations import ClusterHeartbeat, Unknown
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
 from mcs.projections.frame_origins import FrameOrigins, Origin
-from mcs.projections.state import State
-from mcs.query.audit.findings import CheckpointCheck, Difference, Findings, Flaw
+from mcs.projections.state import DecodedObservation, Listener, State
+from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
 from mcs.query.audit.frame_chain import FrameChain, FrameError
 
 _LISTED: Final = 20  # differences that are shown; the others are only counted
@@ -32,23 +32,21 @@ _REMEMBERED: Final = 100_000  # decisions whose digests are kept for heartbeats 
 class VerificationFailed(Exception):
     """The log is damaged; verification ends here."""
 
-    def __init__(self, difference: Difference) -> None:
+    def __init__(self, difference: LogDifference) -> None:
         super().__init__(difference.words)
         self.difference = difference
 
 
-class _Watched(State):
-    """A state that passes each readable frame to the auditor, so that it is decoded only once."""
+class _FrameForwarder(Listener):
+    """A listener that passes agents' frames to the auditor, so that each is decoded only once."""
 
     def __init__(self, auditor: Auditor) -> None:
-        super().__init__()
         self._auditor = auditor
 
-    def _admit(
-        self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
-    ) -> None:
-        self._auditor.meet(frame, sequence, frame_digest)
-        super()._admit(frame, sequence, subject, frame_digest)
+    def before_observation(self, _state: State, message: DecodedObservation) -> None:
+        """Have the auditor check the frame if an agent wrote it."""
+        if message.frame.cluster not in {CLOCK, OPERATOR}:
+            self._auditor.meet(message.frame, message.sequence, message.digest)
 
 
 class Auditor:
@@ -76,11 +74,11 @@ class Auditor:
         self._end = end
         self._expected = expected or Checkpoint()
         self._start = start
-        self._state: State | None = _Watched(self) if heads == (1, 1) else None
+        self._state: State | None = State(_FrameForwarder(self)) if heads == (1, 1) else None
         self._anchored = heads[1] == 1  # whether the running digest is known
         self._lineage = FrameOrigins(heads[1])
         self._suspects: list[
-            Difference
+            LogDifference
         ] = []  # the last messages, if they do not continue the chain
         self._digests: dict[int, str] = {}
         self._due: tuple[tuple[str, bytes], ...] | None = None  # the open cycle, derived
@@ -105,7 +103,6 @@ class Auditor:
             self.observed = self._state.observed
         else:
             self._pass(stored)
-        if not isinstance(self._state, _Watched):
             self._judge(stored)
         self.findings.counts.observations += 1
         if sequence == self._expected.observed.sequence:
@@ -206,14 +203,16 @@ class Auditor:
                 if isinstance(event, ClusterHeartbeat) and event.decision.sequence:
                     self._hear(frame.cluster, event.decision)
 
-    def note(self, difference: Difference) -> None:
+    def note(self, difference: LogDifference) -> None:
         """Add a difference; after the first few they are only counted."""
         if len(self.findings.differences) < _LISTED:
             self.findings.differences.append(difference)
         else:
             self.findings.more += 1
 
-    def _suspect(self, stored: Stored, frame: DecisionFrame | None, difference: Difference) -> None:
+    def _suspect(
+        self, stored: Stored, frame: DecisionFrame | None, difference: LogDifference
+    ) -> None:
         """Pass a message of DECISIONS that does not continue the chain. If the next one follows it
         nevertheless, the log was changed before it. Raises VerificationFailed.
         """
@@ -297,6 +296,7 @@ class Auditor:
             return
         if start.observed == self.observed and start.digest() == frame.state_digest:
             self._state = start
+            start.add_listener(_FrameForwarder(self))
 
     def _compare(
         self, stored: Stored, frame: DecisionFrame, due: tuple[tuple[str, bytes], ...]
@@ -379,14 +379,14 @@ class Auditor:
     def _differs(self, broken: FrameError) -> VerificationFailed:
         return VerificationFailed(self._difference(broken))
 
-    def _difference(self, broken: FrameError) -> Difference:
+    def _difference(self, broken: FrameError) -> LogDifference:
         now = self._now
         stream = Stream.of(now.subject)
         decision = stream is Stream.DECISIONS
         sequence = now.sequence
         if broken.flaw is Flaw.MISSING:
             sequence = (self.chain.decided if decision else self.observed).sequence + 1
-        return Difference(
+        return LogDifference(
             flaw=broken.flaw,
             stream=stream,
             sequence=sequence,
@@ -402,7 +402,7 @@ class Auditor:
     def _at_end(self, flaw: Flaw, stream: Stream, words: str) -> VerificationFailed:
         here = self.chain.decided if stream is Stream.DECISIONS else self.observed
         return VerificationFailed(
-            Difference(
+            LogDifference(
                 flaw=flaw,
                 stream=stream,
                 sequence=here.sequence + 1,

@@ -29,7 +29,7 @@ class Flaw(StrEnum):
     CHECKPOINT = "checkpoint"  # the log does not contain the expected checkpoint
 
 
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
+class LogDifference(msgspec.Struct, frozen=True, kw_only=True):
     """One difference, at message ``sequence`` of ``stream`` (0: at its end).
 
     ``expected`` and ``found`` are frames (JSON), either of them None when there is none; between
@@ -86,7 +86,7 @@ class Findings(msgspec.Struct, kw_only=True):
     """
 
     counts: Counts = msgspec.field(default_factory=Counts)
-    differences: list[Difference] = []
+    differences: list[LogDifference] = []
     more: int = 0  # differences beyond those listed
     checkpoint_check: CheckpointCheck = CheckpointCheck.NOT_ASKED
     checkpoint: Checkpoint = Checkpoint()

@@ -12,9 +12,9 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.projections.state import RULES
-from mcs.query.audit.findings import CheckpointCheck, Counts, Difference, Findings
+from mcs.query.audit.findings import CheckpointCheck, Counts, Findings, LogDifference
 from mcs.query.audit.frame_diff import Field, differing
-from mcs.query.status.overview import SILENT_S
+from mcs.query.status.model import SILENT_S
 from mcs.text.amounts import clock_time, lasting
 from mcs.text.log_lines import LogLine, sentence
 from mcs.text.phrases import Phrase, bad, good, phrase, plain, quiet, wait
@@ -67,7 +67,7 @@ class Shown(msgspec.Struct, frozen=True, kw_only=True):
     led: tuple[str, ...]
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
+class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     """The whole report as data. Rates are per second of verification."""
 
     verdict: Verdict
@@ -98,10 +98,10 @@ def report(
     *,
     seconds: float,
     exported: bool = False,
-) -> Report:
+) -> VerificationReport:
     """The report as data; ``led`` holds the events before each difference."""
     counts, per = findings.counts, max(seconds, 1e-9)
-    return Report(
+    return VerificationReport(
         verdict=verdict_of(findings),
         counts=counts,
         differences=tuple(
@@ -177,7 +177,7 @@ def _table(counts: Counts, seconds: float) -> Table:
     return table
 
 
-def _difference(difference: Difference, lines: Sequence[LogLine]) -> list[RenderableType]:
+def _difference(difference: LogDifference, lines: Sequence[LogLine]) -> list[RenderableType]:
     parts: list[RenderableType] = [paint(phrase(bad("✗ "), difference.words))]
     fields = differing(difference.expected, difference.found)
     if fields:

@@ -20,7 +20,7 @@ from mcs.log.snapshot_format import unpack
 from mcs.ports import EventLog, Snapshots, Stored, Stream
 from mcs.projections.state import RULES, State
 from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import Difference, Findings, Flaw
+from mcs.query.audit.findings import Findings, Flaw, LogDifference
 
 _PAGE: Final = 1000
 
@@ -163,7 +163,7 @@ async def _settle_named(log: EventLog, auditor: Auditor) -> None:
             continue
         is_here = "is missing: DECISIONS lost its end" if stored is None else "differs"
         auditor.note(
-            Difference(
+            LogDifference(
                 flaw=Flaw.LOST,
                 stream=Stream.DECISIONS,
                 sequence=sequence,

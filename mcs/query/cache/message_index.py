@@ -37,7 +37,7 @@ from mcs.events.observations import (
     ProxyObserved,
 )
 from mcs.ports import Stream
-from mcs.query.why.fact_sources import facts_in
+from mcs.query.cache.fact_sources import facts_in
 
 _PROXY: Final = ProxyObserved | ProxyDeleting | ProxyGone
 _DELEGATE: Final = (

@@ -1,7 +1,7 @@
-"""A part of the log that is read in one go, and what is remembered of it.
+"""A segment of the log that is read in one pass, and what the cache keeps of it.
 
-``Followed`` is a state that notes on its way: samples and marks of the time line, in which messages
-each pod is, and now and then itself, so that a later moment is folded from there.
+`SegmentIndexer` is the listener that fills a segment. It samples the timeline, indexes the messages
+and packs the state at intervals, so that a later position can be folded from there.
 """
 
 from __future__ import annotations
@@ -15,18 +15,20 @@ from typing import Final, Self
 import msgspec
 
 from mcs.errors import Unavailable
-from mcs.events import DecisionFrame, ObservationFrame, subjects
+from mcs.events import subjects
 from mcs.log.reader import Ends
+from mcs.names import CLOCK
 from mcs.ports import Fork
-from mcs.projections.membership import Member
+from mcs.projections.membership import Admission, Member
 from mcs.projections.serialization import dump, restore
-from mcs.projections.timeline import Mark, Sample, Samples
-from mcs.projections.usage import Holder, Metered, Sums, Usage
+from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
+from mcs.projections.timeline import ClusterMark, Sample, Samples
+from mcs.projections.usage import Holder, Sums, UsageMeter
 from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
-from mcs.query.status.picture import count_waiting
+from mcs.query.status.model import count_deferred
 
-_SETTLED: Final = 100_000  # messages: the digest, which is not read here, lists what changed
+_DIGEST_EVERY: Final = 100_000  # messages
 _sums = msgspec.json.Decoder(list[tuple[Holder, Resources]])
 
 
@@ -37,14 +39,14 @@ class Spacing(msgspec.Struct):
     messages: int
 
 
-class Kept(msgspec.Struct, frozen=True):
+class PackedState(msgspec.Struct, frozen=True):
     """A state between two cycles, packed."""
 
     ends: Ends
     data: bytes
 
 
-class Stretch:
+class CacheSegment:
     """What is remembered of a part of the log. ``begin``: what precedes it; ``reached``: how many
     messages that is, with those that were read; ``used``: what pods held in it, once it was read.
     """
@@ -55,21 +57,21 @@ class Stretch:
         self.reached = 0
         self.spacing = spacing
         self.samples = Samples()
-        self.marks: list[Mark] = []
+        self.marks: list[ClusterMark] = []
         self.index = MessageIndex()
-        self.kept: list[Kept] = []
+        self.kept: list[PackedState] = []
         self.packing: asyncio.Task[None] | None = None
         self.used: Sums = {}
         self._fork = fork
 
-    def keep(self, state: Measured) -> None:
+    def keep(self, metered: MeteredState) -> None:
         """Keep a state, once it is packed."""
-        data = self._fork.start(state.packed)
-        self.packing = asyncio.create_task(self._keep(Ends.in_state(state), data))
+        data = self._fork.start(metered.pack)
+        self.packing = asyncio.create_task(self._keep(Ends.in_state(metered.state), data))
 
     async def _keep(self, ends: Ends, packed: Awaitable[bytes]) -> None:
         with contextlib.suppress(Unavailable):  # a later one will do
-            self.kept.append(Kept(ends, await packed))
+            self.kept.append(PackedState(ends, await packed))
         self.packing = None
 
     def covers(self, ends: Ends) -> bool:
@@ -83,111 +85,115 @@ class Stretch:
         self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
 
 
-class Measured(Metered):
-    """A state with what pods held since its ``stretch`` began."""
+class MeteredState:
+    """A state with the usage of its pods since the beginning of its segment."""
 
-    def __init__(self, stretch: Stretch) -> None:
-        super().__init__()
-        self.stretch = stretch
+    def __init__(self, state: State, segment: CacheSegment, sums: Sums | None = None) -> None:
+        """Attach a meter to `state`, which continues from `sums`."""
+        self.state = state
+        self.segment = segment
+        self.usage = UsageMeter(sums)
+        state.add_listener(self.usage)
 
     @classmethod
-    def unpacked(cls, kept: Kept, stretch: Stretch) -> Self:
-        """The state that was kept."""
-        sums, _, data = zlib.decompress(kept.data).partition(b"\n")
-        state = cls(stretch)
-        restore(data, state)
-        state.usage = Usage(dict(_sums.decode(sums)))
-        state.usage.begin(state)
-        return state
+    def unpack(cls, packed: PackedState, segment: CacheSegment) -> Self:
+        """Restore a state and its usage from the result of `pack`."""
+        sums, _, data = zlib.decompress(packed.data).partition(b"\n")
+        return cls(restore(data), segment, dict(_sums.decode(sums)))
 
-    def packed(self) -> bytes:
-        """The state, to be kept."""
-        sums = msgspec.json.encode(list(self.usage.upto(self.now_ns // 1_000_000).items()))
-        return zlib.compress(sums + b"\n" + dump(self), 1)
+    def pack(self) -> bytes:
+        """Serialize and compress the state and its usage."""
+        sums = self.usage.upto(self.state.now_ns // 1_000_000)
+        return zlib.compress(msgspec.json.encode(list(sums.items())) + b"\n" + dump(self.state), 1)
 
 
-class Followed(Measured):
-    """A state that notes in its stretch what happens to it."""
+class SegmentIndexer(Listener):
+    """A listener that records the timeline, the message index and packed states in a segment."""
 
-    def __init__(self, stretch: Stretch) -> None:
-        super().__init__(stretch)
-        self._standing: dict[str, str] = {}  # by cluster
-        self._kept = self._settled = 0  # positions
+    def __init__(self, metered: MeteredState) -> None:
+        """Attach the indexer to the state."""
+        self._metered = metered
+        self.state = metered.state
+        self.segment = metered.segment
+        # The last marked condition of each cluster.
+        self._conditions: dict[str, str] = {}
+        self._packed_position = self._digested_position = 0
+        self.state.add_listener(self)
 
     def begin(self) -> None:
-        """Begin the stretch with this state, maybe one of a snapshot."""
-        self.stretch.begin = Ends.in_state(self)
-        self.stretch.reached = self._settled = self.position
-        self._standing = {
-            name: _standing(member) for name, member in self.membership.members.items()
+        """Begin the segment with the current state, which may come from a snapshot."""
+        state = self.state
+        self.segment.begin = Ends.in_state(state)
+        self.segment.reached = self._digested_position = state.position
+        self._conditions = {
+            name: _describe_condition(member) for name, member in state.membership.members.items()
         }
-        self.usage.begin(self)
-        self._keep()
+        self._keep_state()
 
     def end(self) -> None:
-        """The stretch was read."""
+        """Complete the segment after its last message."""
         self.between_cycles()
-        self.stretch.used = self.usage.upto(self.now_ns // 1_000_000)
+        self.segment.used = self._metered.usage.upto(self.state.now_ns // 1_000_000)
 
-    def observe(self, sequence: int, subject: str, time_ns: int, data: bytes) -> None:
-        """See ``State.observe``."""
-        super().observe(sequence, subject, time_ns, data)
-        if subject.endswith(f".{subjects.CLUSTER}"):
-            self._mark(subject.split(".")[2])
+    def after_observation(
+        self, _state: State, message: DecodedObservation, _admission: Admission | None
+    ) -> None:
+        """Index the message, and mark a change of its cluster's condition."""
+        frame = message.frame
+        if frame.cluster != CLOCK:
+            self.segment.index.note(message.sequence, message.subject, frame)
+        if frame.channel == subjects.CLUSTER:
+            self._mark(frame.cluster)
 
-    def decide(self, sequence: int, subject: str, data: bytes, frame: DecisionFrame) -> None:
-        """See ``State.decide``."""
-        if frame.index == 0:
-            self.between_cycles(exact=self.observed.sequence <= frame.based_on)
-        super().decide(sequence, subject, data, frame)
-        self.stretch.index.note(sequence, subject, frame)
-        if subject == subjects.GLOBAL_DECISIONS:
-            for name in self.membership.members:
+    def before_decision(self, state: State, message: DecodedDecision) -> None:
+        """Sample the state in which a cycle was decided."""
+        if message.frame.index == 0:
+            self.between_cycles(exact=state.observed.sequence <= message.frame.based_on)
+
+    def after_decision(self, state: State, message: DecodedDecision) -> None:
+        """Index the message, and mark the clusters whose condition it has changed."""
+        self.segment.index.note(message.sequence, message.subject, message.frame)
+        if message.subject == subjects.GLOBAL_DECISIONS:
+            for name in state.membership.members:
                 self._mark(name)
 
     def between_cycles(self, *, exact: bool = True) -> None:
-        """Add to the time line, and keep the state, if it is time. ``exact``: the scheduler had it,
-        too, as all that are kept.
+        """Add a sample to the timeline and pack the state, if either is due.
+
+        Args:
+            exact: Whether the scheduler had exactly this state. Only such states are packed.
         """
-        stretch, now_ms = self.stretch, self.now_ns // 1_000_000
-        stretch.reached = self.position
-        times = stretch.samples.times
-        if now_ms and (not times or now_ms - times[-1] >= stretch.spacing.gap_ms):
-            stretch.samples.add(Sample(now_ms, count_waiting(self), self.usage.running))
-        is_due = self.position - self._kept >= stretch.spacing.messages
-        if exact and is_due and stretch.packing is None:
-            self._keep()
-        if self.position - self._settled >= _SETTLED:
-            self._settled = self.position
-            self.digest()
+        state, segment = self.state, self.segment
+        now_ms, times = state.now_ns // 1_000_000, segment.samples.times
+        segment.reached = state.position
+        if now_ms and (not times or now_ms - times[-1] >= segment.spacing.gap_ms):
+            segment.samples.add(Sample(now_ms, count_deferred(state), self._metered.usage.running))
+        is_due = state.position - self._packed_position >= segment.spacing.messages
+        if exact and is_due and segment.packing is None:
+            self._keep_state()
+        # The digest is not needed here. Computing it empties the state's sets of changed keys,
+        # which would otherwise grow without limit.
+        if state.position - self._digested_position >= _DIGEST_EVERY:
+            self._digested_position = state.position
+            state.digest()
 
-    def _admit(
-        self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
-    ) -> None:
-        super()._admit(frame, sequence, subject, frame_digest)
-        self.stretch.index.note(sequence, subject, frame)
-
-    def _command(self, frame: ObservationFrame, sequence: int, subject: str) -> None:
-        super()._command(frame, sequence, subject)
-        self.stretch.index.note(sequence, subject, frame)
-
-    def _keep(self) -> None:
-        self._kept = self.position
-        self.stretch.keep(self)
+    def _keep_state(self) -> None:
+        self._packed_position = self.state.position
+        self.segment.keep(self._metered)
 
     def _mark(self, cluster: str) -> None:
-        """Note what happened to a cluster, if anything did."""
-        member = self.membership.members.get(cluster)
+        """Add a mark to the timeline if the condition of a cluster has changed."""
+        member = self.state.membership.members.get(cluster)
         if member is None:
             return
-        now, before = _standing(member), self._standing.get(cluster)
+        now, before = _describe_condition(member), self._conditions.get(cluster)
         if now != before:
             what = now or ("joined" if before is None else "is back")
-            self._standing[cluster] = now
-            self.stretch.marks.append(Mark(self.now_ns // 1_000_000, cluster, what))
+            self._conditions[cluster] = now
+            self.segment.marks.append(ClusterMark(self.state.now_ns // 1_000_000, cluster, what))
 
 
-def _standing(member: Member) -> str:
+def _describe_condition(member: Member) -> str:
     """What is wrong with a cluster, in a word or two."""
     if member.removed:
         return "was removed"

@@ -9,7 +9,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.pods.pod_history import PodHistory, Stage, Step
+from mcs.query.pods.pod_history import PodHistory, PodStage, PodStep
 from mcs.text.amounts import clock_time, iso_time, lasting
 from mcs.text.log_lines import columns, line_data
 from mcs.text.phrases import Phrase, cluster, phrase, pod, quiet, wait
@@ -18,14 +18,14 @@ from mcs.text.tables import table_of
 
 _DAY_NS: Final = 86_400_000_000_000
 _STYLES: Final = {
-    Stage.GATED: "yellow",
-    Stage.WAITING: "yellow",
-    Stage.PLACING: "cyan",
-    Stage.STARTING: "blue",
-    Stage.RUNNING: "green",
-    Stage.ENDING: "magenta",
-    Stage.ENDED: "bright_black",
-    Stage.OVER: "bright_black",
+    PodStage.GATED: "yellow",
+    PodStage.WAITING: "yellow",
+    PodStage.PLACING: "cyan",
+    PodStage.STARTING: "blue",
+    PodStage.RUNNING: "green",
+    PodStage.ENDING: "magenta",
+    PodStage.ENDED: "bright_black",
+    PodStage.OVER: "bright_black",
 }
 CREATED: Final = "created"
 _NOTE: Final = (
@@ -60,7 +60,7 @@ def history_data(history: PodHistory) -> dict[str, object]:
     }
 
 
-def _step_data(step: Step) -> dict[str, object]:
+def _step_data(step: PodStep) -> dict[str, object]:
     created = {"time": iso_time(step.time_ns), "text": CREATED}
     own = line_data(step.line) if step.line is not None else created
     timing = {"after_s": step.after_s, "attempt": step.attempt, "stage": str(step.stage)}
@@ -103,7 +103,7 @@ def _steps(history: PodHistory) -> Table:
     return table
 
 
-def _cells(step: Step, *, date: bool) -> tuple[Text, Text, Text, Text]:
+def _cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
     if step.line is not None:
         time, place, concerned, words = columns(step.line, date=date)
         return paint(time), paint(place), paint(concerned), paint(words)

@@ -17,29 +17,61 @@ from __future__ import annotations
 import hashlib
 import uuid
 from collections import deque
-from collections.abc import Container
+from collections.abc import AsyncGenerator, Container
+from contextlib import aclosing
 from typing import Final
 
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, ProxyObserved
+from mcs.log.reader import Ends, chronicle
 from mcs.names import placement_id
-from mcs.query.pods.pod_history import Stage, StageTracker, creation_ns
-from mcs.text.log_lines import LogLine
+from mcs.query.events import build_filter
+from mcs.query.pods.pod_history import PodStage, StageTracker, creation_ns
+from mcs.query.reader import StateReader
+from mcs.text.log_lines import LogFormatter, LogLine
 from mcs.text.phrases import plain
 from mcs.text.spans import PodSpan, SpanEvent
 
 STARTUP: Final = "startup"
 _SERVICES: Final = {
-    Stage.GATED: "mcs-scheduler",
-    Stage.WAITING: "mcs-scheduler",
-    Stage.PLACING: "mcs-agent",
-    Stage.STARTING: "kubelet",
-    Stage.RUNNING: "kubelet",
-    Stage.ENDING: "mcs-agent",
+    PodStage.GATED: "mcs-scheduler",
+    PodStage.WAITING: "mcs-scheduler",
+    PodStage.PLACING: "mcs-agent",
+    PodStage.STARTING: "kubelet",
+    PodStage.RUNNING: "kubelet",
+    PodStage.ENDING: "mcs-agent",
 }
-_IN_TARGET: Final = {Stage.PLACING, Stage.STARTING, Stage.RUNNING}
-_STARTED: Final = {Stage.RUNNING, Stage.ENDING, Stage.ENDED, Stage.OVER}
+_IN_TARGET: Final = {PodStage.PLACING, PodStage.STARTING, PodStage.RUNNING}
+_STARTED: Final = {PodStage.RUNNING, PodStage.ENDING, PodStage.ENDED, PodStage.OVER}
+# OpenTelemetry's own batch processor sends as many spans at once.
+_BATCH_SIZE: Final = 512
+_MAX_DELAY_S: Final = 1.0
 _MAX_EVENTS: Final = 32  # the newest ones of a span: a pod may wait, or restart, for days
+
+
+async def read_spans(
+    reader: StateReader, *, pod: str, since: str, follow: bool
+) -> AsyncGenerator[list[PodSpan], None]:
+    """Yield the spans that ended since a time, in batches.
+
+    A batch is only yielded when a message arrives. That causes no long delay, because the active
+    scheduler appends a message every few seconds.
+    """
+    ends = await Ends.of(reader.log)
+    wanted = await build_filter(reader, ends, pod=pod, since=since, follow=follow)
+    formatter, traces = LogFormatter(), PodTraces((await reader.first_state()).backlog.proxies)
+    batch: list[PodSpan] = []
+    yielded_s = reader.clock.monotonic()
+    async with aclosing(chronicle(reader.log, ends, follow=follow)) as messages:
+        async for stored in messages:
+            for line in filter(wanted.matches_pod, formatter.lines(stored)):
+                batch += [span for span in traces.take(line) if span.ended_ns >= wanted.since_ns]
+            is_due = reader.clock.monotonic() - yielded_s > _MAX_DELAY_S
+            if len(batch) >= _BATCH_SIZE or (batch and is_due):
+                yield batch
+                batch, yielded_s = [], reader.clock.monotonic()
+    if batch:
+        yield batch
 
 
 class PodTraces:
@@ -79,7 +111,7 @@ class _PodTrace:
     @property
     def over(self) -> bool:
         """Whether the pod is gone."""
-        return self._tracker.stage is Stage.OVER
+        return self._tracker.stage is PodStage.OVER
 
     def take(self, line: LogLine) -> list[PodSpan]:
         """The spans that end with this event."""
@@ -103,7 +135,7 @@ class _PodTrace:
         self._events.append(_event(line))
         return spans
 
-    def _stage_span(self, stage: Stage, attempt: int, ended_ns: int, error: str) -> PodSpan:
+    def _stage_span(self, stage: PodStage, attempt: int, ended_ns: int, error: str) -> PodSpan:
         there = stage in _IN_TARGET
         more: dict[str, str | int] = {}
         if there:

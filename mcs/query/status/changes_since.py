@@ -9,10 +9,13 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
+from mcs.log.moments import Moment
 from mcs.projections.history import unix_s
+from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
-from mcs.query.status.overview import states_of, waiting_proxies
+from mcs.query.reader import StateReader
+from mcs.query.status.model import states_of, waiting_proxies
 from mcs.text.amounts import iso_time, lasting
 from mcs.text.phrases import cluster, phrase, quiet
 from mcs.text.styles import paint
@@ -74,6 +77,21 @@ class Changes(msgspec.Struct, frozen=True, kw_only=True):
     waiting: int
     longest_wait_s: int
     holders: list[HeldChange]
+
+
+async def read_changes(reader: StateReader, begin: Moment, end: Moment) -> Changes:
+    """Read what has changed between two points in time."""
+    state, runs = await reader.state_at(begin.ends), RunTracker()
+    before = seen(state, begin.time_ns)
+    state.add_listener(runs)
+    await reader.fold(state, end.ends)
+    return changes(
+        before,
+        seen(state, end.time_ns),
+        (begin.time_ns, end.time_ns),
+        placed=sum(run.placed_ms > 0 for run in (*runs.ended, *runs.running.values())),
+        ended=len(runs.ended),
+    )
 
 
 def seen(state: State, now_ns: int) -> Seen:

@@ -12,7 +12,8 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from mcs.query.status.live_scene import Gauge, Pair, Place, Scene
+from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
+from mcs.query.status.nodes import NodeGroup
 from mcs.text.styles import paint
 
 _MIN_BAR: Final = 6
@@ -65,14 +66,16 @@ def draw(scene: Scene, width: int, height: int) -> RenderableType:
     )
 
 
-def _place(place: Place, scene: Scene, nodes: int, bar: int, colours: dict[str, str]) -> Panel:
+def _place(
+    place: ClusterPanel, scene: Scene, nodes: int, bar: int, colours: dict[str, str]
+) -> Panel:
     grid = Table.grid(padding=(0, 1))
     gauges = list(place.gauges)
     if len(gauges) > nodes:
         rest = gauges[nodes - 1 :]
         gauges[nodes - 1 :] = [_summed(rest)]
     for gauge in gauges:
-        count = f"{gauge.count} {scene.unit}{'s' if gauge.count != 1 else ''}"
+        count = f"{gauge.pods} {scene.unit}{'s' if gauge.pods != 1 else ''}"
         name = gauge.node.removeprefix(f"{place.cluster}-")
         drawn = _bar(bar, gauge, colours[place.cluster])
         grid.add_row(Text(name, no_wrap=True), drawn, f"{gauge.free}m free", count)
@@ -80,23 +83,26 @@ def _place(place: Place, scene: Scene, nodes: int, bar: int, colours: dict[str, 
     return Panel(grid, title=title, border_style=colours[place.cluster], box=box.ROUNDED)
 
 
-def _summed(gauges: list[Gauge]) -> Gauge:
-    """The sum of several nodes, as one."""
-    return Gauge(
+def _summed(gauges: list[NodeGroup]) -> NodeGroup:
+    """Combine several nodes into one row."""
+    return NodeGroup(
         node=f"+{len(gauges)}",
+        nodes=len(gauges),
         whole=sum(gauge.whole for gauge in gauges),
+        free=sum(gauge.free for gauge in gauges),
         others=sum(gauge.others for gauge in gauges),
-        ours=sum(gauge.ours for gauge in gauges),
-        booked=sum(gauge.booked for gauge in gauges),
-        count=sum(gauge.count for gauge in gauges),
+        used=dict(sum((Counter(gauge.used) for gauge in gauges), Counter[str]())),
+        reserved=sum(gauge.reserved for gauge in gauges),
+        pods=sum(gauge.pods for gauge in gauges),
     )
 
 
-def _bar(width: int, gauge: Gauge, colour: str) -> Text:
-    """A bar of the use by others, the use by delegates, bookings and free CPU."""
+def _bar(width: int, gauge: NodeGroup, colour: str) -> Text:
+    """Draw a bar of other pods, delegates, reservations and unused CPU."""
     bar, drawn, amount = Text(), 0, 0
-    parts = ((gauge.others, "█", "bright_black"), (gauge.ours, "█", colour))
-    for milli, sign, style in (*parts, (gauge.booked, "▒", colour)):
+    bound = max(0, sum(gauge.used.values()) - gauge.reserved)
+    parts = ((gauge.others, "█", "bright_black"), (bound, "█", colour))
+    for milli, sign, style in (*parts, (gauge.reserved, "▒", colour)):
         amount += milli
         upto = min(width, round(width * amount / gauge.whole)) if gauge.whole else 0
         bar.append(sign * (upto - drawn), style)

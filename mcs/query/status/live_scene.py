@@ -9,38 +9,19 @@ from __future__ import annotations
 import msgspec
 
 from mcs.events.observations import Phase
-from mcs.projections.membership import Member
 from mcs.projections.placement import Placement, Stage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.quantities import CPU
-from mcs.query.status.overview import states_of
+from mcs.query.status.model import summarize_clusters
+from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
 from mcs.text.phrases import Phrase
 
 
-class Gauge(msgspec.Struct, kw_only=True):
-    """One node's CPU in millicores: used by delegates (``ours``), booked for delegates, used by all
-    other pods. ``count``: the number of delegates.
-    """
-
-    node: str
-    whole: int
-    others: int = 0
-    ours: int = 0
-    booked: int = 0
-    count: int = 0
-
-    @property
-    def free(self) -> int:
-        """Free millicores."""
-        return max(0, self.whole - self.others - self.ours - self.booked)
-
-
-class Place(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
     """One cluster, its nodes in order. ``note``: what is wrong with it."""
 
     cluster: str
-    gauges: tuple[Gauge, ...]
+    gauges: tuple[NodeGroup, ...]
     note: str = ""
 
 
@@ -61,7 +42,7 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
 
     title: Phrase
     heading: Phrase
-    places: tuple[Place, ...]
+    places: tuple[ClusterPanel, ...]
     pairs: tuple[Pair, ...]
     tail: tuple[Phrase, ...]
     tail_title: str
@@ -70,38 +51,17 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     unit: str = "pod"
 
 
-def places_of(state: State) -> tuple[Place, ...]:
-    """The clusters of a state, with the use of their nodes."""
-    gauges = {
-        cluster: {
-            name: Gauge(node=name, whole=nodes[name].allocatable.get(CPU, 0))
-            for name in sorted(nodes)
-        }
-        for cluster, nodes in state.inventory.nodes.items()
-    }
-    for key, charge in state.inventory.charges.items():
-        gauge = gauges.get(charge.cluster, {}).get(charge.node)
-        if gauge is None:
-            continue
-        milli = charge.requests.get(CPU, 0)
-        placement = state.ledger.placements.get(key)
-        if charge.booking:
-            gauge.booked += milli
-        elif placement is not None:
-            gauge.ours += milli
-        else:
-            gauge.others += milli
-            continue
-        gauge.count += 1
-    members = state.membership.members
+def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
+    """Return the clusters of a state with the CPU usage of their nodes."""
+    elected = find_elected_usage(state)
     return tuple(
-        Place(
-            cluster=name,
-            gauges=tuple(gauges.get(name, {}).values()),
-            note=_note(state, members[name]),
+        ClusterPanel(
+            cluster=cluster.name,
+            gauges=read_nodes(state, cluster.name).group(elected.get(cluster.name, ())),
+            note="" if cluster.states == ("ok",) else ", ".join(cluster.states),
         )
-        for name in sorted(members)
-        if not members[name].removed
+        for cluster in summarize_clusters(state)
+        if not cluster.is_removed
     )
 
 
@@ -113,11 +73,6 @@ def pairs_of(state: State) -> tuple[Pair, ...]:
     over = [proxy for proxy in proxies if _over(state, proxy)]
     alive = [proxy for proxy in proxies if not _over(state, proxy)]
     return tuple(_pair(state, proxy) for proxy in [*alive, *reversed(over)])
-
-
-def _note(state: State, member: Member) -> str:
-    words = states_of(state, member)
-    return "" if words == ("ok",) else ", ".join(words)
 
 
 def _over(state: State, proxy: Proxy) -> bool:

@@ -12,19 +12,21 @@ from rich.text import Text
 from mcs.decisions.reason_text import forecast_text
 from mcs.ports import Stream
 from mcs.quantities import CPU, MEMORY
-from mcs.query.status.overview import ClusterRow, Overview, WaitingRow
+from mcs.query.status.log_size import LogSize
+from mcs.query.status.model import MAX_WAITING, FederationStatus, MemberStatus, WaitingPod
 from mcs.text.amounts import amount, amounts, clock_time, lasting
 from mcs.text.phrases import Piece, bad, cluster, command, good, phrase, pod, quiet, wait
 from mcs.text.styles import paint
 from mcs.text.tables import table_of
 
-MAX_WAITING: Final = 20
 _MAX_STUCK: Final = 20
 _MAX_WRITERS: Final = 5
+# The growth rate of a log that is younger than about an hour says little.
+_MIN_DAYS_FOR_RATE: Final = 0.04
 _STATE_STYLES: Final = {"ok": "green", "cordoned": "yellow", "left": "yellow", "removed": "dim"}
 
 
-def status_view(view: Overview) -> RenderableType:
+def status_view(view: FederationStatus) -> RenderableType:
     """The output of ``mcs status``, without the checkpoint."""
     parts: list[RenderableType] = [_heading(view), _clusters(view.clusters)]
     if view.running:
@@ -42,9 +44,17 @@ def status_view(view: Overview) -> RenderableType:
     return Group(*parts)
 
 
-def checkpoint_line(view: Overview) -> Text:
+def checkpoint_line(checkpoint: str) -> Text:
     """The checkpoint for ``mcs verify --expect``; print it with ``soft_wrap``, to copy it whole."""
-    return paint(phrase(quiet(f"Checkpoint {view.checkpoint}")))
+    return paint(phrase(quiet(f"Checkpoint {checkpoint}")))
+
+
+def format_log_size(size: LogSize) -> Text:
+    """Format how much space the log takes in NATS, and how much it grows in a day."""
+    mib = size.bytes / 2**20
+    since = f"{clock_time(size.begins_ns, date=True)} UTC" if size.begins_ns else "now"
+    growth = f", {mib / size.days:,.1f} MiB a day" if size.days > _MIN_DAYS_FOR_RATE else ""
+    return paint(phrase(quiet(f"Log {mib:,.1f} MiB in NATS since {since}{growth}")))
 
 
 def exported_view(folder: str, time_ns: int) -> RenderableType:
@@ -54,7 +64,7 @@ def exported_view(folder: str, time_ns: int) -> RenderableType:
     return paint(phrase("Exported log ", command(folder), text))
 
 
-def _heading(view: Overview) -> Text:
+def _heading(view: FederationStatus) -> Text:
     row = view.scheduler
     if row.silent_s is None:
         state: Piece = bad("has never been active: start one with `mcs scheduler`")
@@ -66,7 +76,7 @@ def _heading(view: Overview) -> Text:
     return paint(phrase("Scheduler ", state, quiet(more)))
 
 
-def _clusters(rows: Sequence[ClusterRow]) -> RenderableType:
+def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
     if not rows:
         return paint(
             phrase(wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`")
@@ -88,12 +98,12 @@ def _clusters(rows: Sequence[ClusterRow]) -> RenderableType:
     return table
 
 
-def _of(row: ClusterRow, resource: str) -> Text:
+def _of(row: MemberStatus, resource: str) -> Text:
     free, total = amount(resource, row.free[resource]), amount(resource, row.total[resource])
     return Text.assemble((free, "magenta"), (f" / {total}", "bright_black"))
 
 
-def _running(view: Overview) -> Table:
+def _running(view: FederationStatus) -> Table:
     table = table_of("source", "", "target", "pods", "", right=("pods",))
     for row in view.running:
         phases = ", ".join(f"{count} {phase}" for phase, count in sorted(row.phases.items()))
@@ -107,7 +117,7 @@ def _running(view: Overview) -> Table:
     return table
 
 
-def _waiting(rows: Sequence[WaitingRow]) -> Table:
+def _waiting(rows: Sequence[WaitingPod]) -> Table:
     table = table_of("pod", "requests", "reason")
     for row in rows[:MAX_WAITING]:
         name = paint(phrase(cluster(row.source), " ", pod(row.namespace, row.name)))
@@ -117,7 +127,7 @@ def _waiting(rows: Sequence[WaitingRow]) -> Table:
     return table
 
 
-def _reasons(row: WaitingRow) -> Text:
+def _reasons(row: WaitingPod) -> Text:
     if row.gates:
         return paint(phrase(wait(f"gated by {', '.join(row.gates)}")))
     lines = [paint(phrase(cluster(name), f": {row.reasons[name]}")) for name in sorted(row.reasons)]
@@ -126,7 +136,7 @@ def _reasons(row: WaitingRow) -> Text:
     return Text("\n").join(lines) if lines else paint(phrase(wait("not considered yet")))
 
 
-def _stuck(view: Overview) -> Group:
+def _stuck(view: FederationStatus) -> Group:
     """What each pod waits for, and below it the commands, each on one line to copy it whole."""
     lines = [Text()]
     for row in view.stuck[:_MAX_STUCK]:
@@ -142,7 +152,7 @@ def _stuck(view: Overview) -> Group:
     return Group(*lines, Text())
 
 
-def _skipped(view: Overview) -> Table:
+def _skipped(view: FederationStatus) -> Table:
     table = table_of("count", "reason", "written by", "latest", right=("count",))
     for kind, entry in view.skipped.items():
         stream = "dec" if Stream.of(entry.subject) is Stream.DECISIONS else "obs"
@@ -153,7 +163,7 @@ def _skipped(view: Overview) -> Table:
     return table
 
 
-def _footing(view: Overview) -> Text:
+def _footing(view: FederationStatus) -> Text:
     old = f", {lasting(view.behind_s)} old" if view.behind_s > 5 else ""
     place = f"decision {view.decision}, observation {view.observation}{old}"
     return paint(phrase(quiet(f"State {view.digest[:16]}… at {place}")))

@@ -17,7 +17,7 @@ from mcs.projections.placement import Intent, Placement, Stage
 from mcs.projections.state import State
 
 
-class Stuck(msgspec.Struct, frozen=True, kw_only=True):
+class StuckItem(msgspec.Struct, frozen=True, kw_only=True):
     """What waits, for what, and the commands that resolve it, best first. ``costs``: what some of
     them can do to pods; ``cluster``: the one to repair.
     """
@@ -33,7 +33,7 @@ CHECK: Final = "mcs check"
 """It looks at the agent and at what lies between, and prints the command for each problem."""
 
 
-def stuck_things(state: State) -> tuple[Stuck, ...]:
+def stuck_things(state: State) -> tuple[StuckItem, ...]:
     """Everything that waits for an unreachable cluster, in a total order."""
     found = [
         stuck
@@ -61,14 +61,14 @@ def unreachable(member: Member | None) -> str:
     return "agent stopped" if member.left else ""
 
 
-def _placement(state: State, placement: Placement) -> Stuck | None:
+def _placement(state: State, placement: Placement) -> StuckItem | None:
     """A placement whose delegate cannot be created, observed or deleted."""
     target = placement.target
     why = unreachable(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
     if not why and placement.stuck and placement.stage is Stage.DECIDED and placement.wanted:
         waits = f"{target} to create it: {placement.problem}"
-        return Stuck(what=pod, waits_for=waits, commands=(CHECK,), cluster=target)
+        return StuckItem(what=pod, waits_for=waits, commands=(CHECK,), cluster=target)
     if not why or not placement.live or why == "removed":
         return None
     proxy = state.backlog.proxies.get(placement.uid)
@@ -84,7 +84,7 @@ def _placement(state: State, placement: Placement) -> Stuck | None:
     return _stuck(pod, f"{target} ({why}) to return; it may be running there", target)
 
 
-def _released(state: State, uid: str) -> Stuck | None:
+def _released(state: State, uid: str) -> StuckItem | None:
     """A released proxy whose source cluster has not removed it."""
     proxy = state.backlog.proxies[uid]
     why = unreachable(state.membership.members.get(proxy.source))
@@ -95,16 +95,20 @@ def _released(state: State, uid: str) -> Stuck | None:
     return _stuck(pod, waits, proxy.source)
 
 
-def _stuck(what: str, waits_for: str, cluster: str, costs: dict[str, str] | None = None) -> Stuck:
+def _stuck(
+    what: str, waits_for: str, cluster: str, costs: dict[str, str] | None = None
+) -> StuckItem:
     """What waits for ``cluster``: that is repaired, or given up at a cost."""
     remove = shlex.join(["mcs", "cluster", "remove", cluster])  # quoted: others chose the name
     dead = f"only if {cluster} is gone for good: what still runs there would run twice"
     costs = {**(costs or {}), remove: dead}
     commands = (CHECK, *costs)
-    return Stuck(what=what, waits_for=waits_for, commands=commands, costs=costs, cluster=cluster)
+    return StuckItem(
+        what=what, waits_for=waits_for, commands=commands, costs=costs, cluster=cluster
+    )
 
 
-def _conflict(member: Member) -> Stuck:
+def _conflict(member: Member) -> StuckItem:
     waits = (
         f"the name: its cluster has the kube-system uid {member.conflicting_uid}, "
         f"{member.name} has {member.uid}. Correct the agent's kubeconfig, or its --cluster"

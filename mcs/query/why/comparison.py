@@ -36,7 +36,7 @@ class Chances(msgspec.Struct, frozen=True):
     placed: frozenset[str]
 
 
-class Holder(msgspec.Struct, frozen=True, kw_only=True):
+class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
     """Whose elected pods took ``nodes`` nodes; empty names: other pods. ``decision``: the one that
     placed the first of them, ``since``: its time, if the log still has it.
     """
@@ -58,7 +58,7 @@ class ClusterChange(msgspec.Struct, frozen=True, kw_only=True):
     before: int
     now: int
     gone: int
-    holders: tuple[Holder, ...]
+    holders: tuple[NodeHolder, ...]
     verdict_before: Verdict | None
     verdict: Verdict | None
 
@@ -158,7 +158,7 @@ def _nodes(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _holders(nodes: Sequence[Sequence[Placement]]) -> tuple[Holder, ...]:
+def _holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...]:
     """Who took these nodes: of each, the namespace with most of the pods that were placed there."""
     counts: Counter[tuple[str, str]] = Counter()
     first: dict[tuple[str, str], int] = {}
@@ -169,7 +169,7 @@ def _holders(nodes: Sequence[Sequence[Placement]]) -> tuple[Holder, ...]:
         decided = [each.decided for each in placements if (each.source, each.namespace) == owner]
         first[owner] = min([*decided, first.get(owner, 1 << 62)])
     return tuple(
-        Holder(
+        NodeHolder(
             source=owner[0],
             namespace=owner[1],
             nodes=count,

@@ -19,8 +19,8 @@ from mcs.names import pool_to_grow
 from mcs.projections.placement import Placement, Stage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
+from mcs.query.cache.fact_sources import FactSources, Position
 from mcs.query.status.stuck_pods import unreachable
-from mcs.query.why.fact_sources import FactSources, Position
 from mcs.text.amounts import lasting
 from mcs.text.cluster_verdicts import ClusterVerdict, verdicts_of
 from mcs.text.log_lines import LogLine
@@ -29,7 +29,7 @@ from mcs.text.phrases import Phrase, Piece, bad, cluster, good, node, phrase, po
 from mcs.text.pod_names import Proxied, split
 
 
-class Moment(msgspec.Struct, frozen=True, kw_only=True):
+class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
     """The clusters' verdicts at one position, and the decision they led to (``line``; None: at the
     moment in question).
     """
@@ -46,7 +46,7 @@ class ExplanationBuilder:
         self.uid = uid
         self.named = named
         self.lines = tuple(lines)
-        self.moment: Moment | None = None
+        self.moment: VerdictsAtPosition | None = None
         self.decisions = {
             line.sequence: line
             for line in lines
@@ -63,7 +63,7 @@ class ExplanationBuilder:
         first = state.decided.sequence + 1
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
-                self.moment = Moment(
+                self.moment = VerdictsAtPosition(
                     line=line, position=Position.of(state), verdicts=verdicts_of(state, self.uid)
                 )
 
@@ -84,9 +84,9 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     named: Proxied
     uid: str
     lines: tuple[LogLine, ...]
-    moment: Moment | None
+    moment: VerdictsAtPosition | None
     standing: Phrase
-    now: Moment
+    now: VerdictsAtPosition
     time_ns: int
     past: bool
     forecast: Forecast | None = None
@@ -102,7 +102,9 @@ def explain(
     forecast: Forecast | None = None,
 ) -> Explanation:
     """The explanation for a moment, up to which ``state`` was folded."""
-    now = Moment(line=None, position=Position.of(state), verdicts=verdicts_of(state, story.uid))
+    now = VerdictsAtPosition(
+        line=None, position=Position.of(state), verdicts=verdicts_of(state, story.uid)
+    )
     return Explanation(
         named=story.named,
         uid=story.uid,
@@ -116,7 +118,7 @@ def explain(
     )
 
 
-def _dated(moment: Moment, sources: FactSources) -> Moment:
+def _dated(moment: VerdictsAtPosition, sources: FactSources) -> VerdictsAtPosition:
     """Adds to bookings of the same cycle the sequence of their decision."""
     replace = msgspec.structs.replace
     rows = []

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 import msgspec
 
 from mcs.decisions.verdict_basis import Fact
-from mcs.query.why.explanation import Explanation, Moment
-from mcs.query.why.fact_sources import Position
+from mcs.query.cache.fact_sources import Position
+from mcs.query.why.explanation import Explanation, VerdictsAtPosition
 from mcs.text.amounts import iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, line_data
@@ -37,14 +37,14 @@ def why_data(story: Explanation, behind: Behind) -> dict[str, object]:
     }
 
 
-def lines_behind(row: ClusterVerdict, moment: Moment, behind: Behind) -> list[LogLine]:
+def lines_behind(row: ClusterVerdict, moment: VerdictsAtPosition, behind: Behind) -> list[LogLine]:
     """The events on which a verdict is based, each once, in the order of its facts."""
     keys = ((fact, moment.position) for fact in row.basis.facts)
     lines = [behind[key] for key in keys if key in behind]
     return list({(line.stream, line.sequence, plain(line.words)): line for line in lines}.values())
 
 
-def _decided(moment: Moment, behind: Behind) -> dict[str, object]:
+def _decided(moment: VerdictsAtPosition, behind: Behind) -> dict[str, object]:
     assert moment.line is not None
     return {
         **line_data(moment.line),
@@ -53,7 +53,7 @@ def _decided(moment: Moment, behind: Behind) -> dict[str, object]:
     }
 
 
-def _verdicts(moment: Moment, behind: Behind) -> list[dict[str, object]]:
+def _verdicts(moment: VerdictsAtPosition, behind: Behind) -> list[dict[str, object]]:
     return [
         {
             "cluster": row.cluster,

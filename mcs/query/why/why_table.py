@@ -12,7 +12,7 @@ from rich.text import Text
 from mcs.decisions.reason_text import NO_FORECAST, forecast_text
 from mcs.decisions.verdict_basis import Booking
 from mcs.events.decisions import PodPlaced
-from mcs.query.why.explanation import Explanation, Moment
+from mcs.query.why.explanation import Explanation, VerdictsAtPosition
 from mcs.query.why.why_json import Behind, lines_behind
 from mcs.text.amounts import amounts, clock_time
 from mcs.text.cluster_verdicts import ClusterVerdict
@@ -54,7 +54,7 @@ def _lines(story: Explanation) -> Table:
     return table
 
 
-def _moment(moment: Moment, behind: Behind) -> list[RenderableType]:
+def _moment(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
     """The clusters' verdicts at the last decision."""
     line = moment.line
     assert line is not None
@@ -64,7 +64,7 @@ def _moment(moment: Moment, behind: Behind) -> list[RenderableType]:
     return [paint(heading), _verdict_table(moment.verdicts), *_basis(moment, behind)]
 
 
-def _basis(moment: Moment, behind: Behind) -> list[RenderableType]:
+def _basis(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
     """The events and bookings on which the verdicts are based."""
     table = _grid(2)
     for row in moment.verdicts:

@@ -21,8 +21,7 @@ function words(each) {
 function worded(each) {
   const name = each.nodes === 1 ? each.node : `${each.nodes} nodes from ${each.node} on`;
   const used = Object.entries(each.used).map(([source, milli]) => `, pods of ${source} ${cores(milli)}`).join("");
-  const free = each.whole - each.others - sum(Object.values(each.used));
-  return `${name}: ${cores(Math.max(0, free))} of ${cores(each.whole)} cores free${used}, other pods ${cores(each.others)}`;
+  return `${name}: ${cores(each.free)} of ${cores(each.whole)} cores free${used}, other pods ${cores(each.others)}`;
 }
 
 function fill(each, way = "top") {

@@ -11,10 +11,10 @@ from mcs.install.checks.catalogue import CLUSTER
 from mcs.install.checks.check import Level, run_checks
 from mcs.install.checks.cluster_facts import (
     ClusterFacts,
-    Difference,
+    InstalledWorkload,
+    ObjectDifference,
     VirtualNode,
     Webhook,
-    Workload,
 )
 from mcs.names import DEFAULT_DOMAIN, OPEN_NAMESPACE
 from tests.log_builder import World, node
@@ -63,7 +63,7 @@ def test_a_cluster_without_mcs_has_one_problem():
 
 
 def test_a_missing_definition_is_named():
-    missing = Difference("CustomResourceDefinition", "delegatesets.x", missing=True)
+    missing = ObjectDifference("CustomResourceDefinition", "delegatesets.x", missing=True)
 
     assert list(problems(joined(), differences=(missing,))) == ["delegate-sets"]
 
@@ -71,7 +71,7 @@ def test_a_missing_definition_is_named():
 def test_an_agent_that_a_user_started_needs_no_role_but_misses_the_policies():
     missing = ("ServiceAccount", "ClusterRole", "ValidatingAdmissionPolicy")
     found = problems(
-        joined(), differences=[Difference(kind, "x", missing=True) for kind in missing]
+        joined(), differences=[ObjectDifference(kind, "x", missing=True) for kind in missing]
     )
 
     assert list(found) == ["admission-policies"]
@@ -122,7 +122,7 @@ def test_unknown_capacity_is_reported():
 def test_a_remedy_has_the_options_of_the_cluster(roles, option):
     world = World()
     world.join("c1", node(), roles=roles or ("source", "target"))
-    changed = Difference("ClusterRole", "mcs-agent")
+    changed = ObjectDifference("ClusterRole", "mcs-agent")
     found = problems(world, differences=(changed,), virtual_nodes={"c1": REACHED})
 
     command = "kubectl --context kind-c1 apply -f -"
@@ -139,7 +139,7 @@ def test_commands_for_a_cluster_outside_of_the_kubeconfig_ask_no_other_one():
 
 
 def test_a_page_that_does_not_start_is_a_warning_and_hides_no_other_problem():
-    page = Workload(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
+    page = InstalledWorkload(name="mcs-ui", wanted=1, ready=0, problem="ImagePullBackOff")
     found = problems(joined(), workloads=(page,), lease_age_s=60.0)
 
     assert list(found) == ["page", "lease"]

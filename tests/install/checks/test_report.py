@@ -1,14 +1,16 @@
 """The report names each check, and below a problem the command that resolves it."""
 
-from mcs.install.checks.check import Problem, Result
+from mcs.install.checks.check import CheckResult, Problem
 from mcs.install.checks.report import check_json, check_report
 from mcs.text.phrases import plain
 
-FINE = Result(subject="NATS", check="a", title="it answers")
-SOON = Result(
+FINE = CheckResult(subject="NATS", check="a", title="it answers")
+SOON = CheckResult(
     subject="c1", check="b", title="it lasts", problems=(Problem("it\nends", "renew it", True),)
 )
-BROKEN = Result(subject="c1", check="c", title="it runs", problems=(Problem("no", "start"),) * 7)
+BROKEN = CheckResult(
+    subject="c1", check="c", title="it runs", problems=(Problem("no", "start"),) * 7
+)
 
 
 def shown(*results):

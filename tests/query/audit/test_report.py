@@ -8,10 +8,10 @@ from rich.console import Console
 
 from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
-from mcs.query.audit.findings import CheckpointCheck, Counts, Difference, Findings, Flaw
+from mcs.query.audit.findings import CheckpointCheck, Counts, Findings, Flaw, LogDifference
 from mcs.query.audit.report import EXIT_CODES, Verdict, report, verdict_of, verdict_view
 
-DIFFERENCE = Difference(
+DIFFERENCE = LogDifference(
     flaw=Flaw.DECISION,
     stream=Stream.DECISIONS,
     sequence=7,

@@ -8,14 +8,15 @@ import pytest
 from mcs.errors import LogLost
 from mcs.events.observations import Phase
 from mcs.log.moments import Moment
-from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.reader import Ends, fold
 from mcs.log.snapshot_format import pack
 from mcs.log.snapshots import name_of
 from mcs.ports import Stream
+from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.projections.usage import hours, plus
 from mcs.query.cache import log_cache as module
-from mcs.query.cache.log_cache import Past
+from mcs.query.cache.log_cache import LogCache
 from mcs.testing.fork import InlineFork
 from mcs.testing.snapshots import MemorySnapshots
 from tests.log_builder import World, delegate, node, proxy
@@ -45,7 +46,7 @@ def history():
 async def cycles_of(log):
     """The position at which each cycle was decided."""
     found = []
-    state = TracingState(lambda state, _: found.append(Ends.in_state(state)))
+    state = State(CycleListener(lambda state, _: found.append(Ends.in_state(state))))
     await fold(log, state, await Ends.of(log))
     return found
 
@@ -72,27 +73,27 @@ async def check_moments(log, past):
 
 async def test_each_moment_is_the_state_that_the_scheduler_had():
     log = WorldLog(history()).connection
-    past = Past(log, None, InlineFork())
+    past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
-    assert len(past._stretches[0].kept) > 3
+    assert len(past._segments[0].kept) > 3
     await check_moments(log, past)
 
 
 async def test_the_present_comes_first_and_the_past_behind_it_newest_first():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
-    past = Past(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
+    past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
     seen = []
     following = asyncio.create_task(past.follow(live=True))
     while past.read < 1.0:
         await past.changed.wait()
         if past.current:
             assert past.state.position == (await Ends.of(log)).total
-            seen.append(past._stretches[0].begin.decisions)
+            seen.append(past._segments[0].begin.decisions)
     assert list(dict.fromkeys(seen)) == [cycles[20].decisions, cycles[8].decisions, 0]
 
     await check_moments(log, past)
-    whole = Past(log, None, InlineFork())
+    whole = LogCache(log, None, InlineFork())
     await whole.follow(live=False)
     times, expected = ([each[0] for each in decoded(one)] for one in (past, whole))
     assert set(times) >= set(expected)
@@ -110,14 +111,14 @@ def decoded(past, *span):
 async def test_a_moment_that_is_not_read_yet_is_awaited():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
-    past = Past(log, await snapshots_at(log, cycles[20]), InlineFork())
+    past = LogCache(log, await snapshots_at(log, cycles[20]), InlineFork())
     asked = asyncio.create_task(past.at(cycles[3]))
     await past.follow(live=False)
     assert (await asked).position == cycles[3].total
 
 
 async def test_the_time_line_has_what_ran_what_waited_and_what_happened_to_clusters():
-    past = Past(WorldLog(history()).connection, None, InlineFork())
+    past = LogCache(WorldLog(history()).connection, None, InlineFork())
     await past.follow(live=False)
 
     assert [(each.cluster, each.what) for each in past.line().marks] == [("c1", "joined")]
@@ -132,12 +133,12 @@ async def test_what_is_remembered_has_a_limited_size(monkeypatch):
     monkeypatch.setattr(module, "SAMPLED_BYTES", 300)
     monkeypatch.setattr(module, "INDEXED", 20)
     log = WorldLog(history()).connection
-    past = Past(log, None, InlineFork())
+    past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
-    (stretch,) = past._stretches
-    assert sum(len(each.data) for each in stretch.kept) <= 10_000
-    assert stretch.samples.size <= 300
-    assert len(stretch.index) <= 20
+    (segment,) = past._segments
+    assert sum(len(each.data) for each in segment.kept) <= 10_000
+    assert segment.samples.size <= 300
+    assert len(segment.index) <= 20
     await check_moments(log, past)
 
 
@@ -145,14 +146,14 @@ async def test_it_goes_on_with_another_connection():
     world = history()
     half = WorldLog(world)
     log = half.connection
-    past = Past(log, None, InlineFork())
+    past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
     before = past.state.position
     await log.append([log_frame(world)])
     past.reopen(half.broker.connect(), None)
     await past.follow(live=False)
     assert past.state.position == before + 1
-    assert len(past._stretches) == 1
+    assert len(past._segments) == 1
 
 
 def log_frame(world):
@@ -162,7 +163,7 @@ def log_frame(world):
 
 
 async def test_another_log_in_its_place_is_noticed():
-    past = Past(WorldLog(history()).connection, None, InlineFork())
+    past = LogCache(WorldLog(history()).connection, None, InlineFork())
     await past.follow(live=False)
     world = World()
     world.mark()
@@ -176,7 +177,7 @@ async def test_what_was_trimmed_is_forgotten():
     log = world.connection
     cycles = await cycles_of(log)
     snapshots = await snapshots_at(log, cycles[20])
-    past = Past(log, snapshots, InlineFork())
+    past = LogCache(log, snapshots, InlineFork())
     await past.follow(live=False)
     await log.trim(Stream.DECISIONS, cycles[20].decisions + 1)
     await log.trim(Stream.OBSERVATIONS, cycles[20].observations + 1)
@@ -187,7 +188,7 @@ async def test_what_was_trimmed_is_forgotten():
 
 
 def kept_of(past):
-    return [kept for each in past._stretches for kept in each.kept]
+    return [kept for each in past._segments for kept in each.kept]
 
 
 async def check_late_moments(past, cycles):
@@ -203,7 +204,7 @@ async def test_a_clock_that_goes_back_loses_nothing():
         world.tick(60)
         world.cycle()
     log = WorldLog(world).connection
-    past = Past(log, None, InlineFork())
+    past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
     await check_moments(log, past)
     times = [each[0] for each in decoded(past)]
@@ -215,7 +216,7 @@ async def test_what_was_held_is_known_before_all_is_read():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     snapshots = await snapshots_at(log, cycles[8], cycles[20])
-    whole, past = Past(log, None, InlineFork()), Past(log, snapshots, InlineFork())
+    whole, past = LogCache(log, None, InlineFork()), LogCache(log, snapshots, InlineFork())
     await whole.follow(live=False)
 
     async def held(past, begin, end):

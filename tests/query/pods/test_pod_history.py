@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
-from mcs.query.pods.pod_history import Stage, history_of
+from mcs.query.pods.pod_history import PodStage, history_of
 from tests.log_builder import delegate, node, proxy
 from tests.support.pod_lives import BORN_NS, NAMED, born, lines_in_time, whole_life
 
@@ -113,7 +113,7 @@ def test_a_pod_that_vanishes_unobserved_ends():
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
     world.delegates("c1", "c1", DelegateGone(placement="u1.1", **NAMED))
 
-    assert history(world).steps[-1].stage is Stage.ENDING
+    assert history(world).steps[-1].stage is PodStage.ENDING
 
 
 def test_pods_with_the_same_name_have_separate_histories():

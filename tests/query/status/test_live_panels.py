@@ -6,16 +6,20 @@ import pytest
 from rich.console import Console
 
 from mcs.query.status.live_panels import draw
-from mcs.query.status.live_scene import Gauge, Pair, Place, Scene
+from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
+from mcs.query.status.nodes import NodeGroup
 from mcs.text.phrases import phrase
 
 
 def scene(clusters=2, nodes=3, pairs=5, **more):
     def gauge(number):
-        return Gauge(node=f"n{number}", whole=1000, others=250, ours=250, booked=250, count=2)
+        usage = {"others": 250, "used": {"c1": 500}, "reserved": 250, "free": 250}
+        return NodeGroup(node=f"n{number}", whole=1000, pods=2, **usage)
 
     places = [
-        Place(cluster=f"c{number}", gauges=tuple(gauge(each) for each in range(1, nodes + 1)))
+        ClusterPanel(
+            cluster=f"c{number}", gauges=tuple(gauge(each) for each in range(1, nodes + 1))
+        )
         for number in range(1, clusters + 1)
     ]
     each = Pair(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
@@ -81,7 +85,7 @@ def test_pods_that_do_not_fit_are_counted():
 
 
 def test_the_note_about_a_cluster_is_on_its_border():
-    places = (Place(cluster="c1", gauges=(), note="lost"),)
+    places = (ClusterPanel(cluster="c1", gauges=(), note="lost"),)
 
     assert any(" c1 lost " in line for line in drawn(scene_with(places)))
 

@@ -1,7 +1,7 @@
 """Scenes of a state: use of each cluster, proxies beside their delegates."""
 
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase, Verb
-from mcs.query.status.live_scene import pairs_of, places_of
+from mcs.query.status.live_scene import build_cluster_panels, pairs_of
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 
 NAMED = {"namespace": "default", "name": "d"}
@@ -20,8 +20,9 @@ def pair(world, number=0):
 
 
 def gauge(world, number):
-    found = places_of(world.state)[0].gauges[number]
-    return found.node, found.others, found.booked, found.ours, found.free, found.count
+    found = build_cluster_panels(world.state)[0].gauges[number]
+    bound = sum(found.used.values()) - found.reserved
+    return found.node, found.others, found.reserved, bound, found.free, found.pods
 
 
 def test_a_booking_becomes_usage_when_its_delegate_is_observed_as_bound():
@@ -41,7 +42,7 @@ def test_a_cluster_has_a_note_about_its_state():
     world = world_with()
     world.command(id="1", verb=Verb.CORDON, cluster="c1")
 
-    assert [place.note for place in places_of(world.state)] == ["cordoned"]
+    assert [place.note for place in build_cluster_panels(world.state)] == ["cordoned"]
 
 
 def test_a_pod_is_shown_from_waiting_to_its_end():

@@ -6,7 +6,7 @@ import re
 from rich.console import Console
 
 from mcs.events.observations import Phase, Verb
-from mcs.query.status.overview import overview
+from mcs.query.status.model import build_status
 from mcs.query.status.status_table import checkpoint_line, status_view
 from tests.log_builder import World, delegate, deleted, node, proxy
 
@@ -14,7 +14,7 @@ from tests.log_builder import World, delegate, deleted, node, proxy
 def shown(world, width=80, **fields):
     fields.setdefault("now_s", world.now_ns / 1e9)
     console = Console(file=io.StringIO(), width=width, color_system=None)
-    console.print(status_view(overview(world.state, **fields)), crop=False)
+    console.print(status_view(build_status(world.state, **fields)), crop=False)
     return console.file.getvalue()
 
 
@@ -102,9 +102,9 @@ def test_a_long_list_of_waiting_pods_is_shortened():
 def test_the_checkpoint_is_printed_on_one_line():
     world = lost()
     console = Console(file=io.StringIO(), width=40, color_system=None)
-    view = overview(world.state, now_s=0)
+    view = build_status(world.state, now_s=0)
 
-    console.print(checkpoint_line(view), soft_wrap=True)
+    console.print(checkpoint_line(view.checkpoint), soft_wrap=True)
 
     assert console.file.getvalue() == f"Checkpoint {view.checkpoint}\n"
 

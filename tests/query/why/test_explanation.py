@@ -7,10 +7,11 @@ import pytest
 
 from mcs.events.constraints import Dependency
 from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObserved, Phase
-from mcs.log.reader import TracingState
 from mcs.ports import Stored
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
+from mcs.query.cache.fact_sources import FactSources, Position, facts_of
 from mcs.query.why.explanation import ExplanationBuilder, explain, standing
-from mcs.query.why.fact_sources import FactSources, Position, facts_of
 from mcs.text.log_lines import LogFormatter
 from mcs.text.phrases import plain
 from tests.log_builder import World, delegate, deleted, node, proxy
@@ -51,7 +52,7 @@ def explanation_of(world, uid):
     for line in lines:
         sources.note(line)
     explanation = ExplanationBuilder.of(uid, *_named(uid, formatter, lines))
-    state = TracingState(explanation.look)
+    state = State(CycleListener(explanation.look))
     for sequence, subject, data, frame in world.decisions:
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])

@@ -9,7 +9,7 @@ from mcs.events.decisions import PodPlaced, SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import DelegateGone, End, NodeObserved, Phase, ResyncStarted, Verb
 from mcs.ports import Stream
-from mcs.projections.membership import Admission
+from mcs.projections.membership import Admission, Membership
 from simulator.checkers import Violation
 from tests.log_builder import delegate, deleted, node, pod, proxy
 from tests.simulator.checkers.watched import Watched
@@ -38,7 +38,7 @@ def test_a_correct_log_violates_nothing():
     world.cycle()
 
     assert world.found(end=True) == []
-    assert world.checkers.journal.replayed.cycles >= 2
+    assert world.checkers.journal.checker.cycles >= 2
     assert world.checkers.journal.replayed.digest() == world.state.digest()
 
 
@@ -157,7 +157,7 @@ def test_a_release_frees_bookings_but_not_running_delegates():
     world.cycle()
     world.found()
 
-    plain = world.checkers.journal.replayed.plain
+    plain = world.checkers.journal.checker.plain
     assert list(plain.charges) == ["u2.1"]
     assert plain.used(("c1", "n1")) == world.state.inventory.used("c1", "n1")
 
@@ -175,14 +175,13 @@ def test_i5_a_booking_on_a_node_that_takes_no_pods(where, why):
 def test_i6_a_frame_that_is_folded_twice(monkeypatch):
     world = Watched()
     placed(world)
-    membership = world.checkers.journal.replayed.membership
-    honest = type(membership).__mro__[1].admit
+    honest = Membership.admit
 
     def trusting(self, frame, sequence, digest, elapsed_ms):
         verdict = honest(self, frame, sequence, digest, elapsed_ms)
         return Admission.ACCEPTED if verdict is Admission.OLD else verdict
 
-    monkeypatch.setattr(type(membership).__mro__[1], "admit", trusting)
+    monkeypatch.setattr(Membership, "admit", trusting)
     _, subject, _, data = world.observations[-1]
     world.store(subject, data)
     world.mark()

@@ -11,9 +11,9 @@ from typing import Any, Final, NamedTuple
 import click
 import yaml
 
-from mcs.commands import manifests, run, ui
-from mcs.commands.object_text import Text
-from mcs.commands.options import nats_options
+from mcs.commands import agent, manifests, scheduler, ui
+from mcs.commands.cli_support.option_types import Text
+from mcs.commands.cli_support.options import nats_options
 from mcs.deployment.manifests import agent_objects, scheduler_objects, ui_objects
 from mcs.deployment.nats_server import secret_name
 from mcs.deployment.rbac import ROLES
@@ -103,7 +103,7 @@ def _process(name: str, own: list[Value]) -> Value:
     """The values of `mcs agent`, `mcs scheduler` or `mcs ui`."""
     container = _container(name)
     written = {each["name"] for each in container["env"]}
-    command = {"agent": run.agent, "scheduler": run.scheduler, "ui": ui.ui}[name]
+    command = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}[name]
     options = [
         _value(each)._replace(hidden=True)
         for each in command.params

@@ -8,7 +8,7 @@ from typing import Final, cast
 
 from mcs.deployment.kinds import kind_of
 from mcs.errors import NotFound
-from mcs.install.checks.cluster_facts import Difference, Workload
+from mcs.install.checks.cluster_facts import InstalledWorkload, ObjectDifference
 from mcs.kubernetes.admission.registration import drift
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
@@ -23,25 +23,25 @@ _COMPARED: Final = ("ServiceAccount", "Role", "Binding", "AdmissionPolicy", "Def
 """Objects of these kinds are as mcs made them; others have settings of the user."""
 
 
-async def differences(cluster: Cluster, wanted: Sequence[Json]) -> tuple[Difference, ...]:
+async def differences(cluster: Cluster, wanted: Sequence[Json]) -> tuple[ObjectDifference, ...]:
     """The objects of ``wanted`` that are missing in ``cluster`` or differ there."""
     compared = [each for each in wanted if str(each["kind"]).endswith(_COMPARED)]
     found = await asyncio.gather(*(_difference(cluster, each) for each in compared))
     return tuple(each for each in found if each is not None)
 
 
-async def _difference(cluster: Cluster, wanted: Json) -> Difference | None:
+async def _difference(cluster: Cluster, wanted: Json) -> ObjectDifference | None:
     metadata = cast(dict[str, str], wanted["metadata"])
     name, namespace = metadata["name"], metadata.get("namespace", "")
     kind = kind_of(wanted)
     try:
         actual = await cluster.read(kind, name, namespace=namespace)
     except NotFound:
-        return Difference(kind.name, name, missing=True)
-    return Difference(kind.name, name) if drift(wanted, actual) else None
+        return ObjectDifference(kind.name, name, missing=True)
+    return ObjectDifference(kind.name, name) if drift(wanted, actual) else None
 
 
-async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[Workload, ...], str]:
+async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWorkload, ...], str]:
     """The Deployments of mcs, and the name that the agent among them has in the federation."""
     deployments, pods = await asyncio.gather(
         cluster.list(rollout.DEPLOYMENTS, namespace=namespace, labels=_OURS),
@@ -54,7 +54,7 @@ async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[Workload, .
         if not has_started(status, deleting=pod.metadata.deletion_timestamp is not None):
             problems[process] = start_problem(status) or problems.get(process, "")
     found = tuple(
-        Workload(
+        InstalledWorkload(
             name=each.metadata.name,
             wanted=each.spec.replicas,
             ready=each.status.ready_replicas,

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, cast
 from mcs.agent.webhook.identity import REVIEWS
 from mcs.deployment.kinds import kind_of
 from mcs.errors import ClusterError, Forbidden, NotFound
-from mcs.install.checks.check import Result, run_checks
+from mcs.install.checks.check import CheckResult, run_checks
 from mcs.install.checks.preflight import PREFLIGHT, PreflightFacts
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Camel, Kind, Object
@@ -47,7 +47,7 @@ class Identity(NamedTuple):
 
 async def preflight(
     cluster: Cluster, clock: Clock, objects: Sequence[Json], *, context: str = ""
-) -> tuple[Result, ...]:
+) -> tuple[CheckResult, ...]:
     """Check whether ``objects`` can be applied to ``cluster``, which it does not change. Raises
     nothing: an API server that does not answer is a result, too.
 

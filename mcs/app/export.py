@@ -1,0 +1,64 @@
+"""Copies the log to a folder, as compressed JSON lines or as Parquet tables (`mcs export`)."""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from mcs.adapters.archive.format import Manifest
+from mcs.adapters.archive.writer import open_archive
+from mcs.adapters.extras import install_advice
+from mcs.adapters.process.clock import SystemClock
+from mcs.app.history import connect_history
+from mcs.app.log_source import LogSource
+from mcs.errors import BadSettings
+from mcs.query.audit.export import ExportProgress
+from mcs.query.progress import ProgressCallback, QueryProgress
+
+_MESSAGES_PER_REPORT: Final = 1000
+
+
+class TableCounts(NamedTuple):
+    """The numbers of exported messages and events, and of events that could not be read."""
+
+    messages: int
+    events: int
+    skipped: int
+
+
+async def export_log(
+    source: LogSource, folder: Path, on_progress: ProgressCallback
+) -> tuple[Manifest, tuple[ExportProgress, ...]]:
+    """Add the new messages to an export, and return its manifest and what was copied."""
+    with open_archive(folder, SystemClock()) as archive:
+        async with connect_history(source, name="mcs export", on_progress=on_progress) as history:
+            copied = await history.export(archive)
+        return archive.manifest, copied
+
+
+async def export_tables(
+    source: LogSource, folder: Path, on_progress: ProgressCallback
+) -> TableCounts:
+    """Write one Parquet table for each kind of event.
+
+    Raises:
+        BadSettings: The extra `parquet` is not installed.
+    """
+    try:
+        from mcs.adapters.parquet import open_tables
+    except ImportError as error:
+        raise BadSettings(
+            f"--parquet needs pyarrow ({error}). {install_advice('parquet')}"
+        ) from error
+
+    async with connect_history(source, name="mcs export") as history:
+        streams = await history.streams()
+        total = sum(info.last - info.first + 1 for info in streams.values())
+        with open_tables(folder, streams) as tables:
+            async with aclosing(history.messages(streams)) as messages:
+                async for stored in messages:
+                    tables.add(stored)
+                    if tables.messages % _MESSAGES_PER_REPORT == 0:
+                        on_progress(QueryProgress("tables", tables.messages, total))
+    return TableCounts(tables.messages, tables.events, tables.skipped)

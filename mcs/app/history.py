@@ -1,0 +1,63 @@
+"""Connects a `History` to a log in NATS or in an exported folder."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import AsyncGenerator
+
+from mcs.adapters.archive.reader import FolderLog
+from mcs.adapters.process.clock import SystemClock
+from mcs.adapters.process.fork import ProcessFork
+from mcs.app.log_source import Log, LogSource, open_log
+from mcs.query.history import History
+from mcs.query.progress import NoticeCallback, ProgressCallback, ignore_report
+from mcs.query.reader import ExportInfo, StateReader
+
+
+@contextlib.asynccontextmanager
+async def connect_history(
+    source: LogSource,
+    *,
+    name: str,
+    on_progress: ProgressCallback = ignore_report,
+    on_notice: NoticeCallback = ignore_report,
+) -> AsyncGenerator[History, None]:
+    """Open a log for reading. `name` identifies the connection in the monitoring of NATS.
+
+    Raises:
+        BadSettings: The source or the credentials are invalid.
+        LogLost: The exported log is damaged.
+        Unavailable: NATS does not answer.
+    """
+    async with open_log(source, name=name) as log:
+        yield create_history(
+            log, folder=source.folder, on_progress=on_progress, on_notice=on_notice
+        )
+
+
+def create_history(
+    log: Log,
+    *,
+    folder: str = "",
+    on_progress: ProgressCallback = ignore_report,
+    on_notice: NoticeCallback = ignore_report,
+) -> History:
+    """Create the history of a log that is already open. Messages call an export by `folder`."""
+    export = storage = None
+    if isinstance(log, FolderLog):
+        export = ExportInfo(
+            folder=folder or str(log.folder),
+            is_complete=not log.manifest.missing,
+            read_checkpoint=lambda: log.checkpoint,
+        )
+    else:
+        storage = log
+    reader = StateReader(
+        log=log,
+        snapshots=log.snapshots,
+        clock=SystemClock(),
+        export=export,
+        on_progress=on_progress,
+        on_notice=on_notice,
+    )
+    return History(reader, ProcessFork(), storage)

@@ -1,0 +1,160 @@
+"""Appends an operator's command to the log, after checking that its cluster or pod exists."""
+
+from __future__ import annotations
+
+import asyncio
+import getpass
+import time
+import uuid
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from mcs.app.history import create_history
+from mcs.app.log_source import LogSource, open_nats
+from mcs.deployment.nats_accounts import Role
+from mcs.errors import Unavailable, Uncertain
+from mcs.events import codec, subjects
+from mcs.events.frames import ObservationFrame
+from mcs.events.observations import OperatorCommanded, Verb
+from mcs.names import OPERATOR
+from mcs.ports import EventLog, Stream
+from mcs.projections.state import State
+from mcs.query.errors import NotInLog
+from mcs.query.status.model import SILENT_S
+from mcs.runtime.timestamps import timestamp
+
+_ATTEMPTS: Final = 3
+_SUGGESTED: Final = 10
+_ERASE_TIMEOUT_S: Final = 120.0
+_POLL_S: Final = 0.5
+
+_EFFECTS: Final = {
+    Verb.CORDON: "the scheduler places no new pods in {cluster}",
+    Verb.UNCORDON: "the scheduler may place pods in {cluster} again",
+    Verb.REMOVE: "the scheduler removes {cluster} and releases the pods placed there",
+    Verb.RELEASE: "the scheduler releases {namespace}/{name}",
+    Verb.ERASE: "the scheduler erases all earlier events",
+}
+
+
+async def send_command(
+    source: LogSource,
+    verb: str,
+    cluster: str = "",
+    *,
+    namespace: str = "",
+    name: str = "",
+    by: str = "",
+) -> str:
+    """Append a command to the log, and return a sentence about its effect.
+
+    `by` is the operator's name in the log. It defaults to the name of the local user.
+
+    Raises:
+        BadSettings: these are not the credentials of an operator.
+        NotInLog: the log has no such cluster or pod.
+        Unavailable, Uncertain, LogLost: the log cannot be read or written.
+    """
+    command = OperatorCommanded(
+        id=uuid.uuid4().hex,  # readers ignore a second copy of it
+        verb=Verb(verb),
+        cluster=cluster,
+        namespace=namespace,
+        name=name,
+        by=by or getpass.getuser(),
+    )
+    source = msgspec.structs.replace(source, needs=Role.OPERATOR)
+    async with open_nats(source, name=f"mcs {command.verb}") as log:
+        history = create_history(log)
+        present = await history.locate()
+        state = await history.at(present)
+        _check(state, command)
+        now_s = time.time()
+        frame = ObservationFrame(
+            cluster=OPERATOR, channel=command.verb, at=timestamp(now_s), events=(command,)
+        )
+        sequence = await _append(log, subjects.operator(command.verb), codec.encode(frame))
+    effect = _EFFECTS[command.verb].format(
+        cluster=command.cluster, namespace=command.namespace, name=command.name
+    )
+    is_active = now_s - present.decided_ns / 1e9 < SILENT_S
+    inactive = "" if is_active else "\nNo scheduler is active: start one."
+    return f"Observation {sequence}: {effect}.{inactive}{_delete_first(state, command)}"
+
+
+async def erase_log(
+    source: LogSource, *, by: str, on_sent: Callable[[str], None]
+) -> dict[Stream, int]:
+    """Have the scheduler erase all earlier events, and wait until it has done so.
+
+    Args:
+        source: The log in NATS.
+        by: The operator's name in the log.
+        on_sent: A function that receives the result of `send_command` before the wait begins.
+
+    Returns:
+        The first sequence of each stream afterwards.
+
+    Raises:
+        Unavailable: NATS does not answer, or no scheduler carries out the command in time.
+    """
+    async with open_nats(source, name="mcs erase") as log:
+        before = (await log.info(Stream.OBSERVATIONS)).last
+        on_sent(await send_command(source, "erase", by=by))
+        deadline_s = time.monotonic() + _ERASE_TIMEOUT_S
+        while (await log.info(Stream.OBSERVATIONS)).first <= before:
+            if time.monotonic() > deadline_s:
+                raise Unavailable(
+                    "no scheduler has erased anything yet. The command stays in the log; the "
+                    "active scheduler's log says what hinders it"
+                )
+            await asyncio.sleep(_POLL_S)
+        return {stream: (await log.info(stream)).first for stream in Stream}
+
+
+def _check(state: State, command: OperatorCommanded) -> None:
+    members = state.membership.members
+    if command.verb is Verb.ERASE:
+        return
+    if command.cluster not in members:
+        known = ", ".join(sorted(members)) or "none yet"
+        raise NotInLog(f"no cluster {command.cluster} has joined; clusters: {known}")
+    if command.verb is not Verb.RELEASE:
+        return
+    if not state.backlog.find(command.cluster, command.namespace, command.name):
+        deleting = sorted(
+            f"{proxy.source}/{proxy.namespace}/{proxy.name}"
+            for proxy in state.backlog.proxies.values()
+            if proxy.deleting
+        )
+        listed = f"being deleted: {', '.join(deleting[:_SUGGESTED])}"
+        pod = f"{command.cluster}/{command.namespace}/{command.name}"
+        raise NotInLog(
+            f"there is no elected pod {pod}; {listed if deleting else 'no pod is being deleted'}"
+        )
+
+
+def _delete_first(state: State, command: OperatorCommanded) -> str:
+    """Return a hint if the command releases a pod that is not being deleted."""
+    if command.verb is not Verb.RELEASE:
+        return ""
+    found = state.backlog.find(command.cluster, command.namespace, command.name)
+    if any(proxy.deleting for proxy in found):
+        return ""
+    return (
+        f"\nThis takes effect when the pod in cluster {command.cluster} is deleted. It is not "
+        "being deleted now, and needs no release"
+    )
+
+
+async def _append(log: EventLog, subject: str, data: bytes) -> int:
+    """Append, and repeat without an answer: a second copy has the same id and is ignored."""
+    for attempt in range(1, _ATTEMPTS + 1):
+        try:
+            return await log.append([(subject, data)])
+        except (Uncertain, Unavailable):
+            if attempt == _ATTEMPTS:
+                raise
+    raise AssertionError("the last attempt returns or raises")

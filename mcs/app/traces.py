@@ -1,0 +1,82 @@
+"""Sends the trace spans of pods to an OpenTelemetry collector, for `mcs trace`."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import aclosing, closing
+from typing import TYPE_CHECKING, Final
+
+from mcs.adapters.extras import install_advice
+from mcs.adapters.process.clock import SystemClock
+from mcs.errors import BadSettings, Refused, Unavailable
+from mcs.query.history import History
+from mcs.runtime.retry import retry
+from mcs.text.spans import PodSpan
+
+if TYPE_CHECKING:
+    from mcs.adapters.otlp import SpanSender
+
+_logger = logging.getLogger(__name__)
+
+_RETRY_S: Final = 1.0
+_MAX_RETRY_S: Final = 30.0
+
+
+async def send_traces(
+    history: History, *, pod: str = "", since: str = "", follow: bool = False
+) -> int:
+    """Send the spans that `History.spans` yields for these arguments, and return their number.
+
+    Raises:
+        BadSettings: The extra `otel` is not installed, or `follow` is set for an exported log.
+        Unavailable: The collector does not accept the spans. With `follow`, they are sent again
+            instead, or dropped if the collector will never accept them.
+    """
+    sent = 0
+    with closing(_create_sender()) as sender:
+        async with aclosing(history.spans(pod=pod, since=since, follow=follow)) as batches:
+            async for spans in batches:
+                await send_batch(sender, spans, keep_trying=follow)
+                sent += len(spans)
+    return sent
+
+
+def _create_sender() -> SpanSender:
+    try:
+        from mcs.adapters.otlp import SpanSender
+    except ImportError as error:
+        raise BadSettings(
+            f"mcs trace needs the OpenTelemetry exporter ({error}). {install_advice('otel')}"
+        ) from error
+    return SpanSender()
+
+
+async def send_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: bool) -> None:
+    """Send spans. With `keep_trying`, retry until the collector accepts or finally refuses them.
+
+    Raises:
+        Unavailable: The collector does not accept the spans, and `keep_trying` is not set.
+    """
+    if not keep_trying:
+        await sender.send(spans)
+        return
+    clock = SystemClock()
+
+    async def attempt() -> None:
+        try:
+            await sender.send(spans)
+        except Refused as error:
+            # The collector would refuse these spans again, which would delay all later ones.
+            _logger.warning("%d spans are dropped: %s", len(spans), error)
+        except Unavailable:
+            await clock.sleep(sender.asked_s)
+            raise
+
+    await retry(
+        attempt,
+        clock,
+        on=Unavailable,
+        what="sending traces",
+        wait_s=_RETRY_S,
+        max_wait_s=_MAX_RETRY_S,
+    )

@@ -1,0 +1,1 @@
+"""The options, completion, progress displays and output that several commands share."""

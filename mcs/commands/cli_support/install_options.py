@@ -1,0 +1,31 @@
+"""The options and arguments that the commands for installing mcs share."""
+
+from __future__ import annotations
+
+import click
+
+import mcs
+from mcs.commands.cli_support.option_types import IMAGE
+from mcs.commands.cli_support.options import (
+    option,
+)
+
+image_option = option(
+    "--image",
+    metavar="IMAGE",
+    type=IMAGE,
+    default=mcs.IMAGE,
+    help="Image, built from the Dockerfile; best by digest: REGISTRY/mcs@sha256:…",
+)
+replicas_option = option(
+    "--replicas",
+    type=click.IntRange(1, 9),
+    default=2,
+    help="One is active, the others stand by.",
+)
+nats_dir_option = option(
+    "--nats-dir FOLDER",
+    help="Folder with the authority, the server's files and all credentials. Default: "
+    "~/.config/mcs/nats.",
+)
+contexts_argument = click.argument("clusters", metavar="CONTEXT…", nargs=-1, required=True)

@@ -1,0 +1,65 @@
+"""Runs a command's query on the log, with progress and notices on standard error."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+import click
+
+from mcs.app.history import connect_history
+from mcs.app.log_source import LogSource
+from mcs.commands.cli_support.progress import QueryProgressDisplay
+from mcs.log.moments import parse_moment
+from mcs.query.events import parse_pod
+from mcs.query.history import History
+from mcs.text.amounts import since_ns
+
+T = TypeVar("T")
+
+
+def run_query(
+    source: LogSource,
+    query: Callable[[History], Awaitable[T]],
+    *,
+    progress: QueryProgressDisplay | None = None,
+) -> T:
+    """Open the log, run a query, and return its result after closing the log."""
+    name = f"mcs {_find_command_name()}"
+
+    async def run(display: QueryProgressDisplay) -> T:
+        async with connect_history(
+            source, name=name, on_progress=display, on_notice=_print_notice
+        ) as history:
+            return await query(history)
+
+    with progress or QueryProgressDisplay() as display:
+        return asyncio.run(run(display))
+
+
+def check_points_in_time(*texts: str) -> None:
+    """Reject invalid values of options such as `--at` before connecting to the log."""
+    for text in texts:
+        parse_moment(text, 0.0)
+
+
+def check_event_filter(*, pod: str, since: str) -> None:
+    """Reject invalid values of `--pod` and `--since` before connecting to the log."""
+    if pod:
+        parse_pod(pod)
+    if since:
+        since_ns(since, time.time())
+
+
+def _find_command_name() -> str:
+    """Return the name of the running command, or of its group if it is a subcommand."""
+    context = click.get_current_context()
+    while context.parent is not None and context.parent.parent is not None:
+        context = context.parent
+    return context.command.name or ""
+
+
+def _print_notice(text: str) -> None:
+    click.echo(text, err=True)

@@ -1,0 +1,43 @@
+"""Prints the status of the federation, for `mcs status` and `mcs replay`."""
+
+from __future__ import annotations
+
+from mcs.app.log_source import LogSource
+from mcs.commands.cli_support.output import Output, echo_json
+from mcs.commands.cli_support.queries import run_query
+from mcs.query.history import History
+from mcs.query.status.log_size import LogSize
+from mcs.query.status.model import FederationStatus
+from mcs.query.status.status_table import (
+    checkpoint_line,
+    exported_view,
+    format_log_size,
+    status_view,
+)
+from mcs.text.amounts import clock_time
+from mcs.text.phrases import phrase
+from mcs.text.styles import paint
+
+
+def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
+    """Print the status at a point in time, by default at the end of the log."""
+
+    async def read(history: History) -> tuple[FederationStatus, int, LogSize | None]:
+        moment = await history.locate(at)
+        status = await history.status(moment)
+        return status, moment.time_ns, None if at or as_json else await history.size()
+
+    status, time_ns, size = run_query(source, read)
+    if as_json:
+        echo_json(status)
+        return
+    console = Output()
+    if at:
+        console.print(paint(phrase("As it was at ", f"{clock_time(time_ns, date=True)} UTC")))
+    elif source.folder:
+        console.print(exported_view(source.folder, time_ns))
+    # Suggested commands that are longer than the line must stay whole, to be copied.
+    console.print(status_view(status), crop=False)
+    if size is not None:
+        console.print(format_log_size(size))
+    console.print(checkpoint_line(status.checkpoint), soft_wrap=True)

@@ -1,0 +1,48 @@
+"""`mcs history`: shows all events of one pod, with the duration of each stage."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.name_completion import source_option
+from mcs.commands.cli_support.options import (
+    at_option,
+    epilog,
+    json_option,
+    log_source,
+    reading_options,
+)
+
+
+@click.command(
+    epilog=epilog(
+        ("mcs history default/step-3", ""),
+        ("mcs history default/step-3 --json | jq '.[].stages_s'", "seconds by stage"),
+    )
+)
+@reading_options
+@source_option
+@at_option
+@json_option
+@click.argument("pod", metavar="NS/NAME", shell_complete=name_completion.pods)
+def history(*, pod: str, cluster: str, at: str, as_json: bool, **options: Any) -> None:
+    """Show all events of a pod with the time between them, and the duration of each stage.
+
+    Pods that had the same name one after the other are shown separately.
+    """
+    from mcs.commands.cli_support.output import create_wide_output, echo_json
+    from mcs.commands.cli_support.queries import check_points_in_time, run_query
+    from mcs.query.events import parse_pod
+    from mcs.query.pods.history_table import history_data, history_view
+
+    source = log_source(options)
+    parse_pod(pod)
+    check_points_in_time(at)
+    pods = run_query(source, lambda log: log.pod_history(pod, cluster=cluster, at=at))
+    if as_json:
+        echo_json([history_data(each) for each in pods])
+    else:
+        create_wide_output().print(history_view(pods))

@@ -1,0 +1,98 @@
+"""`mcs log`: prints the events of the log."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from mcs.commands.cli_support import name_completion
+from mcs.commands.cli_support.options import (
+    epilog,
+    log_source,
+    option,
+    reading_options,
+)
+
+if TYPE_CHECKING:
+    from mcs.query.events import LogEntry
+
+_DAY_NS: Final = 86_400_000_000_000
+
+
+@click.command(
+    epilog=epilog(
+        ("mcs log --follow", ""),
+        ("mcs log --pod default/step-3", "one pod"),
+        ("mcs log --cluster c2 --since 10m", "the last ten minutes of one cluster"),
+        ("mcs log --json | jq .event", "complete events"),
+        ("mcs log --cloudevents --follow", "for other tools"),
+    )
+)
+@reading_options
+@option("--follow", "-f", is_flag=True, help="Keep printing new events.")
+@option(
+    "--cluster NAME", help="Only events of this cluster.", shell_complete=name_completion.clusters
+)
+@option(
+    "--pod NS/NAME", help="Only events of this elected pod.", shell_complete=name_completion.pods
+)
+@option("--since TIME", help="90s, 10m, 2h30m or 1d ago, or RFC 3339.")
+@option("--all", "everything", is_flag=True, help="Include heartbeats and other routine events.")
+@option("--json", "as_json", is_flag=True, help="Print one complete JSON object for each event.")
+@option("--cloudevents", is_flag=True, help="Print each event as a CloudEvent 1.0 in JSON.")
+def log(*, follow: bool, cluster: str, pod: str, since: str, **options: Any) -> None:
+    """Print the events of both streams, oldest first.
+
+    Columns: time (UTC), stream (obs or dec) and sequence, cluster (for decisions source → target),
+    event.
+    """
+    from mcs.commands.cli_support.queries import check_event_filter, run_query
+
+    source = log_source(options)
+    check_event_filter(pod=pod, since=since)
+    shown, hidden = run_query(
+        source,
+        lambda history: print_events(
+            history.events(cluster=cluster, pod=pod, since=since, follow=follow), **options
+        ),
+    )
+    if not shown and not hidden:
+        click.secho("no matching events", dim=True, err=True)
+    if hidden and sys.stdout.isatty():
+        click.secho(f"{hidden} routine events hidden (--all)", dim=True, err=True)
+
+
+async def print_events(
+    entries: AsyncGenerator[LogEntry, None],
+    *,
+    everything: bool = False,
+    as_json: bool = False,
+    cloudevents: bool = False,
+) -> tuple[int, int]:
+    """Print events as they arrive, and return how many were shown and how many were hidden."""
+    from mcs.commands.cli_support.output import Output, echo_json
+    from mcs.text import log_lines
+    from mcs.text.styles import paint
+
+    console = Output(highlight=False, soft_wrap=not sys.stdout.isatty())
+    shown = hidden = 0
+    async with aclosing(entries):
+        async for entry in entries:
+            if entry.line.quiet and not (everything or as_json):
+                hidden += 1
+                continue
+            shown += 1
+            if cloudevents:
+                if entry.event is not None:
+                    echo_json(entry.to_cloud_event())
+            elif as_json:
+                echo_json(log_lines.as_json(entry.line))
+            else:
+                is_old = time.time_ns() - entry.time_ns > _DAY_NS
+                console.print(paint(log_lines.sentence(entry.line, date=is_old)), soft_wrap=True)
+    return shown, hidden

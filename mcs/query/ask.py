@@ -1,0 +1,63 @@
+"""Finds out whether the pods of a manifest would start now, for `mcs ask` and the web UI."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+import yaml
+
+from mcs.errors import BadManifest
+from mcs.kubernetes.pods.templates import pod_templates
+from mcs.kubernetes.yaml_loading import load_documents
+from mcs.names import Keys
+from mcs.planning.ask.trial import Answer, create_accounts, source_of, try_pods
+from mcs.projections.state import State
+
+
+class AskResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a simulated submission.
+
+    Attributes:
+        answers: Whether and where the pods would start, for each pod template.
+        source: The cluster in which the pods would be created.
+    """
+
+    answers: list[Answer]
+    source: str
+
+
+def simulate_submission(
+    state: State, documents: Sequence[object], *, namespace: str, cluster: str
+) -> AskResult:
+    """Submit the pods of manifests to a state, which is changed by this.
+
+    Args:
+        state: A state that the caller does not need afterwards.
+        documents: Kubernetes objects with pod templates.
+        namespace: The namespace for objects that do not specify one.
+        cluster: The source cluster. If it is empty, the first source cluster is used.
+
+    Raises:
+        BadManifest: The documents contain no pod, or an invalid one.
+        BadSettings: The cluster is not a source.
+    """
+    templates = pod_templates(documents, namespace)
+    source = source_of(state, cluster)
+    create_accounts(state, documents, source, namespace)
+    return AskResult(answers=try_pods(state, templates, source, Keys()), source=source)
+
+
+def parse_documents(data: bytes, name: str) -> list[object]:
+    """Parse YAML or JSON in any of its encodings. `name` identifies the text in error messages.
+
+    Raises:
+        BadManifest: The text is invalid.
+    """
+    try:
+        return load_documents(data)
+    except BadManifest as error:
+        raise BadManifest(f"{name}: {error}") from error
+    except yaml.YAMLError as error:
+        problem = " ".join(str(error).replace('in "<file>",', "at").split())
+        raise BadManifest(f"{name} is not valid YAML: {problem}") from error

@@ -1,0 +1,115 @@
+"""Verifies a log, and collects the events that led to each difference (`mcs verify`)."""
+
+from __future__ import annotations
+
+from collections import deque
+from contextlib import aclosing
+from typing import Final
+
+import msgspec
+
+from mcs.errors import BadFrame, LogLost
+from mcs.events import codec
+from mcs.events.checkpoints import Checkpoint
+from mcs.log.reader import Ends, chronicle
+from mcs.ports import EventLog, Stream
+from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
+from mcs.query.audit.verify import earliest, verify
+from mcs.query.progress import QueryProgress
+from mcs.query.reader import StateReader
+from mcs.text.log_lines import LogFormatter, LogLine
+
+_MAX_OBSERVATIONS: Final = 20
+_MAX_DECISIONS: Final = 5
+
+
+class Verification(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of verifying a log.
+
+    Attributes:
+        findings: The counts, the differences and the checkpoint.
+        preceding_events: The events before each difference, oldest first.
+        seconds: The duration of the verification.
+        is_export: Whether the log is an exported folder.
+        is_complete: False for an export that was interrupted or is still running.
+    """
+
+    findings: Findings
+    preceding_events: list[list[LogLine]]
+    seconds: float
+    is_export: bool
+    is_complete: bool
+
+    @property
+    def is_clean(self) -> bool:
+        """Whether the log is complete and unchanged, and every decision was recomputed."""
+        return self.is_complete and self.findings.whole
+
+
+async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verification:
+    """Verify a log. Without `expected`, an export is compared with its manifest's checkpoint."""
+
+    def report(done: int, total: int, _: Findings) -> None:
+        reader.on_progress(QueryProgress("verifying", done, total))
+
+    log, export, began_s = reader.log, reader.export, reader.clock.monotonic()
+    start = await earliest(reader.snapshots, log)
+    checkpoint = expected or (export.read_checkpoint() if export else None)
+    findings = await verify(
+        log, now_s=reader.clock.now(), expected=checkpoint, start=start, progress=report
+    )
+    is_complete = export is None or export.is_complete
+    if not is_complete:
+        # Agents have read decisions that are not exported yet, which does not mean they are lost.
+        findings.differences = [each for each in findings.differences if each.flaw is not Flaw.LOST]
+    if expected is None and findings.checkpoint_check is CheckpointCheck.AGREES:
+        findings.checkpoint_check = CheckpointCheck.MANIFEST
+    seconds = reader.clock.monotonic() - began_s
+    return Verification(
+        findings=findings,
+        preceding_events=[await read_preceding_events(log, each) for each in findings.differences],
+        seconds=seconds,
+        is_export=export is not None,
+        is_complete=is_complete,
+    )
+
+
+async def read_preceding_events(log: EventLog, difference: LogDifference) -> list[LogLine]:
+    """Read the observations since the previous cycle, and the last decisions on the same pods."""
+    here = await Ends.of(log)
+    until = max(difference.until, difference.since)
+    if difference.stream is Stream.OBSERVATIONS:
+        until = max(until, difference.sequence)
+    before = difference.sequence - 1 if difference.stream is Stream.DECISIONS else here.decisions
+    ends = Ends(min(here.decisions, before), min(here.observations, until))
+    formatter, uids = LogFormatter(), _find_uids(difference)
+    observed: deque[LogLine] = deque(maxlen=_MAX_OBSERVATIONS)
+    decided: deque[LogLine] = deque(maxlen=_MAX_DECISIONS)
+    messages = chronicle(log, ends)
+    try:
+        async with aclosing(messages):
+            async for stored in messages:
+                for line in formatter.lines(stored):
+                    if line.stream is Stream.OBSERVATIONS:
+                        if difference.since < line.sequence <= until:
+                            observed.append(line)
+                    elif line.uid in uids or not (uids or line.quiet):
+                        decided.append(line)
+    except LogLost:
+        # Missing messages are reported as a difference of their own.
+        pass
+    return sorted([*observed, *decided], key=lambda line: line.time_ns)
+
+
+def _find_uids(difference: LogDifference) -> set[str]:
+    """Return the uids of the pods in the expected and in the stored frame."""
+    found: set[str] = set()
+    for data in (difference.expected, difference.found):
+        if data is None or difference.stream is not Stream.DECISIONS:
+            continue
+        try:
+            frame, _ = codec.decode_decision(difference.subject, data)
+        except BadFrame:
+            continue
+        found |= {uid for event in frame.events if (uid := getattr(event, "uid", ""))}
+    return found

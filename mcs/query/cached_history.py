@@ -1,0 +1,163 @@
+"""Queries that are answered from an in-memory cache of the log, mainly for the web UI."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+import msgspec
+
+from mcs.errors import BadSettings
+from mcs.log.moments import Moment
+from mcs.ports import Stream
+from mcs.projections.state import State
+from mcs.projections.timeline import TimeLine
+from mcs.projections.usage import Hours, hours, plus
+from mcs.query.cache.log_cache import LogCache
+from mcs.query.cache.message_index import about_place, places_in
+from mcs.query.errors import NotInLog
+from mcs.query.events import parse_pod
+from mcs.query.progress import QueryProgress
+from mcs.query.reader import StateReader
+from mcs.query.status.web_view import WebView, build_web_view
+from mcs.query.why.explainer import PodExplainer, PodExplanation
+from mcs.text.log_lines import LogFormatter
+from mcs.text.phrases import plain
+
+_NS_PER_MS: Final = 1_000_000
+_PROGRESS_S: Final = 0.2
+_RETRY_S: Final = 1.0
+
+
+class PeriodUsage(msgspec.Struct, frozen=True, kw_only=True):
+    """The usage between two Unix times. The field names are JSON keys of the web UI."""
+
+    from_ms: int
+    to_ms: int
+    rows: list[Hours]
+
+
+class DecisionSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """The Unix time and the text of a decision. The field names are JSON keys of the web UI."""
+
+    time_ms: int
+    text: str
+
+
+class CachedHistory:
+    """Answers queries about any point in time quickly, while `follow` fills the cache.
+
+    A query waits until the part of the log that it needs has been read.
+
+    Attributes:
+        cache: The cache, which also has the current state and reports its changes.
+    """
+
+    def __init__(self, reader: StateReader, cache: LogCache) -> None:
+        self._reader = reader
+        self.cache = cache
+
+    async def follow(self) -> None:
+        """Fill the cache, and keep it current until cancelled unless the log is an export."""
+        await self.cache.follow(live=self._reader.export is None)
+
+    async def fill(self) -> None:
+        """Fill the cache up to the present end of the log, and report the progress."""
+        reading = asyncio.create_task(self.cache.follow(live=False))
+        try:
+            while not reading.done():
+                await asyncio.wait([reading], timeout=_PROGRESS_S)
+                percent = int(self.cache.read * 100)
+                self._reader.on_progress(QueryProgress("reading", percent, 100, "% of the log"))
+            await reading
+        finally:
+            reading.cancel()
+
+    async def current_state(self) -> State:
+        """Return the state at the end of the log, which the caller must not change."""
+        while not self.cache.current:
+            await self.cache.changed.wait()
+        return self.cache.state
+
+    async def web_view(self, at: str) -> WebView:
+        """Return the status at a point in time, in the form that the web UI draws."""
+        moment = await self._reader.locate(at)
+        return build_web_view(await self.cache.at(moment.ends), moment.time_ns)
+
+    async def timeline(self, period: tuple[str, str] | None = None) -> TimeLine:
+        """Return the timeline of the whole log, or a more detailed one of a period."""
+        if period is None:
+            return self.cache.line()
+        return await self.cache.closely(*await self._locate_period(*period))
+
+    async def usage(self, since: str, until: str) -> PeriodUsage:
+        """Return the resources that pods held between two points in time."""
+        begin, end = await self._locate_period(since, until)
+        before = await self.cache.used(begin)
+        return PeriodUsage(
+            from_ms=begin.time_ns // _NS_PER_MS,
+            to_ms=end.time_ns // _NS_PER_MS,
+            rows=hours(plus(await self.cache.used(end), before, -1)),
+        )
+
+    async def next_decision(self, scope: str, at: str, *, backward: bool) -> DecisionSummary | None:
+        """Find the decision that follows or precedes a point in time.
+
+        Args:
+            scope: The cluster, or the `SOURCE/NAMESPACE`, that the decision must concern.
+            at: The point in time.
+            backward: Whether to find the preceding decision.
+        """
+        moment = await self._reader.locate(at)
+        sequences = {sequence for _, sequence in self.cache.messages(about_place(scope))}
+        for sequence in sorted(sequences, reverse=backward):
+            if (sequence <= moment.ends.decisions) != backward:
+                continue
+            stored = await self._reader.log.get(Stream.DECISIONS, sequence)
+            if stored is None:
+                continue
+            # The web UI counts in milliseconds, so going back must reach an earlier one.
+            time_ms = stored.time_ns // _NS_PER_MS
+            if backward and time_ms >= moment.time_ns // _NS_PER_MS:
+                continue
+            for line in LogFormatter().lines(stored):
+                if line.event is not None and scope in places_in(line.event):
+                    return DecisionSummary(time_ms=time_ms, text=plain(line.words))
+        return None
+
+    async def explain(
+        self,
+        pod: str,
+        *,
+        cluster: str = "",
+        at: str = "",
+        compare: Moment | None = None,
+        with_forecast: bool = False,
+        with_evidence: bool = False,
+    ) -> list[PodExplanation]:
+        """Explain each pod that had a name. `PodExplainer.explain` describes the arguments.
+
+        Raises:
+            NotInLog: There is no such pod.
+        """
+        key, moment = parse_pod(pod), await self._reader.locate(at)
+        while True:
+            try:
+                return await PodExplainer(self._reader.log, self.cache, moment, at).explain(
+                    key,
+                    cluster,
+                    with_forecast=with_forecast,
+                    with_evidence=with_evidence,
+                    compare=compare,
+                )
+            except NotInLog:
+                if self.cache.read == 1:
+                    raise
+            # The pod's events may be in a part of the log that is not read yet.
+            await asyncio.sleep(_RETRY_S)
+
+    async def _locate_period(self, since: str, until: str) -> tuple[Moment, Moment]:
+        begin, end = await self._reader.locate(since), await self._reader.locate(until)
+        if end.time_ns < begin.time_ns:
+            raise BadSettings("the span ends before it begins: exchange `from` and `to`")
+        return begin, end

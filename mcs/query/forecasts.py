@@ -1,0 +1,83 @@
+"""Reviews how often forecasts held in a log, for `mcs status --forecasts`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from rich.console import Group, RenderableType
+
+from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
+from mcs.ports import Stream
+from mcs.query.reader import StateReader
+from mcs.text.amounts import clock_time
+from mcs.text.phrases import phrase, quiet
+from mcs.text.styles import paint
+
+# Each forecast takes a second or two, and longer in a large federation.
+_MAX_FORECASTS: Final = 40
+
+
+class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
+    """Forecasts for past states of a log, compared with the actual waits.
+
+    Attributes:
+        begin_ns: The Unix time at which the log begins.
+        within: How often pods started within the time forecast for nine cases in ten.
+        likely: How often pods started within the likely time.
+        forecasts: Each forecast with its outcome, oldest first.
+    """
+
+    begin_ns: int
+    within: Score
+    likely: Score
+    forecasts: list[Review]
+
+
+async def review_forecasts(reader: StateReader) -> ForecastAccuracy:
+    """Make forecasts at even intervals over the whole log, and compare them with what happened."""
+    end = await reader.locate()
+    begin_ns = await reader.first_time_ns(Stream.OBSERVATIONS)
+    reviewer = ForecastReviewer(every_s=(end.time_ns - begin_ns) / 1e9 / _MAX_FORECASTS)
+    state = await reader.first_state()
+    state.add_listener(reviewer)
+    await reader.fold(state, end.ends)
+    reviews = reviewer.collect_reviews(state)
+    return ForecastAccuracy(
+        begin_ns=begin_ns,
+        within=score(reviews, "within_s"),
+        likely=score(reviews, "likely_s"),
+        forecasts=reviews,
+    )
+
+
+def accuracy_to_json(accuracy: ForecastAccuracy) -> dict[str, object]:
+    """Return the data that `mcs status --forecasts --json` prints."""
+    return {"within": accuracy.within, "likely": accuracy.likely, "forecasts": accuracy.forecasts}
+
+
+def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
+    """Format how many forecasts were made, and how many of them held."""
+    count = len(accuracy.forecasts)
+    if not count:
+        text = "No forecast could be made: no pod waited after enough others had ended."
+        return paint(phrase(text))
+    lines = [
+        phrase(
+            f"{count} forecast{'s' if count != 1 else ''} ",
+            f"for pods that waited since {clock_time(accuracy.begin_ns, date=True)} UTC, ",
+            "made from what the log held then",
+        ),
+        phrase("  nine in ten: ", _format_score(accuracy.within)),
+        phrase("  likely time: ", _format_score(accuracy.likely)),
+    ]
+    if unknown := sum(review.forecast.likely_s is None for review in accuracy.forecasts):
+        text = f"  {unknown} said nothing: too few earlier runs of what ran then"
+        lines.append(phrase(quiet(text)))
+    return Group(*map(paint, lines))
+
+
+def _format_score(result: Score) -> str:
+    if not result.of:
+        return "none to compare yet"
+    return f"{result.held} of {result.of} held ({result.held / result.of:.0%})"

@@ -1,0 +1,253 @@
+"""`History`, the one entry point for reading the event log.
+
+The commands, the web UI and programs of users all read the log through it. `mcs.history` opens it,
+and docs/python-api.md describes it for users.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncGenerator, Sequence
+
+from mcs.errors import BadFrame, BadSettings
+from mcs.events import SCHEMA, codec, subjects
+from mcs.events.checkpoints import Checkpoint
+from mcs.log.moments import Moment
+from mcs.log.reader import Ends, chronicle
+from mcs.planning.forecast import quick_forecasts
+from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
+from mcs.projections.state import Listener, State
+from mcs.query.ask import AskResult, simulate_submission
+from mcs.query.audit.export import ExportProgress, export
+from mcs.query.audit.verification import Verification, verify_log
+from mcs.query.cache.log_cache import LogCache
+from mcs.query.cached_history import CachedHistory
+from mcs.query.events import LogEntry, parse_pod, read_events
+from mcs.query.forecasts import ForecastAccuracy, review_forecasts
+from mcs.query.playback import Player, prepare_player
+from mcs.query.pods.pod_history import PodHistory, read_pod_histories
+from mcs.query.pods.pod_trace import read_spans
+from mcs.query.progress import QueryProgress
+from mcs.query.reader import PointInTime, StateReader
+from mcs.query.status.changes_since import Changes, read_changes
+from mcs.query.status.log_size import LogSize, read_log_size
+from mcs.query.status.model import MAX_WAITING, FederationStatus, build_status
+from mcs.query.usage import UsageReport, read_usage
+from mcs.query.what_if import RecordedPeriod, record_period
+from mcs.query.why.explainer import PodExplanation
+from mcs.text.spans import PodSpan
+
+
+class History:
+    """The past and the present of a federation, as its event log records them.
+
+    The methods return structs. They print nothing, and never write to the log.
+
+    A point in time (`at`, `since`, `until`) is written as in `mcs replay --at`: a duration ago
+    (`10m`), an RFC 3339 time, or a position (`dec:45`, `cycle:45`, `obs:678`). An empty `at` or
+    `until` means the present, which for an exported log is its end. An empty `since` means the
+    beginning of the log. A pod is written as `NAMESPACE/NAME`.
+
+    Any method can raise these errors:
+
+    - `BadSettings` or `BadName` if an argument is invalid.
+    - `NoSuchMoment` if the log does not contain a point in time.
+    - `LogLost` if the log is incomplete or damaged.
+    - `Unavailable` if NATS does not answer.
+    """
+
+    def __init__(self, reader: StateReader, fork: Fork, storage: Storage | None = None) -> None:
+        self._reader = reader
+        self._fork = fork
+        self._storage = storage
+
+    # States
+
+    async def locate(self, at: PointInTime = "") -> Moment:
+        """Resolve a point in time to a fixed position, so that several queries can share it."""
+        return await self._reader.locate(at)
+
+    async def at(self, at: PointInTime = "") -> State:
+        """Return the scheduler's state at a point in time. The caller may change it."""
+        return await self._reader.state_at((await self.locate(at)).ends)
+
+    async def catch_up(self, state: State) -> None:
+        """Fold the messages that were appended since `at` returned a state into that state."""
+        await self._reader.fold(state, await Ends.of(self._reader.log))
+
+    async def fold(
+        self, *listeners: Listener, since: PointInTime = "", until: PointInTime = ""
+    ) -> State:
+        """Call listeners for each frame of a period, and return the state at its end."""
+        begin, end = await self._locate_period(since, until)
+        state = await self._reader.state_at(begin.ends)
+        for listener in listeners:
+            state.add_listener(listener)
+        await self._reader.fold(state, end.ends)
+        return state
+
+    # The federation
+
+    async def status(self, at: PointInTime = "") -> FederationStatus:
+        """Return the clusters, and the running, waiting and stuck pods (`mcs status`)."""
+        moment = await self.locate(at)
+        state = await self.at(moment)
+        first = [uid for _, _, uid in state.backlog.queue.waiting[:MAX_WAITING]]
+        return build_status(
+            state,
+            now_s=moment.time_ns / 1e9,
+            decided_ns=moment.decided_ns,
+            forecasts=quick_forecasts(state, first),
+        )
+
+    async def changes(self, since: PointInTime = "", until: PointInTime = "") -> Changes:
+        """Return what has changed in a period (`mcs status --since`)."""
+        return await read_changes(self._reader, *await self._locate_period(since, until))
+
+    async def usage(
+        self,
+        since: PointInTime = "",
+        until: PointInTime = "",
+        *,
+        by: Sequence[str] = ("source", "target"),
+    ) -> UsageReport:
+        """Return the hours of pods, cores, memory and GPUs in a period (`mcs usage`).
+
+        The rows are grouped `by` any of `source`, `namespace`, `user` and `target`.
+        """
+        return await read_usage(self._reader, *await self._locate_period(since, until), by)
+
+    def events(
+        self, *, cluster: str = "", pod: str = "", since: str = "", follow: bool = False
+    ) -> AsyncGenerator[LogEntry, None]:
+        """Iterate over the events of both streams, oldest first (`mcs log --all`).
+
+        `since` must be a time, not a position. With `follow`, the iteration waits for new events.
+        """
+        return read_events(self._reader, cluster=cluster, pod=pod, since=since, follow=follow)
+
+    async def replay(
+        self, since: PointInTime = "", until: PointInTime = "", *, speed: float = 10.0
+    ) -> Player:
+        """Return a player that folds a period at a multiple of its real speed (`mcs replay`)."""
+        end = await self.locate(until)
+        start = await self.locate(since) if since else None
+        if start is not None and start.time_ns > end.time_ns:
+            raise BadSettings("--since is later than --at")
+        return await prepare_player(self._reader, start, end, speed)
+
+    # Pods
+
+    async def explain(
+        self, pod: str, *, cluster: str = "", at: str = "", compare: PointInTime = ""
+    ) -> list[PodExplanation]:
+        """Explain why a pod waits, or why it runs where it runs (`mcs why`).
+
+        Args:
+            pod: The pod. The result has one item for each pod that had this name.
+            cluster: The pod's source cluster, if several clusters have such a pod.
+            at: The point in time to explain.
+            compare: An earlier point in time to compare with.
+
+        Raises:
+            NotInLog: There is no such pod.
+        """
+        reader = self._reader
+        earlier = await self.locate(compare) if compare else None
+        # The index is not limited, because the pod's events may be the oldest ones in the log.
+        cache = LogCache(reader.log, reader.snapshots, self._fork, indexed=sys.maxsize)
+        cached = CachedHistory(reader, cache)
+        await cached.fill()
+        return await cached.explain(
+            pod, cluster=cluster, at=at, compare=earlier, with_forecast=True, with_evidence=True
+        )
+
+    async def pod_history(self, pod: str, *, cluster: str = "", at: str = "") -> list[PodHistory]:
+        """Return the events and the stages of each pod that had a name (`mcs history`).
+
+        Raises:
+            NotInLog: There is no such pod.
+        """
+        return await read_pod_histories(self._reader, parse_pod(pod), cluster, at)
+
+    def spans(
+        self, *, pod: str = "", since: str = "", follow: bool = False
+    ) -> AsyncGenerator[list[PodSpan], None]:
+        """Iterate over batches of trace spans, one for each stage of a pod (`mcs trace`)."""
+        return read_spans(self._reader, pod=pod, since=since, follow=follow)
+
+    # Simulations
+
+    async def ask(
+        self, documents: Sequence[object], *, namespace: str = "default", cluster: str = ""
+    ) -> AskResult:
+        """Find out whether the pods of parsed manifests would start now (`mcs ask`)."""
+        return simulate_submission(await self.at(), documents, namespace=namespace, cluster=cluster)
+
+    async def record(self, since: PointInTime = "", until: PointInTime = "") -> RecordedPeriod:
+        """Record a period, whose `what_if` simulates it under other conditions (`mcs what-if`)."""
+        return await record_period(self._reader, *await self._locate_period(since, until))
+
+    async def review_forecasts(self) -> ForecastAccuracy:
+        """Return how often forecasts held in this log (`mcs status --forecasts`)."""
+        return await review_forecasts(self._reader)
+
+    # The log itself
+
+    async def verify(self, expect: str = "") -> Verification:
+        """Check that the log is complete and unchanged, and recompute its decisions (`mcs verify`).
+
+        `expect` is a checkpoint that the log must contain.
+        """
+        return await verify_log(self._reader, Checkpoint.parse(expect) if expect else None)
+
+    async def export(self, archive: Archive) -> tuple[ExportProgress, ...]:
+        """Copy the messages that an archive lacks, and count them by stream (`mcs export`)."""
+        reader = self._reader
+
+        def report(copied: ExportProgress) -> None:
+            reader.on_progress(QueryProgress(copied.stream, copied.messages, copied.total))
+
+        return await export(reader.log, archive, report, reader.snapshots)
+
+    async def streams(self) -> dict[Stream, StreamInfo]:
+        """Return the identity and the first and last sequence of each stream."""
+        # Decisions refer to earlier observations, so this order includes all that they refer to.
+        order = Stream.DECISIONS, Stream.OBSERVATIONS
+        return {stream: await self._reader.log.info(stream) for stream in order}
+
+    def messages(self, streams: dict[Stream, StreamInfo]) -> AsyncGenerator[Stored, None]:
+        """Iterate over the undecoded messages, oldest first, up to the result of `streams`."""
+        ends = Ends(streams[Stream.DECISIONS].last, streams[Stream.OBSERVATIONS].last)
+        return chronicle(self._reader.log, ends)
+
+    async def size(self) -> LogSize | None:
+        """Return the disk space that the log takes in NATS, or None for an exported log."""
+        return None if self._storage is None else await read_log_size(self._reader, self._storage)
+
+    async def agent_schema(self, cluster: str) -> int:
+        """Return the schema version that a cluster's agent writes, by default the current one."""
+        subject = subjects.observation(cluster, subjects.CLUSTER)
+        last = await self._reader.log.last(Stream.OBSERVATIONS, subject)
+        try:
+            return codec.decode_observation(last.subject, last.data)[0].schema if last else SCHEMA
+        except BadFrame:
+            return SCHEMA
+
+    def cached(self, previous: CachedHistory | None = None) -> CachedHistory:
+        """Return an in-memory cache for many queries about the past, as the web UI makes them.
+
+        After a reconnect, pass the `previous` result to continue with what it has already read.
+        """
+        reader = self._reader
+        if previous is None:
+            return CachedHistory(reader, LogCache(reader.log, reader.snapshots, self._fork))
+        previous.cache.reopen(reader.log, reader.snapshots)
+        return CachedHistory(reader, previous.cache)
+
+    async def _locate_period(self, since: PointInTime, until: PointInTime) -> tuple[Moment, Moment]:
+        begin, end = await self._reader.locate_period(since, until)
+        # Without `until`, the order can only be wrong because the clocks of hosts differ.
+        if until and end.time_ns < begin.time_ns:
+            raise BadSettings("--until is before --since: exchange them")
+        return begin, end

@@ -1,0 +1,113 @@
+"""Finds points in time in a log, and folds states up to them. All queries build on this."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from mcs.errors import BeforeLog
+from mcs.events.checkpoints import Checkpoint
+from mcs.log.moments import Moment, find, parse_moment
+from mcs.log.reader import Ends, fold, newest_ns, stored_at
+from mcs.log.starting_state import starting_state
+from mcs.ports import Clock, EventLog, Snapshots, Stream
+from mcs.projections.state import State
+from mcs.query.progress import NoticeCallback, ProgressCallback, QueryProgress, ignore_report
+from mcs.text.amounts import clock_time
+
+PointInTime = str | Moment
+"""A text that `--at` accepts, an empty string for the present, or a result of `locate`."""
+
+
+class ExportInfo(msgspec.Struct, frozen=True, kw_only=True):
+    """What queries need to know about a log that is read from an exported folder.
+
+    Attributes:
+        is_complete: False if the export was interrupted or is still running.
+        read_checkpoint: A function that returns the checkpoint in the manifest, if it has one.
+    """
+
+    folder: str
+    is_complete: bool = True
+    read_checkpoint: Callable[[], Checkpoint | None] = lambda: None
+
+
+class StateReader(msgspec.Struct, frozen=True, kw_only=True):
+    """A log with its snapshots, and the callbacks through which queries report.
+
+    Attributes:
+        export: The details of an exported log. It is None for a log in NATS.
+    """
+
+    log: EventLog
+    snapshots: Snapshots | None
+    clock: Clock
+    export: ExportInfo | None = None
+    on_progress: ProgressCallback = ignore_report
+    on_notice: NoticeCallback = ignore_report
+
+    async def now_s(self, ends: Ends) -> float:
+        """Return the present as Unix time. For an exported log, it is that of the last message."""
+        return await newest_ns(self.log, ends) / 1e9 if self.export else self.clock.now()
+
+    async def first_time_ns(self, stream: Stream) -> int:
+        """Return the Unix time of the oldest message of a stream, or 0 if it is empty."""
+        return await stored_at(self.log, stream, (await self.log.info(stream)).first)
+
+    async def locate(self, at: PointInTime = "") -> Moment:
+        """Find the position of a point in time.
+
+        Raises:
+            BadSettings: The text is neither a time nor a position.
+            NoSuchMoment: The log does not contain that point in time.
+        """
+        if isinstance(at, Moment):
+            return at
+        ends = await Ends.of(self.log)
+        now_s = await self.now_s(ends)
+        return await find(self.log, parse_moment(at, now_s), ends, now_s)
+
+    async def locate_period(self, since: PointInTime, until: PointInTime) -> tuple[Moment, Moment]:
+        """Find the beginning and the end of a period.
+
+        The period begins with the log if `since` is empty. It also does so, with a notice, if the
+        log is younger than `since`.
+        """
+        end = await self.locate(until)
+        try:
+            if since:
+                return await self.locate(since), end
+        except BeforeLog:
+            pass
+        # A log without observations begins at its end.
+        begins_ns = await self.first_time_ns(Stream.OBSERVATIONS) or (await self.locate()).time_ns
+        if since:
+            is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
+            hint = "; `mcs export` keeps what NATS drops, for --log FOLDER" if is_trimmed else ""
+            begins = f"the log begins at {clock_time(begins_ns, date=True)[:-4]} UTC"
+            self.on_notice(f"{begins}, so this is not all since {since}{hint}")
+        return Moment(ends=Ends(0, 0), time_ns=begins_ns, decided_ns=0), end
+
+    async def first_state(self) -> State:
+        """Return the state with which the log begins. It is empty unless the log was trimmed."""
+        return await starting_state(self.log, self.snapshots, Ends(0, 0), whole=True)
+
+    async def snapshot_before(self, ends: Ends) -> State:
+        """Return the state of the newest snapshot before a position, or the first state."""
+        return await starting_state(self.log, self.snapshots, ends, whole=not ends.total)
+
+    async def state_at(self, ends: Ends) -> State:
+        """Return a new state at a position, from which the rest of the log can be folded."""
+        state = await self.snapshot_before(ends)
+        if ends.total:
+            await self.fold(state, ends)
+        return state
+
+    async def fold(self, state: State, ends: Ends) -> None:
+        """Fold the log into a state up to a position, and report the progress."""
+
+        def report(done: int, total: int) -> None:
+            self.on_progress(QueryProgress("folding", done, total))
+
+        await fold(self.log, state, ends, progress=report)

@@ -1,0 +1,282 @@
+"""The status model: clusters, and running, waiting and stuck pods.
+
+`FederationStatus` is what `mcs status` prints as tables or as JSON. The web UI and the live view
+redraw many times a second, so they call only the functions for the parts that they show. To add a
+column to the status of clusters, add a field to `MemberStatus` and compute it in
+`_summarize_cluster`.
+
+The field names of the structs are JSON keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import Final
+
+import msgspec
+
+from mcs.decisions.capacity.selection import Selection
+from mcs.events.checkpoints import Checkpoint
+from mcs.events.decisions import Policy, Verdict
+from mcs.events.forecasts import Forecast
+from mcs.projections.membership import Member
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import Skipped, State
+from mcs.quantities import Resources, add
+from mcs.query.status.nodes import read_nodes
+from mcs.query.status.stuck_pods import StuckItem, stuck_things
+from mcs.settings import TARGET
+from mcs.text.cluster_verdicts import explained
+from mcs.text.phrases import plain
+
+SILENT_S: Final = 10.0
+"""The active scheduler appends every five seconds at least; after so long without a decision, none
+is active.
+"""
+MAX_WAITING: Final = 20
+"""The number of waiting pods that get a forecast and a row in the table."""
+EXPLAINED_MOST: Final = 1000
+"""Waiting pods whose verdicts are computed; the others show those of their last deferral."""
+_REMOVED: Final = ("removed",)
+
+
+class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The status of one cluster.
+
+    Attributes:
+        states: The cluster's problems, or only `ok`.
+        nodes: The number of nodes.
+        ready: The number of nodes that are ready.
+        free: The unused CPU and memory of the nodes that are ready and not cordoned.
+        total: The allocatable CPU and memory of all nodes.
+        heard_s: The seconds since the last message of the cluster's agent.
+        kubernetes: The version of the API server.
+    """
+
+    name: str
+    roles: tuple[str, ...]
+    states: tuple[str, ...]
+    nodes: int
+    ready: int
+    free: dict[str, int]
+    total: dict[str, int]
+    heard_s: float
+    kubernetes: str
+    epoch: int
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether an operator has removed the cluster from the federation."""
+        return self.states == _REMOVED
+
+
+class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
+    """A waiting pod. ``reasons``: by cluster, as text; ``gates``: its open scheduling gates;
+    ``forecast``: when it starts, for the first ones.
+    """
+
+    source: str
+    namespace: str
+    name: str
+    uid: str
+    created: str
+    requests: dict[str, int]
+    priority: int
+    gates: tuple[str, ...]
+    reasons: dict[str, str]
+    verdicts: dict[str, Verdict]
+    forecast: Forecast | None = None
+
+
+class RunningPods(msgspec.Struct, frozen=True, kw_only=True):
+    """The running pods of one source in one target, by phase."""
+
+    source: str
+    target: str
+    count: int
+    phases: dict[str, int]
+
+
+class SchedulerStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The scheduler. ``silent_s``: seconds since its last decision, None without any."""
+
+    term: int
+    cycle: int
+    rules: int
+    policy: Policy
+    silent_s: float | None
+
+    @property
+    def active(self) -> bool:
+        """Whether a scheduler is active."""
+        return self.silent_s is not None and self.silent_s < SILENT_S
+
+
+class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The output of ``mcs status``, with the position and the digest of the state."""
+
+    clusters: tuple[MemberStatus, ...]
+    waiting: tuple[WaitingPod, ...]
+    running: tuple[RunningPods, ...]
+    stuck: tuple[StuckItem, ...]
+    skipped: dict[str, Skipped]
+    scheduler: SchedulerStatus
+    observation: int
+    decision: int
+    digest: str
+    checkpoint: str
+    behind_s: float
+
+
+def build_status(
+    state: State,
+    *,
+    now_s: float,
+    decided_ns: int = 0,
+    forecasts: Mapping[str, Forecast] = MappingProxyType({}),
+) -> FederationStatus:
+    """Build the complete status of a state.
+
+    Args:
+        state: The state to describe.
+        now_s: The Unix time to which ages refer.
+        decided_ns: The Unix time of the last decision in the state, or 0 if there is none.
+        forecasts: The forecasts for waiting pods, by uid.
+    """
+    behind_s = max(0.0, now_s - state.now_ns / 1e9) if state.now_ns else 0.0
+    return FederationStatus(
+        clusters=summarize_clusters(state, behind_s=behind_s),
+        waiting=_waiting(state, forecasts),
+        running=count_running(state),
+        stuck=stuck_things(state),
+        skipped=dict(sorted(state.skipped.items())),
+        scheduler=SchedulerStatus(
+            term=state.term,
+            cycle=state.cycle,
+            rules=state.rules,
+            policy=state.policy,
+            silent_s=max(0.0, now_s - decided_ns / 1e9) if decided_ns else None,
+        ),
+        observation=state.observed.sequence,
+        decision=state.decided.sequence,
+        digest=state.digest(),
+        checkpoint=str(Checkpoint(decided=state.decided, observed=state.observed)),
+        behind_s=behind_s,
+    )
+
+
+def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberStatus, ...]:
+    """Return the status of each cluster, by name. `behind_s` is the age of the state."""
+    members = state.membership.members
+    return tuple(_summarize_cluster(state, members[name], behind_s) for name in sorted(members))
+
+
+def _summarize_cluster(state: State, member: Member, behind_s: float) -> MemberStatus:
+    nodes = read_nodes(state, member.name)
+    return MemberStatus(
+        name=member.name,
+        roles=member.roles,
+        states=states_of(state, member),
+        nodes=len(nodes.names),
+        ready=nodes.ready,
+        free=dict(nodes.free),
+        total=dict(nodes.allocatable),
+        heard_s=(state.elapsed_ms - member.last_seen_ms) / 1000 + behind_s,
+        kubernetes=member.version,
+        epoch=member.epoch,
+    )
+
+
+def states_of(state: State, member: Member) -> tuple[str, ...]:
+    """A cluster's states: ``ok``, or what is wrong."""
+    if member.removed:
+        return _REMOVED
+    words = []
+    if member.conflicting_uid:
+        words.append("name conflict: another cluster uses this name")
+    if member.removing:
+        words.append("being removed")
+    if member.lost:
+        words.append("lost")
+    if member.left:
+        words.append("left")
+    if member.cordoned:
+        words.append("cordoned")
+    cordons = sorted(name for name, cordoned in member.cordons.items() if cordoned)
+    words += [f"virtual node for {name} cordoned" for name in cordons]
+    broken = [channel for name, channel in state.membership.broken() if name == member.name]
+    if broken:
+        words.append(f"waiting for a resync ({', '.join(broken)})")
+    elif not member.current:
+        words.append("capacity unknown")
+    return tuple(words) or ("ok",)
+
+
+def waiting_proxies(state: State) -> list[Proxy]:
+    """The proxies that wait to be placed, in the order of the queue; then those behind gates."""
+    queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
+    gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
+    return [*queue, *sorted(gated, key=lambda proxy: proxy.order)]
+
+
+def count_deferred(state: State) -> int:
+    """Count the waiting pods that the scheduler has tried to place.
+
+    The timeline shows this number. It leaves out new pods, because most of them are placed at once.
+    """
+    proxies = state.backlog.proxies
+    return sum(proxies[uid].deferred is not None for _, _, uid in state.backlog.queue.waiting)
+
+
+def sum_target_capacity(state: State) -> Resources:
+    """Return the resources that all reachable targets have or can add, by their heartbeats."""
+    total: Resources = {}
+    for member in state.membership.members.values():
+        if TARGET in member.roles and not (member.lost or member.removed):
+            total = add(total, add(member.heartbeat.allocatable, member.heartbeat.growth))
+    return total
+
+
+def _waiting(state: State, forecasts: Mapping[str, Forecast]) -> tuple[WaitingPod, ...]:
+    choosing = Selection(state, apart=True)
+    rows = []
+    for number, proxy in enumerate(waiting_proxies(state)):
+        verdicts: dict[str, Verdict] = proxy.deferred or {}
+        reasons: dict[str, str] = {}
+        if number < EXPLAINED_MOST and not proxy.closed_gates:
+            each = explained(state, choosing, proxy)
+            verdicts = {row.cluster: row.verdict for row in each}
+            reasons = {row.cluster: plain(row.words) for row in each}
+        row = _row(proxy, reasons, verdicts)
+        rows.append(msgspec.structs.replace(row, forecast=forecasts.get(proxy.uid)))
+    return tuple(rows)
+
+
+def _row(proxy: Proxy, reasons: dict[str, str], verdicts: dict[str, Verdict]) -> WaitingPod:
+    return WaitingPod(
+        source=proxy.source,
+        namespace=proxy.namespace,
+        name=proxy.name,
+        uid=proxy.uid,
+        created=proxy.created,
+        requests=proxy.requests,
+        priority=proxy.priority,
+        gates=proxy.closed_gates,
+        reasons=reasons,
+        verdicts=verdicts,
+    )
+
+
+def count_running(state: State) -> tuple[RunningPods, ...]:
+    """Count the pods that are placed and have not ended, by source and target."""
+    phases: dict[tuple[str, str], dict[str, int]] = {}
+    for placement in state.ledger.placements.values():
+        # A delegate that a kubelet refused has failed, but holds its capacity until it is deleted.
+        if placement.holds and not placement.phase.ended:
+            row = phases.setdefault((placement.source, placement.target), {})
+            row[placement.phase] = row.get(placement.phase, 0) + 1
+    return tuple(
+        RunningPods(source=source, target=target, count=sum(row.values()), phases=row)
+        for (source, target), row in sorted(phases.items())
+    )

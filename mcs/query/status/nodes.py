@@ -1,0 +1,217 @@
+"""The capacity and the usage of a cluster's nodes, in arrays that scale to very many nodes.
+
+This module is the only place that defines the free capacity which mcs shows to users.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+import msgspec
+import numpy as np
+import numpy.typing as npt
+
+from mcs.projections.node_usage import Column, NodeRegistry, NodeUsage
+from mcs.projections.nodes import NodeState
+from mcs.projections.state import State
+from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
+
+SHOWN_RESOURCES: Final = (CPU, MEMORY)
+
+
+class NodeGroup(msgspec.Struct, kw_only=True):
+    """The CPU of one node, or of several nodes that are adjacent by name, in millicores.
+
+    The field names are JSON keys of the web UI.
+
+    Attributes:
+        node: The name of the first node.
+        nodes: The number of nodes.
+        whole: The allocatable CPU.
+        free: The CPU that is available to new pods.
+        others: The requests of pods that mcs does not manage.
+        used: The requests of elected pods, including reservations, by source cluster.
+        reserved: The part of `used` that is reserved for delegates which are not bound yet.
+        pods: The number of elected pods, including reservations.
+    """
+
+    node: str
+    nodes: int = 1
+    whole: int = 0
+    free: int = 0
+    others: int = 0
+    used: dict[str, int] = {}
+    reserved: int = 0
+    pods: int = 0
+
+
+class ElectedPodUsage(NamedTuple):
+    """The CPU that an elected pod uses or has reserved on a node.
+
+    Attributes:
+        source: The pod's source cluster, or an empty string if it is unknown.
+    """
+
+    node: str
+    source: str
+    millicores: int
+    is_reservation: bool = False
+
+
+class ClusterNodes:
+    """The nodes of one cluster. Each array has one entry for each name in `names`."""
+
+    def __init__(
+        self,
+        names: Sequence[str],
+        *,
+        allocatable: Mapping[str, Column],
+        used: Mapping[str, Column],
+        ready: npt.NDArray[np.bool_],
+        cordoned: npt.NDArray[np.bool_],
+        index: Mapping[str, int] | None = None,
+    ) -> None:
+        """Keep the arrays. Pass `index`, the position of each name, to avoid rebuilding it."""
+        self.names = names
+        self._allocatable = allocatable
+        self._used = used
+        self._ready = ready
+        self._index = index or {name: position for position, name in enumerate(names)}
+        # A node that accepts no new pods has no free capacity, however little it uses.
+        schedulable = ready & ~cordoned
+        self._free = {
+            resource: np.maximum(column - used[resource], 0) * schedulable
+            for resource, column in allocatable.items()
+        }
+
+    @cached_property
+    def ready(self) -> int:
+        """The number of nodes that are ready."""
+        return int(self._ready.sum())
+
+    @cached_property
+    def allocatable(self) -> Resources:
+        """The allocatable resources of all nodes."""
+        return {resource: _sum(column) for resource, column in self._allocatable.items()}
+
+    @cached_property
+    def free(self) -> Resources:
+        """The resources that are available to new pods."""
+        return {resource: _sum(column) for resource, column in self._free.items()}
+
+    def group(self, elected: Iterable[ElectedPodUsage], size: int = 1) -> tuple[NodeGroup, ...]:
+        """Return the CPU usage of the nodes in groups of `size`."""
+        starts = np.arange(0, len(self.names), size)
+        sums = (
+            np.add.reduceat(columns[CPU], starts).tolist()
+            for columns in (self._allocatable, self._free, self._used)
+        )
+        counts = np.diff(starts, append=len(self.names)).tolist()
+        groups = [
+            NodeGroup(node=self.names[start], nodes=count, whole=whole, free=free, others=used)
+            for start, count, whole, free, used in zip(starts.tolist(), counts, *sums, strict=True)
+        ]
+        for pod in elected:
+            if pod.node in self._index:
+                group = groups[self._index[pod.node] // size]
+                # So far, `others` includes the elected pods.
+                group.others -= pod.millicores
+                group.pods += 1
+                group.reserved += pod.millicores * pod.is_reservation
+                if pod.source:
+                    group.used[pod.source] = group.used.get(pod.source, 0) + pod.millicores
+        return tuple(groups)
+
+
+def read_nodes(state: State, cluster: str) -> ClusterNodes:
+    """Return the nodes of a cluster. The result is valid until the state changes."""
+    nodes = state.inventory.nodes.get(cluster)
+    if not nodes:
+        return _NO_NODES
+    usage = state.inventory.usage[cluster]
+    reader = _readers.get(usage)
+    if reader is None or not reader.update(usage, nodes):
+        reader = _readers[usage] = _NodeReader(usage, nodes)
+    return reader.result
+
+
+def find_elected_usage(state: State) -> dict[str, list[ElectedPodUsage]]:
+    """Return the CPU that each elected pod uses or has reserved, by target cluster."""
+    by_cluster: dict[str, list[ElectedPodUsage]] = {}
+    for id, charge in state.inventory.placed.items():
+        placement = state.ledger.placements.get(id)
+        if charge.booking or placement is not None:
+            source = placement.source if placement is not None else ""
+            usage = ElectedPodUsage(
+                charge.node, source, charge.requests.get(CPU, 0), charge.booking
+            )
+            by_cluster.setdefault(charge.cluster, []).append(usage)
+    return by_cluster
+
+
+class _NodeReader:
+    """Reads the nodes of one cluster once, and afterwards only the nodes that have changed."""
+
+    def __init__(self, usage: NodeUsage, nodes: Mapping[str, NodeState]) -> None:
+        self._names = sorted(nodes)
+        ordered = [nodes[name] for name in self._names]
+        self._allocatable = {
+            resource: np.array([node.allocatable.get(resource, 0) for node in ordered], np.int64)
+            for resource in SHOWN_RESOURCES
+        }
+        self._ready = np.array([node.ready for node in ordered], np.bool_)
+        self._cordoned = np.array([node.cordoned for node in ordered], np.bool_)
+        self._index = {name: index for index, name in enumerate(self._names)}
+        self._rows = np.array([usage.rows[name] for name in self._names], np.intp)
+        self._position = usage.position
+        self.result = self._build(usage)
+
+    def update(self, usage: NodeUsage, nodes: Mapping[str, NodeState]) -> bool:
+        """Read the changes, or return False if they are not all listed or nodes came or went."""
+        if self._position < usage.since or len(nodes) != len(self._names):
+            return False
+        if self._position == usage.position:
+            return True
+        for row in set(usage.changes[self._position - usage.since :]):
+            node = nodes.get(usage.names[row])
+            if node is None:
+                continue
+            index = self._index.get(node.name)
+            if index is None or self._rows[index] != row:
+                return False
+            self._ready[index], self._cordoned[index] = node.ready, node.cordoned
+            for resource, column in self._allocatable.items():
+                column[index] = node.allocatable.get(resource, 0)
+        self._position = usage.position
+        self.result = self._build(usage)
+        return True
+
+    def _build(self, usage: NodeUsage) -> ClusterNodes:
+        used = {
+            resource: usage.used[resource][self._rows]
+            if resource in usage.used
+            else np.zeros(len(self._rows), np.int64)
+            for resource in SHOWN_RESOURCES
+        }
+        return ClusterNodes(
+            self._names,
+            allocatable=self._allocatable,
+            used=used,
+            ready=self._ready,
+            cordoned=self._cordoned,
+            index=self._index,
+        )
+
+
+def _sum(column: Column) -> int:
+    """Return the exact sum of non-negative amounts, even if it does not fit into 64 bits."""
+    if int(column.max(initial=0)) * len(column) <= MAX_AMOUNT:
+        return int(column.sum())
+    return sum(map(int, column))
+
+
+_readers: Final[WeakKeyDictionary[NodeUsage, _NodeReader]] = WeakKeyDictionary()
+_NO_NODES: Final = _NodeReader(NodeUsage("", NodeRegistry()), {}).result

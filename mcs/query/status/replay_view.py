@@ -1,0 +1,58 @@
+"""Shows a playback of the log, for `mcs replay --follow`."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from rich.console import Console
+
+from mcs.log.moments import Moment
+from mcs.query.playback import PlaybackStep, Player
+from mcs.query.status.live_scene import Scene, build_cluster_panels, pairs_of
+from mcs.query.status.live_view import LiveView
+from mcs.text.amounts import clock_time, lasting
+from mcs.text.log_lines import sentence
+from mcs.text.phrases import Phrase, phrase, quiet, verb
+
+_MAX_EVENTS: Final = 60
+
+
+class ReplayView(LiveView):
+    """A live view of a player's clusters, pods and latest events."""
+
+    def __init__(self, console: Console, player: Player, speed: float, end: Moment) -> None:
+        super().__init__(console, self._build_scene)
+        self._player = player
+        self._speed = speed
+        self._end = end
+        self._tail: deque[Phrase] = deque(maxlen=_MAX_EVENTS)
+        self._events = 0
+
+    def add_step(self, step: PlaybackStep) -> None:
+        """Keep the events of a step for the next redraw."""
+        self._events += len(step.lines)
+        self._tail.extend(format_step(step))
+
+    def _build_scene(self) -> Scene:
+        state, now_ns = self._player.state, self._player.now_ns
+        ends = self._end.ends
+        decision = f"decision {state.decided.sequence} of {ends.decisions}"
+        observation = f"observation {state.observed.sequence} of {ends.observations}"
+        speed = f"{self._speed:g}x speed"
+        left = lasting(max(0, self._end.time_ns - now_ns) / 1e9)
+        return Scene(
+            title=phrase(verb(f"{clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
+            heading=phrase(quiet(f"{decision}, {observation}; {left} left")),
+            places=build_cluster_panels(state),
+            pairs=pairs_of(state),
+            tail=tuple(self._tail),
+            tail_title=f"events: {self._events}",
+        )
+
+
+def format_step(step: PlaybackStep) -> list[Phrase]:
+    """Format a step's events except routine ones, after a note if a pause was shortened."""
+    pause = f"          … {lasting(step.shortened_s)} without events, shortened"
+    notes = [phrase(quiet(pause))] if step.shortened_s else []
+    return notes + [sentence(line) for line in step.lines if not line.quiet]

@@ -1,0 +1,197 @@
+"""Simulates a period of the log, or a workload, under other conditions (`mcs what-if`)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from mcs.decisions.policies.registry import scoring
+from mcs.errors import BadSettings
+from mcs.log.moments import Moment
+from mcs.planning.what_if.comparison_view import Answer, Column
+from mcs.planning.what_if.outcome import Outcome, difference, figures, time_line
+from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recording import Recording, faster, recording_of
+from mcs.planning.what_if.rerun import Change, rerun
+from mcs.planning.workload import Workload
+from mcs.query.errors import NotInLog
+from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
+from mcs.query.reader import StateReader
+from mcs.text.amounts import clock_time, iso_time
+
+# These two names of outcomes appear in the JSON output.
+_UNCHANGED_LOG: Final = "decided again"
+_UNCHANGED_WORKLOAD: Final = "as it is"
+_ADDED_NODES: Final = re.compile(r"(.+)=([0-9]{1,5})")
+_NS_PER_MS: Final = 1_000_000
+
+
+class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
+    """The conditions to simulate in addition to the actual ones.
+
+    Attributes:
+        changes: What differs in each simulation, by the name of its column.
+        load: The factor by which pods arrive faster in these simulations.
+    """
+
+    changes: Mapping[str, Change] = {}
+    load: float = 1.0
+
+    @classmethod
+    def from_options(
+        cls,
+        *,
+        policies: Sequence[str] = (),
+        without: Sequence[str] = (),
+        add: Sequence[str] = (),
+        load: float = 1.0,
+    ) -> Alternatives:
+        """Create one simulation for each policy from the options of `mcs what-if`.
+
+        Raises:
+            BadSettings: A policy is unknown, or an item of `add` is invalid.
+        """
+        added = {}
+        for text in add:
+            if (match := _ADDED_NODES.fullmatch(text)) is None:
+                raise BadSettings(f"--add {text!r}: use CLUSTER=N, such as gpu-west=20")
+            added[match[1]] = int(match[2])
+        if both := sorted(added.keys() & set(without)):
+            raise BadSettings(f"{both[0]}: leave out --without, or --add")
+        labels = [f"without {name}" for name in without]
+        labels += [f"{name} +{count}" for name, count in added.items()]
+        labels += [f"load {load:g}"] if load != 1 else []
+        # Reject an unknown policy before the work begins.
+        for policy in policies:
+            scoring(policy)
+        changes = {
+            ", ".join((*filter(None, (policy,)), *labels)): Change(
+                policy=policy, without=tuple(without), added=added
+            )
+            for policy in policies or ("",)
+            if policy or labels
+        }
+        return cls(changes=changes, load=load)
+
+
+class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
+    """The pods and nodes of the log between two Unix times.
+
+    Simulations can take minutes, and need no connection to the log.
+    """
+
+    recording: Recording
+    begin_ns: int
+    end_ns: int
+
+    def what_if(
+        self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
+    ) -> Answer:
+        """Compare what happened with simulations under the same and under other conditions.
+
+        Raises:
+            NotInLog: An alternative names a cluster that had no nodes in this period.
+        """
+        recording, begin_ms = self.recording, self.begin_ns // _NS_PER_MS
+        _check_clusters(recording, alternatives)
+        baseline = _simulate(recording, Change(), _UNCHANGED_LOG, on_progress)
+        columns = [
+            _build_column("recorded", recording.outcome, recording, begin_ms),
+            _build_column(_UNCHANGED_LOG, baseline, recording, begin_ms, recording.outcome),
+        ]
+        is_faster = alternatives.changes and alternatives.load != 1
+        changed = faster(recording, alternatives.load) if is_faster else recording
+        columns += _simulate_alternatives(changed, alternatives, baseline, on_progress, begin_ms)
+        pods = len(recording.outcome.demand)
+        times = " to ".join(clock_time(ns, date=True)[:-4] for ns in (self.begin_ns, self.end_ns))
+        return Answer(
+            begin=iso_time(self.begin_ns),
+            end=iso_time(self.end_ns),
+            pods=pods,
+            notes=[f"From {times} UTC: {pods:,} pods."],
+            outcomes=columns,
+        )
+
+
+async def record_period(reader: StateReader, begin: Moment, end: Moment) -> RecordedPeriod:
+    """Record the pods and nodes between two points in time."""
+    state, recorder = await reader.state_at(begin.ends), Recorder(begin.time_ns // _NS_PER_MS)
+    state.add_listener(recorder)
+    await reader.fold(state, end.ends)
+    recording = recorder.recording(end.time_ns // _NS_PER_MS)
+    return RecordedPeriod(recording=recording, begin_ns=begin.time_ns, end_ns=end.time_ns)
+
+
+def simulate_workload(
+    workload: Workload, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
+) -> Answer:
+    """Compare a simulation of a trace or a model with simulations under other conditions.
+
+    Raises:
+        NotInLog: An alternative names a cluster that has no nodes in the workload.
+    """
+    recording = recording_of(workload)
+    _check_clusters(recording, alternatives)
+    baseline = _simulate(recording, Change(), _UNCHANGED_WORKLOAD, on_progress)
+    columns = [_build_column(_UNCHANGED_WORKLOAD, baseline, recording)]
+    changed = recording_of(workload.faster(alternatives.load))
+    columns += _simulate_alternatives(changed, alternatives, baseline, on_progress)
+    pods = len(workload.pods)
+    notes = [f"{workload.name}: {pods:,} pods.", *workload.notes]
+    return Answer(begin="", end="", pods=pods, notes=notes, outcomes=columns)
+
+
+def _simulate_alternatives(
+    recording: Recording,
+    alternatives: Alternatives,
+    baseline: Outcome,
+    on_progress: ProgressCallback,
+    begin_ms: int = 0,
+) -> list[Column]:
+    columns = []
+    for name, change in alternatives.changes.items():
+        outcome = _simulate(recording, change, name, on_progress)
+        columns.append(_build_column(name, outcome, recording, begin_ms, baseline))
+    return columns
+
+
+def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
+    supplied = {supply.cluster for supply in recording.outcome.supply}
+    for change in alternatives.changes.values():
+        for name in (*change.without, *change.added):
+            if name not in supplied:
+                known = ", ".join(sorted(supplied)) or "none"
+                raise NotInLog(
+                    f"no cluster {name!r} had nodes in that time; those that had: {known}"
+                )
+
+
+def _build_column(
+    name: str,
+    outcome: Outcome,
+    recording: Recording,
+    begin_ms: int = 0,
+    before: Outcome | None = None,
+) -> Column:
+    return Column(
+        name=name,
+        figures=figures(outcome),
+        line=time_line(outcome, recording.left, begin_ms),
+        compared=None if before is None else difference(before, outcome),
+    )
+
+
+def _simulate(
+    recording: Recording, change: Change, name: str, on_progress: ProgressCallback
+) -> Outcome:
+    done, total = 0, len(recording.outcome.demand)
+
+    def advance(placed: int) -> None:
+        nonlocal done
+        done += placed
+        on_progress(QueryProgress(name, done, total, "pods"))
+
+    return rerun(recording, change, advance)

@@ -1,0 +1,203 @@
+"""Reads the few messages and states that explain a pod, with the help of the log cache."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from heapq import merge
+
+import msgspec
+
+from mcs.log.moments import Moment, frame_at
+from mcs.log.reader import Ends, chronicled, stored_at
+from mcs.names import PodKey
+from mcs.planning.forecast import forecast
+from mcs.ports import EventLog, Stored, Stream
+from mcs.query.cache.fact_sources import FactSources, facts_of
+from mcs.query.cache.log_cache import LogCache
+from mcs.query.pods.lookup import find_uids
+from mcs.query.why.comparison import ClusterChange, chances, changes, dated
+from mcs.query.why.explanation import Explanation, ExplanationBuilder, displaced, explain
+from mcs.query.why.why_json import Behind, why_data
+from mcs.text.amounts import iso_time
+from mcs.text.log_lines import LogFormatter, LogLine
+
+
+class PodComparison(msgspec.Struct, frozen=True, kw_only=True):
+    """What has changed for a pod in each cluster since the Unix time `since_ns`."""
+
+    since_ns: int
+    clusters: list[ClusterChange]
+
+
+class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer of `mcs why` for one pod.
+
+    Attributes:
+        explanation: The pod's events, its state, and each cluster's verdict.
+        evidence: The events on which the verdicts are based.
+        comparison: The changes since an earlier point in time, if they were requested.
+    """
+
+    explanation: Explanation
+    evidence: Behind
+    comparison: PodComparison | None = None
+
+    def to_json(self) -> dict[str, object]:
+        """Return the data that `mcs why --json` prints."""
+        data = why_data(self.explanation, self.evidence)
+        if self.comparison is not None:
+            since, clusters = iso_time(self.comparison.since_ns), self.comparison.clusters
+            data["compared"] = {"time": since, "clusters": clusters}
+        return data
+
+
+class PodExplainer:
+    """Explains the pods with one name at one point in time. Create one for each request."""
+
+    def __init__(self, log: EventLog, cache: LogCache, moment: Moment, at: str = "") -> None:
+        """Prepare to explain pods at `moment`. For a past one, `at` is what the user wrote."""
+        self._log = log
+        self._cache = cache
+        self._moment = moment
+        self._at = at
+        self._formatter = LogFormatter()
+        self._sources = FactSources()
+
+    async def explain(
+        self,
+        key: PodKey,
+        cluster: str = "",
+        *,
+        with_forecast: bool = False,
+        with_evidence: bool = False,
+        compare: Moment | None = None,
+    ) -> list[PodExplanation]:
+        """Explain each pod that had the name, oldest first.
+
+        Args:
+            key: The namespace and the name of the pod.
+            cluster: The source cluster, or an empty string for any.
+            with_forecast: Whether to forecast when a waiting pod starts, which takes seconds.
+            with_evidence: Whether to read the events behind the verdicts, which can be many.
+            compare: An earlier point in time to compare with.
+
+        Raises:
+            NotInLog: There is no such pod.
+        """
+        explanations = await self._build_explanations(key, cluster, with_forecast=with_forecast)
+        evidence = await self._read_evidence(explanations) if with_evidence else {}
+        return [
+            PodExplanation(
+                explanation=each,
+                evidence=evidence,
+                comparison=None if compare is None else await self._compare(compare, each.uid),
+            )
+            for each in explanations
+        ]
+
+    async def _build_explanations(
+        self, key: PodKey, cluster: str, *, with_forecast: bool
+    ) -> list[Explanation]:
+        uids, lines = await self._read_pod_events(key, cluster)
+        names = self._formatter.names
+        builders = [ExplanationBuilder.of(uid, names.proxies[uid], lines) for uid in uids]
+        for builder in builders:
+            if builder.decisions:
+                await self._replay_last_decision(builder)
+        state = await self._cache.at(self._moment.ends) if self._at else self._cache.state
+        names.learn_state(state)
+        waiting = [uid for uid in uids if with_forecast and state.backlog.queue.line_of(uid)]
+        forecasts = forecast(state, waiting)
+        return [
+            explain(
+                builder,
+                state,
+                self._moment.time_ns,
+                self._sources,
+                past=bool(self._at),
+                forecast=forecasts.get(builder.uid),
+            )
+            for builder in builders
+        ]
+
+    async def _read_pod_events(self, key: PodKey, cluster: str) -> tuple[list[str], list[LogLine]]:
+        """Return the uids of the pods with a name, and the events in the messages about them."""
+        # The first pass finds the uids. Events of delegates are only indexed by uid.
+        by_name, first_pass = self._cache.messages(str(key)), LogFormatter()
+        lines = [line for stored in await self._read(by_name) for line in first_pass.lines(stored)]
+        named = dict(first_pass.names.proxies)
+        wanted = (key.namespace, key.name)
+        if not self._at:
+            first_pass.names.learn_state(self._cache.state)
+        elif not any(each[1:] == wanted and cluster in {"", each[0]} for each in named.values()):
+            # The messages that name the pod may have been trimmed.
+            first_pass.names.learn_state(await self._cache.at(self._moment.ends))
+        uids = find_uids(first_pass.names, key, cluster, self._at)
+        if not named.keys() >= set(uids):
+            self._formatter.names = first_pass.names
+
+        # The formatter needs the names of the pods that these pods preempt.
+        victims = {uid for line in lines for uid in displaced(line)}
+        for stored in await self._read(self._find_messages(victims)):
+            self._formatter.lines(stored)
+        messages = await self._read([*by_name, *self._find_messages(uids)])
+        return uids, [line for stored in messages for line in self._formatter.lines(stored)]
+
+    async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
+        """Compute the verdicts in the state before the last cycle that decided on the pod."""
+        last = max(builder.decisions)
+        frame = await frame_at(self._log, last)
+        first = last - frame.index
+        state = await self._cache.at(Ends(first - 1, frame.based_on))
+        builder.look(state, frame)
+        # Verdicts mention other pods, and reservations that the same cycle made earlier.
+        self._formatter.names.learn_state(state)
+        for sequence in range(first, first + frame.count):
+            stored = await self._log.get(Stream.DECISIONS, sequence)
+            for line in self._formatter.lines(stored) if stored is not None else ():
+                self._sources.note(line)
+
+    async def _read_evidence(self, explanations: list[Explanation]) -> Behind:
+        """Read the events on which the verdicts are based."""
+        wanted = {
+            (fact, verdicts.position): message
+            for explanation in explanations
+            for verdicts in (explanation.moment, explanation.now)
+            if verdicts is not None
+            for row in verdicts.verdicts
+            for fact in row.basis.facts
+            if (message := self._cache.behind(fact, verdicts.position)) is not None
+        }
+        evidence = {}
+        for (fact, position), message in wanted.items():
+            stored = await self._log.get(message.stream, message.sequence)
+            for line in self._formatter.lines(stored) if stored is not None else ():
+                if fact in facts_of(line):
+                    evidence[fact, position] = line
+        return evidence
+
+    async def _compare(self, earlier: Moment, uid: str) -> PodComparison:
+        """Find out what has changed for a pod in each cluster since an earlier point in time."""
+        proxy = (await self._cache.at(self._moment.ends)).backlog.proxies.get(uid)
+        if proxy is None:
+            return PodComparison(since_ns=earlier.time_ns, clusters=[])
+        proxy = msgspec.structs.replace(proxy, backoff={})
+        # The cache may fold the same state object further, so each is used before the next call.
+        before = chances(await self._cache.at(earlier.ends), proxy)
+        clusters = changes(before, await self._cache.at(self._moment.ends), proxy)
+        decisions = {holder.decision for row in clusters for holder in row.holders}
+        times = {each: await stored_at(self._log, Stream.DECISIONS, each) for each in decisions}
+        return PodComparison(since_ns=earlier.time_ns, clusters=dated(clusters, times))
+
+    def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
+        return [message for uid in uids for message in self._cache.messages(uid)]
+
+    async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[Stored]:
+        """Read the messages that precede the point in time, in the order of `chronicle`."""
+        by_stream: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
+        for stream, sequence in sorted(set(messages)):
+            if sequence <= self._moment.ends.last(stream):
+                stored = await self._log.get(stream, sequence)
+                if stored is not None:
+                    by_stream[stream].append(stored)
+        return list(merge(*by_stream.values(), key=chronicled))

@@ -1,0 +1,110 @@
+"""The child process that runs one what-if for the web UI.
+
+A simulation can take minutes and much memory. In its own process, it neither blocks nor endangers
+the server, and it can be cancelled at any time. The process reads a `WhatIfRequest` from standard
+input. It writes lines of JSON to standard output: its progress, and then the answer or an error.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import signal
+import sys
+import time
+from typing import Final
+
+import msgspec
+
+from mcs.app.history import connect_history
+from mcs.app.log_source import LogSource
+from mcs.errors import BadSettings, McsError
+from mcs.query.progress import ProgressCallback, QueryProgress
+from mcs.query.what_if import Alternatives, RecordedPeriod
+
+_MIN_LOAD: Final = 0.001
+_MAX_LOAD: Final = 1000
+_PROGRESS_S: Final = 5.0
+
+
+class WhatIfRequest(msgspec.Struct, frozen=True):
+    """The log to read, and the options of `mcs what-if` as the browser sent them."""
+
+    source: LogSource
+    since: str = "1d"
+    until: str = ""
+    policy: str = ""
+    without: str = ""
+    add: str = ""
+    load: str = "1"
+
+
+class WorkerLine(msgspec.Struct, frozen=True):
+    """A line of the worker's output. Both fields are empty in the line with the answer."""
+
+    progress: str = ""
+    error: str = ""
+
+
+def main() -> None:
+    """Answer the request on standard input."""
+    # Ctrl-C in the terminal of `mcs ui` also reaches this process, which should end silently.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    request = msgspec.json.decode(sys.stdin.buffer.read(), type=WhatIfRequest)
+    progress = _ProgressWriter()
+    try:
+        alternatives = Alternatives.from_options(
+            policies=[request.policy] if request.policy else [],
+            without=[request.without] if request.without else [],
+            add=[request.add] if request.add else [],
+            load=_parse_load(request.load),
+        )
+        period = asyncio.run(_record(request, progress))
+        _write_line(answer=period.what_if(alternatives, progress))
+    except McsError as error:
+        _write_line(error=str(error))
+
+
+async def _record(request: WhatIfRequest, on_progress: ProgressCallback) -> RecordedPeriod:
+    async with connect_history(
+        request.source,
+        name="mcs what-if",
+        on_progress=on_progress,
+        on_notice=lambda text: _write_line(progress=text),
+    ) as history:
+        return await history.record(request.since, request.until)
+
+
+def _parse_load(text: str) -> float:
+    try:
+        load = float(text)
+    except ValueError:
+        load = math.nan
+    if not _MIN_LOAD <= load <= _MAX_LOAD:
+        raise BadSettings(f"load {text!r} is invalid: use a number from {_MIN_LOAD} to {_MAX_LOAD}")
+    return load
+
+
+class _ProgressWriter:
+    """A progress callback that writes a line every few seconds during a long step."""
+
+    def __init__(self) -> None:
+        self._step = ""
+        self._began_s = self._written_s = 0.0
+
+    def __call__(self, progress: QueryProgress) -> None:
+        now_s = time.monotonic()
+        if progress.step != self._step:
+            self._step, self._began_s, self._written_s = progress.step, now_s, now_s
+        elif now_s - self._written_s >= _PROGRESS_S:
+            self._written_s = now_s
+            _write_line(progress=progress.describe(now_s - self._began_s))
+
+
+def _write_line(**fields: object) -> None:
+    sys.stdout.buffer.write(msgspec.json.encode(fields) + b"\n")
+    sys.stdout.buffer.flush()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,54 @@
+"""What others wrote reaches a terminal without control characters."""
+
+import io
+import json
+
+import pytest
+
+from mcs.commands.cli_support.output import Output, echo_json
+from mcs.query.status.model import build_status
+from mcs.query.status.status_table import status_view
+from mcs.text.phrases import bad, phrase, printable
+from mcs.text.styles import paint
+from tests.log_builder import World, proxy
+
+NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"
+
+
+def printed(renderable):
+    console = Output(file=io.StringIO(), width=200, force_terminal=True)
+    console.print(renderable)
+    return console.file.getvalue()
+
+
+def test_control_characters_of_others_are_replaced_and_our_colours_stay():
+    text = printed(paint(phrase(bad(f"a{NASTY}b"))))
+
+    assert "owned" in text
+    assert "\x1b[1;31m" in text
+    assert not set("\x07\x9b\u202e\r\x00") & set(text)
+    assert "\x1b]" not in text
+    assert "\x1b[2J" not in text
+
+
+def test_the_status_has_no_control_characters_of_members():
+    world = World()
+    world.join("c1", proxies=[proxy("u1", name=f"a{NASTY}")])
+    world.cycle()
+
+    text = printed(status_view(build_status(world.state, now_s=0)))
+
+    assert "a\ufffd]0;owned" in text
+
+
+def test_json_has_them_escaped(capsys):
+    echo_json({"name": NASTY})
+
+    written = capsys.readouterr().out
+    assert json.loads(written) == {"name": NASTY}
+    assert printable(written) == written
+
+
+@pytest.mark.parametrize("text", ["", "a\tb\nc", "é ✗ → 日本"])
+def test_other_text_stays(text):
+    assert printable(text) == text

@@ -1,0 +1,116 @@
+"""The options of long-running processes reach their settings."""
+
+import pytest
+from click.testing import CliRunner
+
+import mcs.app.agent
+import mcs.app.cert_controller
+import mcs.app.process
+import mcs.app.scheduler
+from mcs.app.process import ProcessSettings
+from mcs.app.webhook import WebhookSettings
+from mcs.commands.agent import agent
+from mcs.commands.cert_controller import cert_controller
+from mcs.commands.scheduler import scheduler
+from mcs.errors import BadName, BadSettings
+from mcs.events.decisions import Policy
+from mcs.settings import AgentSettings, LeaseSettings, SchedulerSettings
+
+PROCESS = "--metrics-port 8080 --log-format json --log-level debug"
+PLACE = (
+    "--cluster c1 --target --namespace ns --domain example.com --refuse-while-away "
+    "--webhook-url https://10.0.0.1:9443 --webhook-service svc --webhook-secret crt "
+    "--kubeconfig file --context ctx"
+)
+
+
+@pytest.fixture
+def called(monkeypatch):
+    """What a command passes on, instead of running a process."""
+    found = []
+
+    def note(*values, **named):
+        found.extend([*values, *named.values()])
+
+    monkeypatch.setattr(mcs.app.process, "run_process", lambda *_: None)
+    monkeypatch.setattr(mcs.app.scheduler, "run_scheduler", note)
+    monkeypatch.setattr(mcs.app.agent, "run_agent", note)
+    monkeypatch.setattr(mcs.app.cert_controller, "run_cert_controller", note)
+    return found
+
+
+def invoke(command, *options):
+    words = " ".join(options).split()
+    CliRunner().invoke(command, words, catch_exceptions=False, standalone_mode=False)
+
+
+def test_a_schedulers_options_reach_its_settings(called):
+    words = (
+        "--score spread --lost-after 11 --stuck-after 12 --backoff 13 --backoff-max 14 "
+        "--snapshot-every 15 --keep 2 --log-limit 3 --grow-after 16 --grow-within 17"
+    )
+    invoke(scheduler, words, PROCESS)
+    policy = Policy(
+        score="spread",
+        lost_after_s=11,
+        stuck_after_s=12,
+        grow_after_s=16,
+        grow_within_s=17,
+        backoff_s=13,
+        backoff_max_s=14,
+    )
+    _, settings, process = called
+    assert settings == SchedulerSettings(
+        policy=policy, snapshot_every_s=15, keep_s=7200, log_limit_bytes=3 * 2**20
+    )
+    assert process == ProcessSettings(metrics_port=8080, log_format="json", log_level="debug")
+
+
+def test_a_rehearsal_of_no_policy_is_no_scheduler(called):
+    with pytest.raises(BadSettings, match="'' is no policy"):
+        invoke(scheduler, "--rehearse=")
+    assert called == []
+
+
+def test_an_agents_options_reach_its_settings(called):
+    words = (
+        "--webhook-port 1234 --foreign-certificate --node-address 127.0.0.1 --node-port 2345 "
+        "--joined-network c2 --joined-network c3 --heartbeat 2 --log-budget 7"
+    )
+    invoke(agent, words, PLACE, PROCESS)
+    _, settings, webhook, process, servers, kubeconfig, context = called
+    assert settings == AgentSettings(
+        cluster="c1",
+        roles=("target",),
+        domain="example.com",
+        lease=LeaseSettings(namespace="ns"),
+        joined_networks=("c2", "c3"),
+        heartbeat_s=2,
+    )
+    assert webhook == WebhookSettings(
+        url="https://10.0.0.1:9443",
+        service="svc",
+        port=1234,
+        secret="crt",
+        own_certificate=False,
+        log_budget=7 * 2**20,
+        refuse_while_away=True,
+    )
+    assert servers.address == "127.0.0.1"
+    assert process.metrics_port == 8080
+    assert (kubeconfig, context) == ("file", "ctx")
+
+
+def test_a_cert_controllers_options_reach_its_settings(called):
+    invoke(cert_controller, PLACE, PROCESS)
+    settings, webhook, process, kubeconfig, context = called
+    assert (settings.cluster, settings.roles) == ("c1", ("target",))
+    assert (webhook.service, webhook.own_certificate) == ("svc", True)
+    assert process.log_format == "json"
+    assert (kubeconfig, context) == ("file", "ctx")
+
+
+def test_an_agent_needs_a_name(called):
+    with pytest.raises(BadName):
+        invoke(agent, "--cluster=")
+    assert not called

@@ -1,0 +1,107 @@
+"""Progress: nothing for short work, a line every few seconds, a bar on a terminal."""
+
+import io
+
+import pytest
+
+from mcs.commands.cli_support import progress
+from mcs.commands.cli_support.progress import ProgressDisplay, StepDisplay
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """The clock that progress reads, set by the test."""
+    now = [100.0]
+    monkeypatch.setattr(progress.time, "monotonic", lambda: now[0])
+    return now
+
+
+def test_short_work_prints_nothing(clock, capsys):
+    with ProgressDisplay("messages") as display:
+        for done in range(10):
+            clock[0] += 0.1
+            display.show("OBSERVATIONS", done, 9)
+
+    assert capsys.readouterr() == ("", "")
+
+
+def test_long_work_prints_its_rate_every_five_seconds(clock, capsys):
+    with ProgressDisplay("messages") as display:
+        for done in range(0, 30_000, 1000):
+            display.show("OBSERVATIONS", done, 30_000)
+            clock[0] += 0.5
+
+    out, errors = capsys.readouterr()
+    assert out == ""
+    assert errors.splitlines() == [
+        "OBSERVATIONS: 10,000 of 30,000 messages, 2,000/s, 10s left",
+        "OBSERVATIONS: 20,000 of 30,000 messages, 2,000/s, 5s left",
+    ]
+
+
+def test_each_step_has_its_own_rate(clock, capsys):
+    with ProgressDisplay("messages") as display:
+        display.show("OBSERVATIONS", 0, 10)
+        clock[0] += 4
+        display.show("DECISIONS", 0, 100)
+        clock[0] += 5
+        display.show("DECISIONS", 0, 100)
+        clock[0] += 5
+        display.show("DECISIONS", 20, 100)
+
+    assert capsys.readouterr().err.splitlines() == [
+        "DECISIONS: 0 of 100 messages, 0/s",
+        "DECISIONS: 20 of 100 messages, 2/s, 40s left",
+    ]
+
+
+def test_a_terminal_shows_a_bar(monkeypatch):
+    screen = Terminal()
+    monkeypatch.setattr(progress.sys, "stderr", screen)
+    with ProgressDisplay("messages") as display:
+        display.show("OBSERVATIONS", 5, 10)
+        display.show("OBSERVATIONS", 10, 10)
+        display.show("DECISIONS", 3, 3)
+
+    assert "OBSERVATIONS" in screen.getvalue() and "10/10" in screen.getvalue()
+    assert "3/3" in screen.getvalue()
+
+
+def test_a_delay_leaves_short_work_without_a_bar(clock, monkeypatch):
+    screen = Terminal()
+    monkeypatch.setattr(progress.sys, "stderr", screen)
+    with ProgressDisplay("messages", delay_s=1.0) as display:
+        display.show("folding", 5, 10)
+        before = screen.getvalue()
+        clock[0] += 2
+        display.show("folding", 8, 10)
+
+    assert before == ""
+    assert "8/10" in screen.getvalue()
+
+
+def test_steps_are_printed_when_they_are_done(clock, capsys):
+    with StepDisplay() as steps:
+        steps.waiting("c1", "0 of 1 pods are ready")
+        steps.done("mcs runs in c1\x1b[2J")
+
+    assert capsys.readouterr() == ("", "✓ mcs runs in c1�[2J\n")
+
+
+def test_what_a_step_waits_for_is_printed_after_a_while_and_once(clock, capsys):
+    with StepDisplay() as steps:
+        for _ in range(10):
+            clock[0] += 2
+            steps.waiting("c1", "0 of 1 pods are ready")
+        clock[0] += 5
+        steps.waiting("c1", "the image cannot be pulled")
+
+    assert capsys.readouterr().err.splitlines() == [
+        "… c1: 0 of 1 pods are ready",
+        "… c1: the image cannot be pulled",
+    ]

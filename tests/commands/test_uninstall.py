@@ -1,0 +1,28 @@
+"""`mcs uninstall` after a cluster has died; tests/install has the tests with live clusters."""
+
+from click.testing import CliRunner
+
+from mcs.commands.uninstall import uninstall
+from mcs.errors import NotReady
+from mcs.install import uninstall as removal
+from tools.process.free_ports import reserve_port
+from tools.servers.members import Members
+
+
+def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path, monkeypatch):
+    """NATS was in a cluster that died: the others can be cleaned up, and people hear the rest."""
+
+    async def removed(clusters, *_, **__):
+        return list(clusters)
+
+    monkeypatch.setattr(removal, "uninstall", removed)
+    folder = Members(tmp_path / "nats", ["c1", "c2"]).folder
+    port = reserve_port().port
+    (folder.path / "operators/default/url").write_text(f"tls://127.0.0.1:{port}")
+
+    result = CliRunner().invoke(uninstall, ["c2", "--nats-dir", str(folder.path)])
+
+    assert isinstance(result.exception, NotReady)
+    assert "mcs is gone from c2, but the federation does not know it" in str(result.exception)
+    assert f"delete {folder.path}" in str(result.exception)
+    assert "c2" in {member.name for member in folder.members()}

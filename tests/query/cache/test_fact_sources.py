@@ -1,0 +1,68 @@
+"""The latest message about a fact, at any position."""
+
+from mcs.events.decisions import ClusterLost, ClusterRecovered
+from mcs.events.observations import NodeGone, Verb
+from mcs.ports import Stream
+from mcs.query.cache.fact_sources import FactSources, MessageRef, Position, facts_of
+from mcs.text.log_lines import LogFormatter
+from tests.log_builder import World, delegate, node, pod, proxy
+from tests.query.why.test_explanation import lines_of
+
+EVERYTHING = Position(10**6, 10**6)
+
+
+def sources_of(world):
+    sources = FactSources()
+    for line in lines_of(world, LogFormatter()):
+        sources.note(line)
+    return sources
+
+
+def test_the_source_of_a_fact_is_its_last_event_before_a_position():
+    world = World()
+    world.join("c1", node("n1"))
+    first = world.capacity("c1", node("n1", ready=False))
+    world.heartbeat("c1")
+    second = world.capacity("c1", NodeGone(name="n1"))
+    sources, fact = sources_of(world), ("node", "c1", "n1")
+
+    assert sources.behind(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
+    assert sources.behind(fact, Position(10**6, second - 1)).sequence == first
+    assert sources.behind(fact, Position(0, first)).sequence == first
+    assert sources.behind(fact, Position(10**6, 1)) is None
+    assert sources.behind(("node", "c1", "n2"), EVERYTHING) is None
+
+
+def test_the_source_of_a_fact_may_be_a_decision():
+    world = World()
+    world.join("c1", node("n1"))
+    world._append((ClusterLost(cluster="c1"),))
+    world._append((ClusterRecovered(cluster="c1"),))
+    sources = sources_of(world)
+
+    assert sources.behind(("lost", "c1"), Position(2, 0)) == MessageRef(Stream.DECISIONS, 2)
+    assert sources.behind(("lost", "c1"), EVERYTHING).sequence == 3
+
+
+def test_every_event_that_verdicts_are_based_on_has_a_fact():
+    world = World()
+    world.join("c1", node("n1"), pod("a", "n1", 100))
+    world.proxies("c1", proxy("u1"))
+    world.cycle()
+    world.delegates("c1", "c1", delegate("u1.1"))
+    world.command(id="1", verb=Verb.CORDON, cluster="c1")
+    world.command(id="2", verb=Verb.RELEASE, cluster="c1", namespace="default", name="x")
+
+    found = dict.fromkeys(
+        fact for line in lines_of(world, LogFormatter()) for fact in facts_of(line)
+    )
+
+    assert list(found) == [
+        ("joined", "c1"),
+        ("capacity", "c1"),
+        ("node", "c1", "n1"),
+        ("charge", "c1/a"),
+        ("proxy", "u1"),
+        ("charge", "u1.1"),
+        ("cordon", "c1"),
+    ]

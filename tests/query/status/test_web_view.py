@@ -1,0 +1,73 @@
+"""The data of the page: nodes by source, pods by reason, who holds what."""
+
+from mcs.events.observations import Phase
+from mcs.quantities import CPU
+from mcs.query.status import web_view as module
+from mcs.query.status.model import count_deferred
+from mcs.query.status.web_view import build_web_view
+from tests.log_builder import World, delegate, node, pod, proxy
+
+
+def world_with(*proxies):
+    world = World()
+    world.join("c1", node("n1"), node("n2"), pod("dns", "n1", 260))
+    world.proxies("c1", *proxies)
+    world.cycle()
+    return world
+
+
+def test_a_node_is_filled_by_its_pods_in_the_colour_of_their_source():
+    world = world_with(proxy("u1", user="ann"))
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING, started=True))
+
+    seen = build_web_view(world.state, world.state.now_ns)
+    (cluster,) = seen.clusters
+    assert (cluster.name, cluster.states, cluster.nodes, cluster.pods) == (
+        "c1",
+        ("ok",),
+        2,
+        {"c1": 1},
+    )
+    assert [(each.node, each.whole, each.others, each.used) for each in cluster.cells] == [
+        ("n1", 1000, 260, {"c1": 200}),
+        ("n2", 1000, 0, {}),
+    ]
+    (held,) = seen.held
+    assert (held.source, held.namespace, held.user, held.target, held.pods, held.cpu) == (
+        *("c1", "default", "ann", "c1"),
+        *(1, 200),
+    )
+
+
+def test_pods_wait_by_reason_the_most_frequent_first():
+    large = [proxy(f"u{number}", requests={CPU: 5000}) for number in range(3)]
+    world = world_with(proxy("gated", gates=("g",)), *large)
+
+    seen = build_web_view(world.state, world.state.now_ns)
+    assert [(each.reason, each.count) for each in seen.waiting] == [
+        ("not enough cpu on any one node", 3),
+        ("a scheduling gate of others is closed", 1),
+    ]
+    assert seen.waiting[1].pods[0].name == "pod-gated"
+    assert count_deferred(world.state) == 3
+
+
+def test_a_pod_is_on_its_way_until_it_started():
+    world = world_with(proxy("u1"))
+    seen = build_web_view(world.state, world.state.now_ns)
+    assert [(each.pod.name, each.target) for each in seen.moving] == [("pod-u1", "c1")]
+
+    world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING, started=True))
+    assert build_web_view(world.state, world.state.now_ns).moving == ()
+
+
+def test_many_nodes_share_cells(monkeypatch):
+    monkeypatch.setattr(module, "CELLS", 2)
+    world = World()
+    world.join("c1", *(node(f"n{number}") for number in range(5)))
+
+    (cluster,) = build_web_view(world.state, 0).clusters
+    assert [(each.node, each.nodes, each.whole) for each in cluster.cells] == [
+        ("n0", 3, 3000),
+        ("n3", 2, 2000),
+    ]

@@ -1,0 +1,105 @@
+"""An explanation from a few indexed messages equals one from the whole log."""
+
+from contextlib import aclosing
+
+import pytest
+
+from mcs.events.constraints import Dependency
+from mcs.events.observations import ObjectObserved
+from mcs.log.moments import find, parse_moment
+from mcs.log.reader import Ends, chronicle, fold
+from mcs.names import PodKey
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
+from mcs.query.cache import log_cache as module
+from mcs.query.cache.fact_sources import FactSources, facts_of
+from mcs.query.cache.log_cache import LogCache
+from mcs.query.errors import NotInLog
+from mcs.query.why.explainer import PodExplainer
+from mcs.query.why.explanation import ExplanationBuilder, explain
+from mcs.query.why.why_json import why_data
+from mcs.testing.fork import InlineFork
+from mcs.text.log_lines import LogFormatter
+from mcs.text.phrases import plain
+from tests.log_builder import World, node, proxy
+from tests.random_histories import RandomWorld
+from tests.support.logs import WorldLog
+
+
+async def explain_from_whole_log(log, moment, key, at):
+    """Return the JSON of explanations from all messages, and from a state folded through them."""
+    formatter, sources, lines = LogFormatter(), FactSources(), []
+    async with aclosing(chronicle(log, moment.ends)) as messages:
+        async for stored in messages:
+            lines += formatter.lines(stored)
+    by_message = {}
+    for line in lines:
+        sources.note(line)
+        by_message.setdefault((line.stream, line.sequence), []).append(line)
+    builders = [
+        ExplanationBuilder.of(uid, named, lines)
+        for uid, named in formatter.names.proxies.items()
+        if named[1:] == (key.namespace, key.name)
+    ]
+    state = State(CycleListener(lambda state, frame: [b.look(state, frame) for b in builders]))
+    await fold(log, state, moment.ends)
+    explanations = [explain(b, state, moment.time_ns, sources, past=bool(at)) for b in builders]
+    facts = {
+        (fact, verdicts.position)
+        for explanation in explanations
+        for verdicts in filter(None, (explanation.moment, explanation.now))
+        for row in verdicts.verdicts
+        for fact in row.basis.facts
+    }
+    evidence = {
+        (fact, position): line
+        for fact, position in facts
+        for line in by_message.get(sources.behind(fact, position), ())
+        if fact in facts_of(line)
+    }
+    return [why_data(explanation, evidence) for explanation in explanations]
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_indexed_messages_give_the_same_explanation_as_the_whole_log(seed, monkeypatch):
+    monkeypatch.setattr(module, "_FOLDED", 50)
+    world = RandomWorld(seed).run(200)
+    log = WorldLog(world).connection
+    log.snapshots = None
+    cache = LogCache(log, None, InlineFork())
+    await cache.follow(live=False)
+    ends = await Ends.of(log)
+    found = 0
+    for at in ("", f"dec:{ends.decisions // 2}"):
+        moment = await find(log, parse_moment(at, 0.0), ends, 1_800_000_000)
+        for number in range(1, world.uids, 3):
+            key = PodKey("default", f"pod-u{number}")
+            expected = await explain_from_whole_log(log, moment, key, at)
+            explainer = PodExplainer(log, cache, moment, at)
+            if not expected:
+                with pytest.raises(NotInLog):
+                    await explainer.explain(key)
+                continue
+            found += len(expected)
+            pods = await explainer.explain(key, with_evidence=True)
+            assert [pod.to_json() for pod in pods] == expected
+    assert found > 10
+
+
+async def test_an_explanation_names_the_preempted_pod():
+    world = World()
+    urgent = {"kind": "PriorityClass", "name": "urgent"}
+    world.join("c1", node(cpu=1000), ObjectObserved(value="1000", **urgent))
+    world.proxies("c1", proxy("batch", cpu=800))
+    world.cycle()
+    world.proxies("c1", proxy("report", cpu=800, dependencies=(Dependency(**urgent),)))
+    world.cycle()
+    log = WorldLog(world).connection
+    log.snapshots = None
+    cache = LogCache(log, None, InlineFork())
+    await cache.follow(live=False)
+    moment = await find(log, parse_moment("", 0.0), await Ends.of(log), 1_800_000_000)
+    for name in ("pod-batch", "pod-report"):
+        (pod,) = await PodExplainer(log, cache, moment).explain(PodKey("default", name))
+        words = [plain(line.words) for line in pod.explanation.lines]
+        assert any(each.endswith("make room: default/pod-batch") for each in words)
