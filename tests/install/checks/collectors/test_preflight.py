@@ -1,5 +1,7 @@
 """A cluster is checked before anything is installed, without changing it."""
 
+import pytest
+
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
 from mcs.deployment.manifests import agent_objects
@@ -21,6 +23,7 @@ def troubles(results):
     return {each.check: each.problems[0].text for each in results if each.level is not Level.OK}
 
 
+@pytest.mark.real_time
 async def test_a_cluster_that_cannot_be_reached_is_a_result(tmp_path):
     async def never(*_):
         raise AssertionError
