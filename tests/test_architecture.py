@@ -1,4 +1,4 @@
-"""The arrows between layers, the purity of the core, and the limits of files, held by a test."""
+"""The rules for the code's structure: layers, the pure core, entry points and size limits."""
 
 import ast
 import graphlib
@@ -9,6 +9,9 @@ from collections import defaultdict
 from pathlib import Path
 
 import pytest
+
+from mcs.cli import mcs_group
+from mcs.projections.state import State
 
 ROOT = Path(__file__).parents[1]
 LAYERS = [
@@ -29,7 +32,7 @@ LAYERS = [
     {"testing"},
     {"demo"},
     {"app"},
-    {"install", "ui"},
+    {"history", "install", "ui"},
     {"commands"},
     {"cli"},
     {"__main__"},
@@ -58,7 +61,11 @@ OWNED = {
 """The only packages that may import each of these libraries."""
 IMPORTED_AS = {"nats-py": "nats", "pyyaml": "yaml"}
 COLLECTORS = ROOT / "mcs/install/checks/collectors"
-"""They read the facts for the checks."""
+"""The only part of the checks that does I/O: it collects the facts to check."""
+MAY_FOLD_THE_LOG = ("mcs.log", "mcs.query", "mcs.scheduler.rehearsal")
+"""All other code reads the log through `History`."""
+FOLDING_FUNCTIONS = {"mcs.log.reader.fold", "mcs.log.starting_state.starting_state"}
+COMMANDS = ROOT / "mcs/commands"
 LINES_MAX = 500
 FUNCTION_LINES_MAX = 60
 FORBIDDEN_WORDS = ("FIXME", "XXX", "TODO")
@@ -93,7 +100,7 @@ def rank(layer):
 
 
 def imports(tree):
-    """Every module imported, dotted."""
+    """Yield the dotted name of every imported module and of every name imported from one."""
     for found in ast.walk(tree):
         if isinstance(found, ast.Import):
             yield from (alias.name for alias in found.names)
@@ -116,7 +123,7 @@ def module_of(path):
     return ".".join(path.relative_to(ROOT).with_suffix("").parts)
 
 
-def test_arrows_point_upward_only(trees):
+def test_packages_import_only_from_earlier_layers(trees):
     wrong = []
     for path, tree in trees.items():
         here = layer_of(path)
@@ -178,7 +185,7 @@ def test_a_cycle_between_two_folders_is_detected():
     assert set(find_cycle(imported)) == {"p.a", "p.b"}
 
 
-def test_the_core_is_pure(trees):
+def test_the_core_uses_no_io_clock_or_randomness(trees):
     wrong = []
     for path, tree in trees.items():
         if not module_of(path).startswith(PURE) or COLLECTORS in path.parents:
@@ -197,7 +204,7 @@ def test_the_core_is_pure(trees):
     assert wrong == []
 
 
-def test_each_outside_library_stays_in_its_adapters(trees):
+def test_each_third_party_library_is_imported_only_by_its_packages(trees):
     wrong = [
         f"{name_of(path)} imports {module}"
         for path, tree in trees.items()
@@ -208,7 +215,7 @@ def test_each_outside_library_stays_in_its_adapters(trees):
     assert wrong == []
 
 
-def test_the_product_does_not_know_the_simulator(trees):
+def test_the_product_does_not_import_the_simulator(trees):
     wrong = [
         f"{name_of(path)} imports {module}"
         for path, tree in trees.items()
@@ -225,7 +232,7 @@ def test_only_the_product_is_in_the_wheel():
     assert project["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"] == ["mcs"]
 
 
-def test_checkers_and_the_nats_server_do_not_know_the_rest_of_the_simulator():
+def test_checkers_and_the_nats_server_do_not_import_the_rest_of_the_simulator():
     wrong = [
         f"{name_of(path)} imports {module}"
         for path in SIMULATOR
@@ -238,8 +245,8 @@ def test_checkers_and_the_nats_server_do_not_know_the_rest_of_the_simulator():
     assert wrong == []
 
 
-def test_plans_are_data():
-    """What a seed means depends on nothing of the product."""
+def test_the_simulators_plan_generators_do_not_import_the_product():
+    """The scenario that a seed generates must not change when the product does."""
     wrong = [
         f"{name_of(path)} imports {module}"
         for path in SIMULATOR
@@ -260,23 +267,129 @@ def test_every_dependency_is_used(trees):
     assert missing == set()
 
 
-def test_files_and_functions_fit_a_reader(trees):
+def find_docstring_lines(tree):
+    """Return the numbers of all lines in docstrings, including those of constants and fields."""
+    return {
+        number
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Expr)
+        and isinstance(node.value, ast.Constant)
+        and isinstance(node.value.value, str)
+        for number in range(node.lineno, node.end_lineno + 1)
+    }
+
+
+def measure_sizes(source):
+    """Return the lines of a file, and the name and lines of each function, without docstrings."""
+    tree = ast.parse(source)
+    docstrings = find_docstring_lines(tree)
+    functions = [
+        (node.name, len(set(range(node.lineno, node.end_lineno + 1)) - docstrings))
+        for node in ast.walk(tree)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+    ]
+    return len(source.splitlines()) - len(docstrings), functions
+
+
+def test_files_and_functions_stay_within_the_size_limits():
     wrong = []
-    simulator = {path: ast.parse(path.read_text()) for path in SIMULATOR}
-    for path, tree in (trees | simulator).items():
-        lines = len(path.read_text().splitlines())
+    for path in (*FILES, *SIMULATOR):
+        lines, functions = measure_sizes(path.read_text())
         if lines > LINES_MAX:
             wrong.append(f"{name_of(path)} has {lines} lines")
-        for found in ast.walk(tree):
-            if isinstance(found, ast.FunctionDef | ast.AsyncFunctionDef):
-                length = found.end_lineno - found.lineno + 1
-                if length > FUNCTION_LINES_MAX:
-                    wrong.append(f"{name_of(path)}:{found.name} has {length} lines")
+        wrong += [
+            f"{name_of(path)}:{name} has {length} lines"
+            for name, length in functions
+            if length > FUNCTION_LINES_MAX
+        ]
 
     assert wrong == []
 
 
-def test_every_module_tells_its_story(trees):
+def test_docstrings_do_not_count_towards_the_size_limits():
+    source = '"""Module."""\nA = 1\n"""Constant."""\ndef f():\n  """One.\n\n  Two."""\n  return 1\n'
+
+    assert measure_sizes(source) == (3, [("f", 2)])
+
+
+def test_only_queries_fold_the_log_themselves(trees):
+    wrong = [
+        f"{name_of(path)} imports {name}"
+        for path, tree in trees.items()
+        if not module_of(path).startswith(MAY_FOLD_THE_LOG)
+        for name in FOLDING_FUNCTIONS.intersection(imports(tree))
+    ]
+
+    assert wrong == []
+
+
+def find_state_extensions(source, private_methods):
+    """Return the lines that subclass `State`, or that replace one of its private methods."""
+    lines = []
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.ClassDef):
+            is_extension = any(ast.unparse(b).rpartition(".")[2] == "State" for b in node.bases)
+        elif isinstance(node, ast.Attribute):
+            is_state = ast.unparse(node.value).lower().endswith("state")
+            is_extension = is_state and node.attr in private_methods and type(node.ctx) is ast.Store
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith("setattr"):
+            target, name, *_ = [*map(ast.unparse, node.args), "", ""]
+            is_extension = target.lower().endswith("state") and name.strip("'") in private_methods
+        else:
+            is_extension = False
+        if is_extension:
+            lines.append(node.lineno)
+    return lines
+
+
+def test_nothing_subclasses_state_or_replaces_its_private_methods():
+    private_methods = {name for name in vars(State) if re.match("_[a-z]", name)}
+    sources = {
+        name_of(path): path.read_text()
+        for path in (*FILES, *SIMULATOR, *TESTS_AND_TOOLS, *(ROOT / "bench").rglob("*.py"))
+    }
+
+    wrong = {
+        name: lines
+        for name, source in sources.items()
+        if "State" in source and (lines := find_state_extensions(source, private_methods))
+    }
+    assert wrong == {}, "use a Listener to follow a state"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "class Tracing(State): ...",
+        "world.state._admit = admit",
+        "monkeypatch.setattr(State, '_admit', admit)",
+    ],
+)
+def test_an_extension_of_state_is_detected(source):
+    assert find_state_extensions(source, {"_admit"}) == [1]
+
+
+def test_each_command_has_one_file_that_is_named_after_it():
+    names = mcs_group.list_commands(None)
+    entries = {path.name for path in COMMANDS.iterdir() if not path.name.startswith("__")}
+
+    assert entries == {"cli_support", *(f"{name.replace('-', '_')}.py" for name in names)}
+    assert [mcs_group.get_command(None, name).name for name in names] == names
+
+
+def test_commands_share_code_only_through_cli_support(trees):
+    wrong = [
+        f"{name_of(path)} imports {module}"
+        for path, tree in trees.items()
+        if COMMANDS in path.parents
+        for module in imports(tree)
+        if module.startswith("mcs.commands") and not module.startswith("mcs.commands.cli_support")
+    ]
+
+    assert wrong == []
+
+
+def test_modules_have_a_docstring_a_specific_name_and_no_todo_markers(trees):
     wrong = [name_of(path) for path, tree in trees.items() if not ast.get_docstring(tree)]
     wrong += [name_of(path) for path in FILES if path.stem in VAGUE]
     wrong += [
@@ -289,8 +402,8 @@ def test_every_module_tells_its_story(trees):
     assert wrong == []
 
 
-def test_tests_mirror_the_modules():
-    """A test has the path of its module or package; its name may say more: ``test_verify_…``."""
+def test_the_paths_of_tests_mirror_the_modules():
+    """A test file has the path of its module or package, with an optional suffix."""
     wrong = []
     for test in sorted((ROOT / "tests").glob("*/**/test_*.py")):
         parts = test.relative_to(ROOT / "tests").parts[:-1]
