@@ -1,6 +1,6 @@
-"""The composition root, which builds adapters from settings and runs the processes of mcs.
+"""The composition root, which builds adapters from settings and connects them to the roles.
 
-`scheduler`, `agent` and `cert_controller` each run one kind of process. `webhook` builds the
-agent's admission webhooks, `process` has the setup that all processes share, and `log_source` opens
-the event log for processes and commands. Commands import these modules only when they run.
+There is one module for each process that mcs runs (`scheduler`, `agent`, `cert_controller`), and
+`process` has what they share. `log_source` opens the log and `history` connects the queries to it.
+`export`, `traces` and `operator_commands` do the work of commands that also write somewhere.
 """
