@@ -17,7 +17,7 @@ Each package imports only the packages in the rows above it:
     testing                      an in-memory API server, event log and kubelet
     demo                         `mcs demo`
     app                          connects the roles to adapters
-    install ui                   `mcs install` and `mcs check` | the web UI
+    history install ui           the Python API | `mcs install`, `mcs check` | the web UI
     commands cli                 the command line
 """
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
-from mcs.commands.options import epilog
+from mcs.commands.cli_support.options import epilog
 from mcs.text.styles import paint
 from simulator.campaign import SeedBlock, run_seeds, silenced
 from simulator.plan_generator import generate_plan

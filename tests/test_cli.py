@@ -194,7 +194,7 @@ def test_each_kind_of_error_has_its_exit_code(error, code):
         (["manifests", "agent", "--cluster", "C_1"], 2, "lower-case"),
         (["status", "--demo-dir", "/nonexistent"], 2, "mcs demo --dir /nonexistent"),
         (["scheduler", "--lost-after", "soon"], 2, "--lost-after"),
-        (["scheduler", "--score", "spread+best"], 2, "no policy 'best': there are binpack"),
+        (["scheduler", "--score", "spread+best"], 2, "no policy 'best': use one of binpack"),
         (["status", "--nats-creds", "/nonexistent"], 2, "/nonexistent"),
     ],
 )
@@ -213,7 +213,7 @@ def test_an_unreachable_server_is_named_with_what_to_check(run):
 
     assert code == 3
     assert url in errors
-    assert "is it running" in errors
+    assert "check that the server is running" in errors
 
 
 @pytest.mark.live
@@ -304,7 +304,7 @@ def test_why_prints_the_numbers(run, served):
     code, text, _ = run("why", "--nats", served, "default/pod-u2")
 
     assert code == 0
-    assert "asks 200m cpu, the only eligible node (n1) has 100m" in " ".join(text.split())
+    assert "requests 200m cpu, the only eligible node (n1) has 100m free" in " ".join(text.split())
 
 
 @pytest.mark.live
@@ -361,7 +361,7 @@ def test_why_explains_a_past_moment_with_its_events(run, served):
     verdicts = {row["cluster"]: row for row in found["verdicts"]}
     assert code == 0
     assert (found["standing"], found["decided"]) == ("it waits to be placed, behind 1 other", None)
-    assert "asks 200m cpu, the only eligible node (n1) has 100m" in verdicts["c1"]["text"]
+    assert "requests 200m cpu, the only eligible node (n1) has 100m free" in verdicts["c1"]["text"]
     assert [row["name"] for row in verdicts["c1"]["bookings"]] == ["pod-u1"]
     assert [(row["stream"], row["sequence"]) for row in verdicts["c1"]["behind"]] == [
         ("OBSERVATIONS", 3)

@@ -13,7 +13,7 @@ def test_labels_of_at_most_59_characters_name_clusters(name):
 
 @pytest.mark.parametrize("name", ["", "_clock", "C1", "a.b", "-a", "a-", "a" * 60, "a\n", "é"])
 def test_anything_else_does_not(name):
-    with pytest.raises(BadName, match="cannot name a cluster"):
+    with pytest.raises(BadName, match="is not a valid cluster name"):
         cluster_name(name)
 
 

@@ -47,8 +47,7 @@ from mcs.kubernetes.kinds import (
 )
 from mcs.kubernetes.objects.gateway_slices import GATEWAY, MANAGED_BY, SLICES
 from mcs.kubernetes.objects.results import RESULTS_ROLE
-from mcs.kubernetes.pods.ownership import Role as PodRole
-from mcs.kubernetes.pods.ownership import role
+from mcs.kubernetes.pods.ownership import PodRole, role
 from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
 
 _VIRTUAL: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"

@@ -16,6 +16,7 @@ from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_digest
 from mcs.events.observations import OperatorCommanded, Unknown, Verb
 from mcs.names import CLOCK, OPERATOR
+from mcs.projections.added_fields import always_hashed, omit_added_defaults
 from mcs.projections.decision_folds import fold_decisions
 from mcs.projections.digest import combine
 from mcs.projections.membership import Admission
@@ -42,6 +43,7 @@ _NOT_ADMITTED: Final = {
 }
 
 
+@always_hashed("count sequence subject writers")
 class Skipped(msgspec.Struct):
     """How many events or frames of one kind were skipped, the last such message, and how many are
     of each writer: a cluster, or ``decisions``.
@@ -247,7 +249,7 @@ class State(Tables):
             self.objects.digest(),
             self.backlog.digest(),
             self.ledger.digest(),
-            msgspec.json.encode(scalars, order="sorted").decode(),
+            msgspec.json.encode(omit_added_defaults(scalars), order="sorted").decode(),
         )
 
     def _advance(self, time_ns: int) -> None:

@@ -212,7 +212,8 @@ class Checkers:
         waiting = WaitingReasons(self.history, self._capacity, self.logged, self._keys, state)
         FinalState(self.history, self.logged, self._capacity, waiting).check(violations)
         clusters, forged = self.history.nodes, journal.forged()
-        check_inventory(violations, self._capacity, state, clusters, forged)
+        plain = journal.checker.plain
+        check_inventory(violations, self._capacity, state, clusters, forged, plain_state=plain)
         check_known(violations, state, clusters, forged)
         violations.check()
 

@@ -14,7 +14,7 @@ from simulator.checkers.object_history import ObjectHistory, PodHistory, list_ot
 
 GANG_INCOMPLETE = "its group waits for members: "
 """The text in a proxy's status message that says that its gang has too few members."""
-GANG_DOES_NOT_FIT = "not enough room for the whole group"
+GANG_DOES_NOT_FIT = "not enough capacity for the whole group"
 """The reason that a proxy shows for a cluster in which only a part of its gang fits."""
 
 

@@ -232,7 +232,7 @@ async def test_a_stopped_agent_saves_the_log_position_of_its_last_event():
         await world.hand.advance(SECOND_LOOK_S)
         with pytest.raises(ExceptionGroup) as error:
             await world.runs[second]
-        assert error.group_contains(LogLost, match=f"but {end} was known")
+        assert error.group_contains(LogLost, match=f"but message {end} was seen earlier")
 
 
 @pytest.mark.parametrize("stream", list(Stream))
@@ -258,7 +258,7 @@ async def test_an_agent_that_detects_lost_messages_saves_its_log_position(stream
         with pytest.raises(ExceptionGroup) as error:
             async with asyncio.timeout(BOUND_S):
                 await world.runs[second]
-        assert error.group_contains(LogLost, match=f"{end} is not the message")
+        assert error.group_contains(LogLost, match=f"{end} differs from the message")
 
 
 async def test_the_position_of_every_reader_is_saved_for_the_next_agent():
@@ -281,7 +281,7 @@ async def test_the_position_of_every_reader_is_saved_for_the_next_agent():
         second = world.agent()
         await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + SECOND_LOOK_S)
         error = await failure(world.runs[second])
-        assert f"DECISIONS {end} is not the message" in str(error)
+        assert f"DECISIONS {end} differs from the message" in str(error)
 
 
 @pytest.mark.parametrize("stream", list(Stream))

@@ -46,8 +46,8 @@ NOT_IN_THE_AGENT = (
 @pytest.fixture(autouse=True)
 def short_retention(monkeypatch):
     """Shorten the retention periods, and shrink the bounded caches so that a warm-up fills them."""
-    monkeypatch.setattr(retention, "FORGET_S", RETENTION_S)
-    monkeypatch.setattr(feedback, "FORGET_S", RETENTION_S)
+    monkeypatch.setattr(retention, "RETENTION_S", RETENTION_S)
+    monkeypatch.setattr(feedback, "CLEANUP_INTERVAL_S", RETENTION_S)
     monkeypatch.setattr(event_recorder, "MAX_NAMES", 1)
     monkeypatch.setattr(unelected, "MAX_REMEMBERED_PODS", 1)
     # An idle worker still refers to its last key, so the warm-up must use every worker.

@@ -182,7 +182,7 @@ async def test_debug_placements_lists_pending_placements_even_while_nats_is_unre
         await running.cluster.patch(NAMESPACES, "default", opted_in)
         async with running:
             text = await running.wait_for_response(
-                "/debug/placements", 200, "cluster c9 is asked for the pod"
+                "/debug/placements", 200, "waiting for the pod manifest from cluster c9"
             )
             shown = json.loads(text)
             assert shown["waits_for"] == ""

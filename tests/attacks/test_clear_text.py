@@ -48,7 +48,7 @@ async def test_a_first_connection_without_tls_gets_no_password(tmp_path, scheme)
     ca = folder.login(CLUSTERS[0]).credentials.tls_ca if scheme == "nats" else ""
     plain = PlainServer()
     async with plain.running() as address:
-        with pytest.raises(BadSettings, match="offers no TLS"):
+        with pytest.raises(BadSettings, match="does not offer TLS"):
             await connect(
                 f"{scheme}://{address}",
                 credentials=Credentials(user="ann", password="secret", tls_ca=ca),

@@ -127,7 +127,7 @@ async def test_a_flood_of_one_member_does_not_stop_the_others(tmp_path):
         flood = [await federation.attack(CLUSTERS[0]) for _ in range(MAX_CONNECTIONS)]
         with pytest.raises(nats.errors.Error):
             await federation.attack(CLUSTERS[0])
-        with pytest.raises(Unavailable, match="admits no more connections of these credentials"):
+        with pytest.raises(Unavailable, match="accepts no more connections with these credentials"):
             await connect(federation.server.url, credentials=federation.credentials(CLUSTERS[0]))
         for number in range(MAX_SUBSCRIPTIONS + 1):
             await flood[0].client.subscribe(f"x.{number}")

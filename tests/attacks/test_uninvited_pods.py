@@ -71,7 +71,7 @@ async def test_a_pod_uses_no_devices_that_are_claimed_in_the_target():
     target = Target(asker=home)
     target.home = home
     async with target.acting():
-        assert "ResourceClaim x is in cluster c1" in (await rejection(target)).message
+        assert "ResourceClaim x exists only in cluster c1" in (await rejection(target)).message
 
 
 @pytest.mark.kubernetes

@@ -113,7 +113,7 @@ async def test_pods_from_before_a_namespace_opted_in_stay_ordinary(federation):
     await plane.api.wait(f"/api/v1/namespaces/{name}/serviceaccounts/default", lambda _: True)
     user = await user_of(plane, name)
     looks = {"schedulerName": "mcs", "tolerations": [*OURS]}
-    await refused(user.create(path(name), plain("x", name, **looks)), "mcs runs no pods of")
+    await refused(user.create(path(name), plain("x", name, **looks)), "mcs is not enabled in")
     await user.create(path(name), pod("early", namespace=name, schedulerName="mcs"))
 
     await opt_in(federation, name)

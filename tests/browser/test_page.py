@@ -48,7 +48,9 @@ async def test_a_link_shows_who_waited_then_and_why(demo):
         name = await pod.inner_text()
         await pod.click()
         story = page.get_by_role("complementary", name="Pod")
-        await story.get_by_text(re.compile("^cluster2 not enough cpu: asks 200m cpu")).wait_for()
+        await story.get_by_text(
+            re.compile("^cluster2 not enough cpu: requests 200m cpu")
+        ).wait_for()
         link = page.url
 
     async with shown(link) as page:  # as a colleague opens it
@@ -128,7 +130,7 @@ async def test_it_says_when_nats_is_away_and_shows_what_it_knew(tmp_path):
                 await page.get_by_text("No cluster has joined yet.").wait_for()
                 link.close()
                 status = page.get_by_role("status")
-                await status.get_by_text("does not answer: the page shows what it knew").wait_for()
+                await status.get_by_text("is unreachable: the page shows what it knew").wait_for()
 
 
 async def test_a_chosen_pod_is_followed_through_its_life_by_keyboard(tmp_path):

@@ -143,7 +143,9 @@ async def test_a_verdict_opens_to_the_events_behind_it_and_the_logs_are_a_comman
     link = f"{address}/#at=2023-11-14T22:13:50Z&pod=c1/default/pod-u1"
     async with shown(link, permissions=["clipboard-read", "clipboard-write"]) as page:
         story = page.get_by_role("complementary", name="Pod")
-        await story.get_by_text("asks 700m cpu, the freest of 2 nodes (c1-n2) has 300m").click()
+        await story.get_by_text(
+            "requests 700m cpu, the best of 2 nodes (c1-n2) has 300m free"
+        ).click()
         await story.get_by_text("node c1-n2 has 1 cpu").wait_for()
         await story.get_by_role("button", name="copy").click()
         await story.get_by_role("button", name="copied").wait_for()

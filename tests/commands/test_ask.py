@@ -116,7 +116,7 @@ def test_a_pod_that_no_cluster_could_run_gets_the_size_that_would_start(ask):
     code, text, _ = ask(JOB.format(pods=1, cpu=8))
     assert code == 11
     assert "no cluster could ever run it" in text
-    assert "asks 8 cpu, the only eligible node (n1) has 5" in text
+    assert "requests 8 cpu, the only eligible node (n1) has 5 free" in text
     assert "all would start now with 5 cpu" in text
 
 
@@ -173,8 +173,12 @@ def test_standard_input(ask, monkeypatch):
     [
         ("a: [", (), "is not valid YAML"),
         ("kind: Service", (), "no pod"),
-        (JOB.format(pods=1, cpu="lots"), (), "'lots' is not a quantity"),
-        (JOB.format(pods=1, cpu=1), ("--cluster", "c3"), "'c3', but in c1, c2"),
+        (JOB.format(pods=1, cpu="lots"), (), "'lots' is not a valid quantity"),
+        (
+            JOB.format(pods=1, cpu=1),
+            ("--cluster", "c3"),
+            "'c3' is not a source cluster: use one of c1, c2",
+        ),
         (b"x" * (3 * 2**20 + 1), (), "more than 3 MiB"),
         (JOB.format(pods=1, cpu=1), ("-f", "missing.yaml"), "missing.yaml cannot be read"),
     ],

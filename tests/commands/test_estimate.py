@@ -111,7 +111,7 @@ def test_clusters_that_buy_machines_are_compared_with_fixed_ones(estimate):
         assert before["waits"]["mean_s"] > after["waits"]["mean_s"]
 
     _, out, _ = estimate("bursts", *SMALL, *grow)
-    assert "\nMachines, until the last pod ends" in out
+    assert "\nNode time, until the last pod ends" in out
 
 
 def test_without_trials_no_nodes_are_removed(estimate):
@@ -134,10 +134,10 @@ def test_a_trace_is_read_and_unschedulable_pods_have_a_reason(estimate, tmp_path
         "1 pod unschedulable (federation, most-replicas): cluster1: unmatched node affinity" in out
     )
     assert "gpu-milli" in out
-    assert "without 1 pod that no node at home could run" in out
+    assert "ignoring 1 pod that no node in the source cluster can run" in out
 
     _, out, _ = estimate(nodes, pods, "--clusters", 1, "--pool", "big=9cpu,max=1", "--trials", 0)
-    assert "unschedulable (separate, growing, most-replicas)" in out
+    assert "unschedulable (separate, autoscaled, most-replicas)" in out
 
 
 def test_an_invalid_trace_is_rejected_with_file_and_line(estimate, tmp_path):

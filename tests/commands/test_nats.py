@@ -85,7 +85,7 @@ def test_a_wrong_name_ends_with_a_sentence(run, folder):
 
     code, _, error = run("nats", "add", "C_3")
 
-    assert (code, "'C_3' cannot name a cluster" in error) == (2, True)
+    assert (code, "'C_3' is not a valid cluster name" in error) == (2, True)
     assert set(folder.members()) == PROCESSES
 
 
@@ -131,22 +131,27 @@ def test_a_running_server_knows_an_added_cluster_at_once_and_forgets_a_removed_o
     stolen = CredentialsFolder(tmp_path / "stolen").login(C3).credentials
 
     assert run("nats", "remove", "c3")[0] == 0
-    with pytest.raises(BadSettings, match="does not know this member"):
+    with pytest.raises(BadSettings, match="rejected the credentials"):
         asyncio.run(logged_in(server.url, stolen))
 
     assert run("nats", "add", "c3")[0] == 0
     asyncio.run(logged_in(server.url, folder.login(C3).credentials))
-    with pytest.raises(BadSettings, match="does not know this member"):
+    with pytest.raises(BadSettings, match="rejected the credentials"):
         asyncio.run(logged_in(server.url, stolen))
 
 
 WRONG = [
     ("clusters/c1", "status", "may not read the whole log", "operators/default"),
     ("clusters/c1", "export c.log", "may not read the whole log", "operators/default"),
-    ("clusters/c1", "cluster cordon c1", "may not give commands", "operators/default"),
-    ("auditors/default", "cluster cordon c1", "may not give commands", "operators/default"),
-    ("admins/default", "cluster cordon c1", "may not give commands", "operators/default"),
-    ("schedulers/default", "release c1/ns/pod", "may not give commands", "operators/default"),
+    ("clusters/c1", "cluster cordon c1", "may not run operator commands", "operators/default"),
+    ("auditors/default", "cluster cordon c1", "may not run operator commands", "operators/default"),
+    ("admins/default", "cluster cordon c1", "may not run operator commands", "operators/default"),
+    (
+        "schedulers/default",
+        "release c1/ns/pod",
+        "may not run operator commands",
+        "operators/default",
+    ),
     ("operators/default", "streams apply", "may not create and change streams", "admins/default"),
     ("operators/default", "scheduler", "may not place pods", "schedulers/default"),
 ]

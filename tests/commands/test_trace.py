@@ -87,7 +87,10 @@ async def test_with_follow_a_refused_batch_delays_no_other(monkeypatch, caplog):
         sender.close()
 
     assert len(collector.spans) == len(spans) - 3
-    assert "3 spans are dropped: the OpenTelemetry collector answers with status 400" in caplog.text
+    assert (
+        "3 spans are dropped: the OpenTelemetry collector responded with HTTP status 400"
+        in caplog.text
+    )
 
 
 @pytest.mark.live

@@ -105,7 +105,7 @@ def test_a_trace_needs_no_log(what_if, tmp_path):
         (["--add", "c1"], 2, "use CLUSTER=N, such as gpu-west=20"),
         (["--add", "c1=1", "--without", "c1"], 2, "leave out --without, or --add"),
         (["--clusters", "2"], 2, "--clusters is for a trace"),
-        (["--since", "soon"], 2, "is not a time"),
+        (["--since", "soon"], 2, "is not a valid time"),
         (["--since", "10s", "--until", "20s"], 2, "--until is before --since"),
     ],
 )

@@ -244,4 +244,4 @@ def test_a_silent_cluster_is_named_in_the_error(federation, clusters):
         machine.heal()
 
     assert code == 1
-    assert "cluster target, where the pod runs, does not answer; its last heartbeat came" in errors
+    assert "cluster target, where the pod runs, does not respond. Its last heartbeat was" in errors

@@ -72,7 +72,7 @@ class Serving:
             self.cluster, clock, issuer, namespace="mcs-system", name="mcs-webhook"
         )
         if not self.port:  # its URL must be known before it is registered
-            material = await source.current()
+            material = await source.load_or_renew()
             await self.server.use(material.certificate, material.key)
             self.port = self.server.url_port
         self.registration = Registration(

@@ -71,7 +71,7 @@ async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
     federation.nats.kill()
     try:
         create = ("create", "-f", "-", "--warnings-as-errors", "--dry-run=server")
-        with pytest.raises(KubectlFailed, match=r"NATS at .* does not answer, so it runs in this"):
+        with pytest.raises(KubectlFailed, match=r"NATS at .* is unreachable, so it runs in this"):
             await home.kubectl(*create, stdin=json.dumps(pod("warned", namespace="default")))
         federation.agents["c1"].kill()
         await home.apply([pod("late", namespace="default"), pod("told", namespace="default")])
@@ -90,7 +90,7 @@ async def test_while_mcs_is_away_pods_run_at_home_if_they_may(federation):
         await federation.agents["c1"].start()
 
     (said,) = await event_messages(home, "default", "told", "NotElected")
-    assert "pods are elected when they are created, if mcs answers then" in said
+    assert "pods are elected when they are created, and only if mcs is available" in said
     assert (await home.api.wait_pod("told", "Running"))["spec"]["nodeName"].startswith("node-")
     await home.kubectl("delete", "pod", "told", "waiting", "--grace-period=1")
 

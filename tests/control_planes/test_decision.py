@@ -126,7 +126,7 @@ async def _says_why(federation, namespace, name):
     await federation.wait(f"an Event of {name}: {words}", told_so)
     status = json.loads(await federation.mcs("status", "--json"))
     row = next(row for row in status["waiting"] if row["name"] == name)
-    asks = "not enough cpu: asks 1900m cpu, the freest of"
+    asks = "not enough cpu: requests 1900m cpu, the best of"
     assert all(row["reasons"][cluster].startswith(asks) for cluster in ("c1", "c2"))
     table = await federation.mcs("status")
     assert f"{namespace}/{name}" in table.replace("\n", "")
@@ -324,7 +324,7 @@ async def test_an_urgent_pod_gets_the_room_of_a_less_important_one(federation, n
     page = (Path(__file__).parents[2] / "docs" / "placement.md").read_text()
     section = page.partition("\n## Urgent pods\n")[2].partition("\n## ")[0]
     (urgent,) = re.findall(r"```yaml\n(.*?)```", section, re.DOTALL)
-    (said,) = re.findall(r"^placed .*to make room: .*", section, re.MULTILINE)
+    (said,) = re.findall(r"^placed .*, preempting .*", section, re.MULTILINE)
     for plane in (source, target):
         await plane.apply([yaml.safe_load(urgent)])
     async with extra_nodes(target, "gpu", labels={"gpu": ""}), replayed_log(federation) as log:

@@ -100,7 +100,7 @@ async def test_a_gang_that_fits_no_cluster_waits_until_one_has_room_for_all(fede
     source, target = federation.planes["c1"], federation.planes["c2"]
     members = gang(4, namespace=namespace, cpu=A_NODE)
     await source.apply(members)
-    words = "c1: not enough room for the whole group; c2: not enough room for the whole group"
+    words = "; ".join(f"{name}: not enough capacity for the whole group" for name in ("c1", "c2"))
     await say(federation, members, namespace, words)
     for plane in federation.planes.values():
         found = await plane.api.items(path(namespace))

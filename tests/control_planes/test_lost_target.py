@@ -256,7 +256,7 @@ async def test_another_cluster_with_a_known_name_is_rejected(federation):
     port.release()
 
     assert "the name c2 belongs to a cluster whose kube-system namespace has uid" in output
-    assert "Is it the right kubeconfig and context?" in output
+    assert "Check the kubeconfig and context" in output
     after = await federation.planes["c1"].api.items(WEBHOOKS)
     assert before == after
 

@@ -91,7 +91,7 @@ RESIZE = '{"spec": {"containers": [{"name": "main", "resources": {"requests": {"
 @pytest.mark.parametrize(
     ("command", "words"),
     [
-        (("debug", "p", "--image=busybox"), "takes no debug containers here"),
+        (("debug", "p", "--image=busybox"), "cannot add a debug container"),
         (
             ("patch", "pod", "p", "--subresource=resize", "-p", RESIZE),
             "cannot be changed|support for resize|could not find",  # before 1.33: no resize

@@ -45,7 +45,7 @@ async def test_a_serving_deployment_keeps_its_pods_when_it_is_elected_elsewhere(
     await source.api.wait(place, lambda web: web["status"].get("readyReplicas") == 2)
 
     elected = json.dumps(deployment(namespace, cluster="c2"))
-    warned = "Service web selects these pods: those that run in cluster c2"
+    warned = "Service web selects these pods. Pods that run in cluster c2"
     with pytest.raises(KubectlFailed, match=warned):  # after it was stored
         await source.kubectl("replace", "--warnings-as-errors", "-f", "-", stdin=elected)
 

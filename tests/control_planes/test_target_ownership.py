@@ -105,7 +105,7 @@ async def test_a_copied_configmap_that_the_target_applies_is_left_alone(federati
 
     await source.apply([guest("second", namespace, container=uses)])
 
-    await source.api.wait(path(namespace, "second"), shows("is not a copy of mcs"))
+    await source.api.wait(path(namespace, "second"), shows("is not managed by mcs"))
     assert await target.api.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}") == applied
 
 

@@ -272,7 +272,7 @@ def without_words(registration):
 
 
 async def test_a_pod_that_passes_for_a_proxy_is_rejected_in_other_namespaces(plane, webhook):
-    with pytest.raises(ApiError, match="mcs runs no pods of this namespace"):
+    with pytest.raises(ApiError, match="mcs is not enabled in its namespace"):
         await dry(plane, forged("x"), "default")
     waiting = await plane.api.create(pods("default"), pod("waiting", schedulerName="mcs"))
     path = f"{pods('default')}/waiting"

@@ -256,8 +256,8 @@ def test_a_text_names_a_policy_or_a_blend():
         ("1001*spread", "a weight must be an integer from 1 to 1000"),
         ("1.5*spread", "'1.5*spread' is not a valid policy"),
         ("spread:c1", "policy 'spread' takes no argument, but got 'c1'"),
-        ("prefer", "'' cannot name a cluster"),
-        ("prefer:c1,C2", "'C2' cannot name a cluster"),
+        ("prefer", "'' is not a valid cluster name"),
+        ("prefer:c1,C2", "'C2' is not a valid cluster name"),
         ("prefer:c1,c2,c1", "c1 is named twice"),
         (
             "prefer:" + ",".join(f"c{n}" for n in range(501)),

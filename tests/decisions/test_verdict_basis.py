@@ -67,7 +67,7 @@ def refused(world):
         (left, {}, "agent stopped", [("left", "c2")]),
         (virtual_cordoned, {}, "virtual node cordoned", [("virtual", "c1", "c2")]),
         (anew, {}, "capacity not known yet", [("joined", "c2"), ("capacity", "c2")]),
-        (refused, {}, "backing off (Forbidden), again in 10s", [("charge", "u1.1")]),
+        (refused, {}, "backing off (Forbidden), next attempt in 10s", [("charge", "u1.1")]),
         (None, {"ready": False}, "node not ready", [("proxy", "u1"), ("node", "c2", "n9")]),
         (None, {"cordoned": True}, "node cordoned", [("proxy", "u1"), ("node", "c2", "n9")]),
         (
@@ -124,7 +124,7 @@ def test_the_verdict_about_capacity_is_based_on_one_node_and_its_pods():
     fits, lacks = verdict(world, "c1", "u1"), verdict(world, "c1", "u2")
 
     assert fits.basis.facts == (("node", "c1", "n2"), ("charge", "c1/a"))
-    assert plain(lacks.words).endswith("the freest of 2 nodes (n1) has 500m")
+    assert plain(lacks.words).endswith("the best of 2 nodes (n1) has 500m free")
     assert lacks.basis.facts == (("node", "c1", "n1"),)
 
 

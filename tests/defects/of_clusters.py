@@ -22,17 +22,17 @@ OF_CLUSTERS = (
         (
             Edit(
                 delegate_reconciler._absent,
-                "if placement.stage is not Stage.DECIDED or view.left or view.reported:",
+                "if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:",
                 "if view.reported:",
             ),
             Edit(
                 delegate_reconciler._absent,
-                "if view.creation is Creation.MADE:",
+                "if view.creation is CreationState.MADE:",
                 "if False:",
             ),
             Edit(
                 DelegateCreator._send,
-                "if self.requests.state(placement.id) is Creation.MADE:",
+                "if self.requests.get_state(placement.id) is CreationState.MADE:",
                 "if False:",
             ),
         ),
@@ -43,8 +43,8 @@ OF_CLUSTERS = (
         (
             Edit(
                 proxy_status.shown,
-                "patch_of(proxy, annotations=annotations, changes=changes)",
-                "patch_of(\n        proxy, annotations=annotations, changes=changes, "
+                "build_status_patch(proxy, annotations=annotations, changes=changes)",
+                "build_status_patch(\n        proxy, annotations=annotations, changes=changes, "
                 "let_go=keys.finalizer\n    )",
             ),
         ),
@@ -57,7 +57,7 @@ OF_CLUSTERS = (
                 proxy_reconciler.reflect,
                 "if proxy.metadata.deletion_timestamp:\n        return _show(view, latest)",
                 "if proxy.metadata.deletion_timestamp:\n"
-                "        return (Release(None, End.UNKNOWN, 'deleted', True),)",
+                "        return (ReleaseProxy(None, End.UNKNOWN, 'deleted', True),)",
             ),
         ),
     ),
@@ -83,8 +83,8 @@ OF_CLUSTERS = (
         (
             Edit(
                 ProxyViews.of,
-                "latest = self._ledger.latest(uid)",
-                "latest = next(iter(self._ledger.of(uid)), None)",
+                "latest = self._ledger.get_latest(uid)",
+                "latest = next(iter(self._ledger.list_attempts(uid)), None)",
             ),
         ),
     ),
@@ -96,7 +96,7 @@ OF_CLUSTERS = (
                 proxy_reconciler._follow,
                 "if finish := _finish(latest):",
                 "if latest.target in view.lost:\n"
-                "        return (Finish(Phase.FAILED, 'ClusterLost', 'silent'),)\n"
+                "        return (FinishProxy(Phase.FAILED, 'ClusterLost', 'silent'),)\n"
                 "    if finish := _finish(latest):",
             ),
         ),
@@ -162,9 +162,9 @@ OF_CLUSTERS = (
         (
             Edit(
                 DelegateCreator._send,
-                "self.requests.sent(placement.id)",
+                "self.requests.mark_sent(placement.id)",
                 "manifest['metadata']['annotations']['seen'] = str(" + READ_SECRET + ")\n"
-                "        self.requests.sent(placement.id)",
+                "        self.requests.mark_sent(placement.id)",
             ),
         ),
     ),

@@ -56,14 +56,18 @@ OF_PROCESSES = (
     Defect(
         "the scheduler appends without expecting the last sequence",
         ("I1", "I3", "I4"),
-        (Edit(Scheduler._settle, "expected_last=cycle.after", "expected_last=None"),),
+        (
+            Edit(
+                Scheduler._append_until_resolved, "expected_last=cycle.after", "expected_last=None"
+            ),
+        ),
     ),
     Defect(
         "the scheduler takes an unanswered append for stored",
         ("I2", "I3", "I4", "I6"),
         (
             Edit(
-                Scheduler._settle,
+                Scheduler._append_until_resolved,
                 "uncertain = uncertain or isinstance(error, Uncertain)",
                 "if isinstance(error, Uncertain):\n                    return",
             ),
@@ -74,8 +78,8 @@ OF_PROCESSES = (
         ("I1", "I3", "I4", "I6"),
         (
             Edit(
-                Scheduler._settle,
-                "if uncertain and await self._stored(cycle):\n                    return\n"
+                Scheduler._append_until_resolved,
+                "if uncertain and await self._was_stored(cycle):\n                    return\n"
                 "                raise",
                 "return",
             ),
@@ -87,8 +91,8 @@ OF_PROCESSES = (
         (
             Edit(
                 Scheduler.step,
-                "self._ask_for_resyncs()",
-                "self._ask_for_resyncs()\n        self.state.elapsed_ms += 1",
+                "self._request_resyncs()",
+                "self._request_resyncs()\n        self.state.elapsed_ms += 1",
             ),
         ),
     ),
@@ -97,7 +101,7 @@ OF_PROCESSES = (
         ("I6",),
         (
             Edit(
-                Scheduler._term,
+                Scheduler._run_term,
                 "(LeadershipLost, AppendRejected)",
                 "(LeadershipLost, AppendRejected, LogLost)",
             ),

@@ -36,7 +36,7 @@ OF_THE_CORE = (
     Defect(
         "the pods of one cycle ignore each other's bookings",
         ("I5",),
-        (Edit(Scores.book, "self._columns.book(cluster, node, requests, sign)", "pass"),),
+        (Edit(Scores.book, "self._columns.reserve(cluster, node, requests, sign)", "pass"),),
     ),
     Defect(
         "an ended delegate keeps its capacity",
@@ -44,8 +44,8 @@ OF_THE_CORE = (
         (
             Edit(
                 observation_folds._delegate,
-                "_remember(state, placement)\n                state.inventory.discharge",
-                "_remember(state, placement)\n                (lambda _: None)",
+                "_record_run(state, placement)\n                state.inventory.discharge",
+                "_record_run(state, placement)\n                (lambda _: None)",
             ),
         ),
     ),
@@ -98,8 +98,8 @@ OF_THE_CORE = (
         (
             Edit(
                 gang_scheduling.place_group,
-                'led = "" if members.spread else anchor(_living(state, members))',
-                'led = ""',
+                'group_cluster = "" if members.spread else _find_group_cluster(state, members)',
+                'group_cluster = ""',
             ),
         ),
     ),
@@ -109,8 +109,8 @@ OF_THE_CORE = (
         (
             Edit(
                 Membership.admit,
-                "and not from_gap:\n            return Admission.OLD",
-                "and not from_gap:\n            return Admission.ACCEPTED",
+                "and not from_gap:\n            return FrameAdmission.OLD",
+                "and not from_gap:\n            return FrameAdmission.ACCEPTED",
             ),
         ),
     ),
@@ -173,8 +173,8 @@ OF_THE_CORE = (
         (
             Edit(
                 Backlog.digest,
-                "self._digest.settle(self.proxies.get)",
-                "self._digest.settle(\n"
+                "self._digest.compute(self.proxies.get)",
+                "self._digest.compute(\n"
                 "        lambda uid: (proxy := self.proxies.get(uid))\n"
                 "        and msgspec.structs.replace(proxy, deferred=None)\n"
                 "    )",
@@ -236,8 +236,8 @@ OF_THE_CORE = (
         (
             Edit(
                 placement.PlacementCycle._place_next,
-                "self._unplaced.append(Unplaced(pods, followed, None))\n            return True",
-                "self._unplaced.append(Unplaced(pods, followed, None))\n            return False",
+                "UnplacedClass(pods, followed, None))\n            return True",
+                "UnplacedClass(pods, followed, None))\n            return False",
             ),
         ),
     ),
@@ -277,7 +277,11 @@ OF_THE_CORE = (
     Defect(
         "a deleted proxy is released while its delegate runs",
         ("I7",),
-        (Edit(withdrawals._end_of_proxy, "live = state.ledger.live(proxy.uid)", "live = None"),),
+        (
+            Edit(
+                withdrawals._end_of_proxy, "live = state.ledger.get_live(proxy.uid)", "live = None"
+            ),
+        ),
     ),
     Defect(
         "placements of a lost cluster are released",

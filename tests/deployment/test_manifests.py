@@ -212,10 +212,10 @@ def test_a_service_monitor_finds_the_metrics():
 
 
 def test_every_environment_variable_is_an_option_of_the_command():
-    from mcs.commands import run, ui
+    from mcs.commands import agent, cert_controller, scheduler, ui
 
-    commands = {"agent": run.agent, "scheduler": run.scheduler, "ui": ui.ui}
-    commands["cert-controller"] = run.cert_controller
+    commands = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}
+    commands["cert-controller"] = cert_controller.cert_controller
     for text in (
         agent_manifests(SETTINGS, cluster="c1", own_certificate=False),
         agent_manifests(SETTINGS, cluster="c1", roles=("target",)),

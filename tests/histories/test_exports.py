@@ -110,4 +110,4 @@ def test_an_interrupted_export_is_neither_whole_nor_changed(tmp_path, caplog):
     assert found.exit_code == 4
     assert "Differs" not in found.output
     assert "Clean" not in found.output
-    assert "lacks the last 81 messages: its export was interrupted" in caplog.text
+    assert "lacks the last 81 messages, because its export was interrupted" in caplog.text

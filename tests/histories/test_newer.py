@@ -150,7 +150,7 @@ async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so
     decided = broker.streams[Stream.DECISIONS]
     before, connection = decided.last, broker.connect()
     scheduler = Scheduler(connection, connection, SystemClock(), QUICK, draw_id=lambda: "x")
-    refused = "not claiming: unknown decisions (placement.doubted)"
+    refused = "the log contains unknown decisions (placement.doubted)"
     async with at_work(scheduler):
         await eventually(lambda: scheduler.active or refused in caplog.text)
 

@@ -115,7 +115,7 @@ async def test_credentials_of_another_federation_are_refused(tmp_path):
         refused = await problems(LogSource(url=found.url, nats_dir=str(other.path)))
 
         assert list(refused) == ["nats-login"]
-        assert "use the --nats-dir of its federation" in refused["nats-login"][2]
+        assert "use the --nats-dir of the federation" in refused["nats-login"][2]
 
 
 async def test_certificates_that_expire_soon_are_named(tmp_path):

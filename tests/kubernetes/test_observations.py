@@ -219,7 +219,7 @@ def test_no_environment_argument_or_annotation_is_in_an_observation_i10():
     [
         ({KEYS.set_aside: "{"}, {}, "unreadable annotation"),
         ({}, {"nodeSelector": {f"label-{number}": "x" * 60 for number in range(999)}}, "32768"),
-        ({}, {"overhead": {"cpu": "much"}}, "'much' is not a quantity of cpu"),
+        ({}, {"overhead": {"cpu": "much"}}, "'much' is not a valid quantity of cpu"),
     ],
 )
 def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotations, spec, problem):

@@ -11,10 +11,10 @@ import yaml
 
 import mcs
 from mcs.adapters.kubernetes.kubeconfig import Kubeconfig
-from mcs.commands.try_manifests import documents_in
 from mcs.errors import BadManifest, BadSettings
 from mcs.kubernetes import yaml_loading
 from mcs.kubernetes.yaml_loading import load_documents
+from mcs.query.ask import parse_documents
 
 
 def chain(first, level, count):
@@ -44,7 +44,7 @@ EXCESSIVE = {
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
 def test_a_manifest_beyond_a_limit_is_refused_with_its_line_and_the_limit(text, limit):
     with pytest.raises(BadManifest, match=rf"job.yaml: line \d+: .*{limit}"):
-        documents_in(text.encode(), "job.yaml")
+        parse_documents(text.encode(), "job.yaml")
 
 
 @pytest.mark.parametrize(("text", "limit"), EXCESSIVE.values(), ids=EXCESSIVE)
@@ -64,7 +64,7 @@ def test_a_kubeconfig_beyond_a_limit_is_refused(tmp_path, text, limit):
 )
 def test_the_limits_apply_to_all_documents_together(text, limit):
     with pytest.raises(BadManifest, match=limit):
-        documents_in(text.encode(), "job.yaml")
+        parse_documents(text.encode(), "job.yaml")
 
 
 def test_values_without_aliases_count_too(monkeypatch):
@@ -77,7 +77,7 @@ def test_values_without_aliases_count_too(monkeypatch):
 @pytest.mark.parametrize("value", ["!!bool maybe", "!!timestamp soon", "!!int ''", "2026-13-01"])
 def test_an_invalid_value_is_reported_with_its_line(value):
     with pytest.raises(BadManifest, match=r"is not valid YAML: invalid \w+ at line 2"):
-        documents_in(f"a: 1\nb: {value}".encode(), "job.yaml")
+        parse_documents(f"a: 1\nb: {value}".encode(), "job.yaml")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])

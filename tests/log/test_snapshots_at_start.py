@@ -137,5 +137,5 @@ async def test_a_replaced_stream_stops_the_scheduler():
         first.wake()
         await eventually(first.task.done)
 
-        with pytest.raises(LogLost, match="is another stream"):
+        with pytest.raises(LogLost, match="was replaced by another stream"):
             await first.task

@@ -15,7 +15,7 @@ from mcs.events.frames import ObservationFrame, digest
 from mcs.events.observations import OperatorCommanded, Verb
 from mcs.ports import Stored
 from mcs.projections.state import MAX_SKIPPED, State
-from mcs.query.status.overview import overview
+from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
 from mcs.text.log_lines import LogFormatter, as_json
 from tests.events.hostile import ANYTHING, OBSERVATIONS, as_bytes
@@ -92,7 +92,7 @@ def test_any_observations_are_folded_and_replayed_i3_i8(written):
     world.mark()
 
     assert world.replay().digest() == world.state.digest()
-    view = overview(world.state, now_s=world.now_ns / 1e9)
+    view = build_status(world.state, now_s=world.now_ns / 1e9)
     assert status_view(view)
     assert json.loads(codec._encoder.encode(view))
     formatter = LogFormatter()

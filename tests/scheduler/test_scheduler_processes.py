@@ -12,9 +12,11 @@ from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
-from mcs.log.reader import Ends, TracingState, fold
+from mcs.log.reader import Ends, fold
 from mcs.log.snapshot_format import unpack
 from mcs.ports import Stream
+from mcs.projections.listeners import CycleListener
+from mcs.projections.state import State
 from tests.log_builder import World, node, proxy
 from tools.polling import eventually
 from tools.process.processes import Process
@@ -103,7 +105,7 @@ async def verified(log):
         )
         cycles.append(frame.cycle)
 
-    state = TracingState(before_cycle)
+    state = State(CycleListener(before_cycle))
     await fold(log, state, await Ends.of(log))
     placements = [event.placement for _, event in await decided(log, PodPlaced)]
     assert len(placements) == len(set(placements))

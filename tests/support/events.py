@@ -71,7 +71,9 @@ OBSERVED = {
     ),
     "left: stopped": ClusterLeft(reason="stopped"),
     "full resync of delegates of c2 started: on request": ResyncStarted(reason="on request"),
-    "full resync of delegates of c2 completed, started at 4": ResyncCompleted(started=4),
+    "full resync of delegates of c2 completed, started at observation 4": ResyncCompleted(
+        started=4
+    ),
     "node n1 has 940m cpu, not ready, cordoned, tainted k:NoSchedule": NodeObserved(
         name="n1",
         allocatable={"cpu": 940, "pods": 110},
@@ -81,23 +83,23 @@ OBSERVED = {
     ),
     "node n1 is gone": NodeGone(name="n1"),
     "node pool gpu has 2 nodes": NodePoolObserved(name="gpu", nodes=2),
-    "node pool gpu has 2 nodes, and can grow to 8, each with 4 cpu": NodePoolObserved(
+    "node pool gpu has 2 nodes and can scale up to 8 nodes, each with 4 cpu": NodePoolObserved(
         name="gpu", nodes=2, limit=8, allocatable={"cpu": 4000}
     ),
-    "node pool gpu has 0 nodes, and can grow by 4 cpu": NodePoolObserved(
+    "node pool gpu has 0 nodes and can scale up by 4 cpu": NodePoolObserved(
         name="gpu", nodes=0, allocatable={"cpu": 4000}
     ),
     "node pool gpu is empty": NodePoolGone(name="gpu"),
-    "PersistentVolumeClaim ci/data counts for delegates (c1,c3)": ObjectObserved(
+    "PersistentVolumeClaim ci/data is available to delegates (c1,c3)": ObjectObserved(
         kind="PersistentVolumeClaim", namespace="ci", name="data", value="c1,c3"
     ),
-    "Namespace ci no longer counts for delegates": ObjectGone(
+    "Namespace ci is no longer available to delegates": ObjectGone(
         kind="Namespace", namespace="ci", name="ci"
     ),
     "pod kube-system/dns uses 260m cpu on n1": PodObserved(
         uid="p1", namespace="kube-system", name="dns", node="n1", requests={"cpu": 260}
     ),
-    "2 pods use capacity, on 1 node": PodsObserved(
+    "2 pods use capacity on 1 node": PodsObserved(
         uid=("p1", "p2"),
         name=("dns", "proxy"),
         namespace=(0, 0),
@@ -120,7 +122,7 @@ OBSERVED = {
         gates=("g",),
         priority=5,
     ),
-    "proxy default/step-3 requests 200m cpu, in group g of 8, spread": ProxyObserved(
+    "proxy default/step-3 requests 200m cpu, in group g of 8 pods, spread": ProxyObserved(
         **POD,
         created="",
         digest="SECRET",
@@ -138,7 +140,7 @@ OBSERVED = {
     "delegate of default/step-3 (attempt 2) is Pending: no room": DelegateObserved(
         placement="u1.2", namespace="default", name="d", uid="d", problem="no room"
     ),
-    "delegate of default/step-3 has Events: Pulled (image there), FailedMount (no volume)": (
+    "delegate of default/step-3 reported Events: Pulled (image there), FailedMount (no volume)": (
         DelegateReported(
             placement="u1.1",
             events=(
@@ -147,7 +149,7 @@ OBSERVED = {
             ),
         )
     ),
-    "delegate of default/step-3 was opened for exec": DelegateConnected(
+    "delegate of default/step-3 received a connection for exec": DelegateConnected(
         placement="u1.1", subresource="exec"
     ),
     "delegate of default/step-3 cannot be created yet: no etcd": DelegateDelayed(
@@ -172,13 +174,13 @@ DECIDED = {
     "a scheduler became active: term 3 (mcs 1.0)": SchedulerClaimed(term=3, id="x", version="1.0"),
     "nothing to decide": SchedulerHeartbeat(),
     "policy activated, rules 1, schema 1: most-replicas; a cluster is lost after 40s without "
-    "heartbeats, a delegate that cannot start tried elsewhere after 30s": PolicyActivated(
+    "heartbeats; a delegate that cannot start is rescheduled after 30s": PolicyActivated(
         rules=1, schema=1, version="1", policy=Policy()
     ),
-    "placed default/step-3 on c1 node n2 (attempt 1), asking 200m cpu": PodPlaced(
+    "placed default/step-3 on c1 node n2 (attempt 1), requesting 200m cpu": PodPlaced(
         **PLACED, target="c1", delegate="d", digest="SECRET", node="n2", requests={"cpu": 200}
     ),
-    "default/step-3 waits: c1: not enough cpu on any one node; "
+    "default/step-3 is waiting: c1: not enough cpu on any one node; "
     "c2: fits, in a later cycle; c3: cluster lost": (
         PodDeferred(
             **POD,
@@ -190,10 +192,10 @@ DECIDED = {
             },
         )
     ),
-    "default/step-3 waits: its group waits for members: 8 are placed together, or none": (
+    "default/step-3 is waiting: its group waits for members: 8 are placed together, or none": (
         PodDeferred(**POD, source="c2", group=Incomplete(size=8))
     ),
-    "default/step-3 waits: c1: not enough room for the whole group": (
+    "default/step-3 is waiting: c1: not enough capacity for the whole group": (
         PodDeferred(**POD, source="c2", reasons={"c1": GroupTooLarge()})
     ),
     "withdrew default/step-3 from c1 (attempt 1): cannot start, unless it has started": (
@@ -201,21 +203,21 @@ DECIDED = {
             **PLACED, target="c1", delegate="d", reason=Cause.CANNOT_START, unstarted_only=True
         )
     ),
-    "updated default/step-3 in c1 (attempt 1), as its proxy was changed": DelegateUpdated(
+    "updated default/step-3 in c1 (attempt 1) to match its proxy": DelegateUpdated(
         **PLACED, target="c1", delegate="d", digest="SECRET"
     ),
     "evicted default/step-3: delegate deleted": ProxyEvicted(
         **PLACED, reason=Cause.DELEGATE_DELETED
     ),
-    "released default/step-3 of c1: operator": ProxyReleased(
+    "released default/step-3 from c1: operator": ProxyReleased(
         **PLACED, target="c1", reason=Cause.OPERATOR
     ),
     "cluster c1 is lost: no heartbeats": ClusterLost(cluster="c1"),
-    "cluster c1 is back": ClusterRecovered(cluster="c1"),
-    "cluster c1 is removed": ClusterRemoved(cluster="c1"),
-    "restates what is still needed of earlier events": CompactionStarted(schema=1),
-    "erases earlier events, as ann demanded": CompactionStarted(schema=1, erased_by="ann"),
-    "restated default/a in c2 (attempt 2), decided at 7": PlacementRestated(
+    "cluster c1 has recovered": ClusterRecovered(cluster="c1"),
+    "cluster c1 was removed": ClusterRemoved(cluster="c1"),
+    "compaction started: restating the earlier events still needed": CompactionStarted(schema=1),
+    "erasing earlier events, as requested by ann": CompactionStarted(schema=1, erased_by="ann"),
+    "restated default/a in c2 (attempt 2), originally decision 7": PlacementRestated(
         placement="u.2",
         uid="u",
         source="c1",
@@ -226,5 +228,5 @@ DECIDED = {
         digest="x",
         decided=7,
     ),
-    "the log can begin at decision 9": CompactionCompleted(started=9),
+    "compaction completed: the log can be trimmed to decision 9": CompactionCompleted(started=9),
 }

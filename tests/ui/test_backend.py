@@ -80,7 +80,7 @@ async def test_an_exported_log_tells_who_held_what_and_is_not_live(tmp_path):
         assert row["core_hours"] == pytest.approx(hours / 2)
 
         _, first = await ask(client, "next", at="obs:6", namespace="c1/default")
-        assert first["text"].startswith("default/pod-u2 waits")
+        assert first["text"].startswith("default/pod-u2 is waiting")
         _, last = await ask(client, "next", cluster="c1", back="1")
         assert last["text"].startswith("placed default/pod-u1 on c1")
         at = datetime.fromtimestamp(last["time_ms"] / 1000 + 0.0009, UTC).isoformat()

@@ -64,7 +64,7 @@ async def test_a_manifest_is_tried_without_a_change_of_the_state(encoding):
     body = (JOB % b"2").decode().replace("\n", "\r\n").encode(encoding)
     (answer,) = (await last(questions(state).ask({"cluster": "c1"}, body)))["answer"]
     assert (answer["name"], answer["answer"]) == ("Job/train", "never")
-    assert answer["text"].startswith("no cluster could ever run it\nas if it had the annotation")
+    assert answer["text"].startswith("no cluster could ever run it\nthis assumes the annotation")
     assert dump(state) == before
 
 
@@ -73,7 +73,7 @@ async def test_a_manifest_is_tried_without_a_change_of_the_state(encoding):
     [
         (b"a: [", "", "this text is not valid YAML"),
         (b"<b>hello</b>", "", "no pod"),
-        (JOB % b"1", "c9", "no pods are created in 'c9', but in c1"),
+        (JOB % b"1", "c9", "'c9' is not a source cluster: use one of c1"),
     ],
 )
 async def test_what_cannot_be_tried_is_refused_in_a_sentence(body, cluster, message):
@@ -84,7 +84,7 @@ async def test_what_cannot_be_tried_is_refused_in_a_sentence(body, cluster, mess
 async def test_waiting_pods_have_forecasts_and_others_none(monkeypatch):
     state = waiting()
     for most in (20, 0):  # the first ones of the queue, and that which is shown
-        monkeypatch.setattr(page_questions, "PODS_MOST", most)
+        monkeypatch.setattr(page_questions, "MAX_FORECAST_PODS", most)
         found = json.loads(await questions(state).forecast({"uid": "job-7"}))
         assert found["pods"].keys() == {"job-7"}
         assert "starts in about" in found["pods"]["job-7"]

@@ -13,10 +13,10 @@ The reported value is the priority, followed by these optional parts:
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Final
 
+from mcs.events.object_values import find_default_class_name, parse_priority_class
 from mcs.kubernetes.kinds import PriorityClass
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, SOURCE_LABELS
 
@@ -25,12 +25,6 @@ HIGHEST_USER_PRIORITY: Final = 1_000_000_000
 
 MAX_SOURCES: Final = 64
 """The maximum number of sources reported for one object, so its labels cannot fill the log."""
-
-REPORTED_VALUE: Final = re.compile(
-    r"(?P<priority>-?\d{1,10})(?P<never>;Never)?(?P<default>;default)?"
-    r"(?:;(?P<rule>only|except)=(?P<sources>[^;]*))?\Z"
-)
-"""The pattern of the value with which a PriorityClass is reported in the log."""
 
 
 def format_priority_class(item: PriorityClass) -> str:
@@ -57,10 +51,7 @@ def _format_sources(item: PriorityClass) -> str:
 
 def is_class_open_to(source: str, value: str) -> bool:
     """Return whether pods of `source` may use a class that was reported with `value`."""
-    parsed = REPORTED_VALUE.match(value)
-    if parsed is None or not parsed["rule"]:
-        return True
-    return (source in parsed["sources"].split(",")) == (parsed["rule"] == "only")
+    return parse_priority_class(value).is_open_to(source)
 
 
 def find_default_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | None:
@@ -71,9 +62,7 @@ def find_default_class(classes: Iterable[tuple[str, str]]) -> tuple[str, str] | 
     Args:
         classes: The name and reported value of each class in a cluster.
     """
-    defaults = [
-        (int(parsed["priority"]), name, value)
-        for name, value in classes
-        if (parsed := REPORTED_VALUE.match(value)) and parsed["default"]
-    ]
-    return min(defaults)[1:] if defaults else None
+    values = dict(classes)
+    decoded = {name: parse_priority_class(value) for name, value in values.items()}
+    default = find_default_class_name(decoded)
+    return None if default is None else (default, values[default])

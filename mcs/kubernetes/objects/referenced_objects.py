@@ -17,6 +17,7 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any, Final
 
+from mcs.events.object_values import parse_allowed_sources
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.kinds import (
     CLAIMS,
@@ -98,7 +99,7 @@ def sources(labels: Mapping[str, str]) -> list[str]:
 
 def is_open_to(source: str, value: str) -> bool:
     """Return whether pods of `source` may use an object that was reported with `value`."""
-    return not {source, ALL_SOURCES}.isdisjoint(value.partition(";")[0].split(","))
+    return parse_allowed_sources(value).is_open_to(source)
 
 
 def opening(kind: str, name: str, namespace: str, source: str) -> str:

@@ -476,7 +476,7 @@ async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, c
 @pytest.mark.parametrize("error", [Busy("later"), Forbidden("not yet", code=403)])
 async def test_a_copy_that_cannot_be_written_is_retried_only_after_a_pause(monkeypatch, error):
     monkeypatch.setattr(copy_controller, "RETRY_S", 0.25)
-    monkeypatch.setattr(copy_controller, "GRANT_S", 60.0)
+    monkeypatch.setattr(copy_controller, "PERMISSION_WAIT_S", 60.0)
     pair, attempts = Pair(), []
 
     async def refuse(request):

@@ -519,7 +519,7 @@ async def test_a_name_that_stays_taken_by_an_earlier_attempt_is_reported():
 
 
 async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(monkeypatch):
-    monkeypatch.setattr(creations, "SETTLE_S", 1000.0)
+    monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, ClusterError("the answer is no pod", code=200))
     async with target.acting():
@@ -532,7 +532,7 @@ async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(mon
 
 
 async def test_a_create_blocked_by_a_failing_webhook_is_withdrawn_immediately(monkeypatch):
-    monkeypatch.setattr(creations, "SETTLE_S", 1000.0)
+    monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, Unreachable('failed calling webhook "gone.example": refused', code=500))
     async with target.acting():

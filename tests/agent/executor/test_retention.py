@@ -19,7 +19,7 @@ FORGET_S = 20.0
 
 @pytest.fixture(autouse=True)
 def retention_period(quick, monkeypatch):
-    monkeypatch.setattr(retention, "FORGET_S", FORGET_S)
+    monkeypatch.setattr(retention, "RETENTION_S", FORGET_S)
 
 
 def create_target(end):

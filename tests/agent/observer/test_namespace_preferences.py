@@ -61,5 +61,6 @@ async def test_a_malformed_preference_is_ignored_with_a_warning_on_each_pod():
     (event,) = events
     assert event.reason == "InvalidPreference"
     assert event.message.startswith(
-        f"annotation {KEYS.prefer} of namespace default is ignored: 'On Prem' cannot name a cluster"
+        f"annotation {KEYS.prefer} of namespace default is ignored: "
+        "'On Prem' is not a valid cluster name"
     )

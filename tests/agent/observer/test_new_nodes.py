@@ -33,24 +33,24 @@ def new(clock, usage, published):
 
 
 def test_no_node_is_held_back_without_pending_pods(new):
-    assert not new.holds(None, node())
+    assert not new.hold_if_awaited(None, node())
 
 
 def test_a_new_node_is_held_back_until_its_pending_pod_is_bound(new, usage, published):
     new.set_waiting("u", BIG)
-    assert new.holds(None, node())
+    assert new.hold_if_awaited(None, node())
     usage.add_pod("n1", BIG)
     new.set_waiting("u", None)
 
     assert published == [node()]
-    assert not new.holds(node(), node())
+    assert not new.hold_if_awaited(node(), node())
 
 
 def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usage, published):
     for uid in ("a", "b"):
         new.set_waiting(uid, SMALL)
     new.set_waiting("elsewhere", {"gpu": 1})
-    assert new.holds(None, node())
+    assert new.hold_if_awaited(None, node())
     usage.add_pod("n1", SMALL)
     new.set_waiting("a", None)
     assert published == []
@@ -63,26 +63,26 @@ def test_a_node_is_held_back_until_all_pending_pods_that_fit_are_bound(new, usag
 def test_only_an_increase_in_capacity_is_held_back(new, published):
     new.set_waiting("u", BIG)
 
-    assert not new.holds(node(), node(labels={"a": "b"}))
-    assert not new.holds(node(), node(ready=False))
-    assert not new.holds(node(), node(cpu=900)), "it has less"
+    assert not new.hold_if_awaited(node(), node(labels={"a": "b"}))
+    assert not new.hold_if_awaited(node(), node(ready=False))
+    assert not new.hold_if_awaited(node(), node(cpu=900)), "it has less"
     leaves = Taint(key="ToBeDeletedByClusterAutoscaler", effect="NoSchedule")
-    assert not new.holds(node(), node(taints=(leaves,))), "it takes no more pods"
-    assert new.holds(node(taints=(leaves,)), node())
+    assert not new.hold_if_awaited(node(), node(taints=(leaves,))), "it takes no more pods"
+    assert new.hold_if_awaited(node(taints=(leaves,)), node())
     new.forget("n1")
-    assert new.holds(node(ready=False), node())
-    assert new.holds(node(), node(labels={"a": "b"})), "it is still awaited"
-    assert new.holds(node(), node(ready=False)), "and published at once"
+    assert new.hold_if_awaited(node(ready=False), node())
+    assert new.hold_if_awaited(node(), node(labels={"a": "b"})), "it is still awaited"
+    assert new.hold_if_awaited(node(), node(ready=False)), "and published at once"
     assert published == [node(ready=False)]
 
 
 def test_a_node_that_was_held_is_published_even_if_it_did_not_change(new, usage, published):
     new.set_waiting("u", BIG)
-    new.holds(None, node())
+    new.hold_if_awaited(None, node())
     # Another pod takes the capacity.
     usage.add_pod("n1", BIG)
 
-    assert new.holds(node(), node())
+    assert new.hold_if_awaited(node(), node())
     assert published == [node()]
 
 
@@ -90,12 +90,12 @@ def test_a_node_at_its_pod_limit_is_not_held_back(new, usage):
     new.set_waiting("u", SMALL)
     usage.add_pod("n1", {})
 
-    assert not new.holds(None, node(pods=1))
+    assert not new.hold_if_awaited(None, node(pods=1))
 
 
 def test_a_node_that_is_gone_is_not_published(new, published):
     new.set_waiting("u", BIG)
-    new.holds(None, node())
+    new.hold_if_awaited(None, node())
     new.forget("n1")
     new.set_waiting("u", None)
 
@@ -106,7 +106,7 @@ async def test_a_held_node_is_published_after_the_timeout(new, clock, published)
     async with running(new):
         await turns()
         new.set_waiting("u", BIG)
-        new.holds(None, node())
+        new.hold_if_awaited(None, node())
         await clock.advance(PATIENCE_S - 1)
         assert published == []
         await clock.advance(1)

@@ -57,7 +57,7 @@ class Federation:
     async def evict(self, name, **request):
         """Review an eviction in the target, and return whether it is allowed and the status."""
         body = {"uid": "1", "namespace": "default", "name": name, "subResource": "eviction"}
-        status, answer = await self.reviewer.answer(
+        status, answer = await self.reviewer.review(
             msgspec.json.encode({"request": body | request})
         )
         assert status == 200
@@ -119,7 +119,7 @@ async def test_a_target_cannot_evict_proxies_of_another_target():
 async def test_a_body_that_is_not_an_admission_review_is_refused():
     reviewer = Federation().reviewer
 
-    status, answer = await reviewer.answer(b"{}")
+    status, answer = await reviewer.review(b"{}")
 
     assert status == 400
     assert b"not an eviction AdmissionReview" in answer

@@ -247,7 +247,7 @@ async def test_a_removed_clusters_node_is_deleted_after_its_last_proxy():
 
 
 async def test_a_removed_clusters_node_waits_for_a_proxy_that_is_being_bound_to_it_i7(monkeypatch):
-    monkeypatch.setattr(controller, "STAY_S", 2.0)
+    monkeypatch.setattr(controller, "DELETION_DELAY_S", 2.0)
     async with Source().acting() as source:
         epoch = source.join()
         await source.becomes("True")
@@ -279,7 +279,7 @@ async def test_a_virtual_node_returns_for_a_proxy_that_was_bound_too_late_i7():
 
 
 async def test_a_removed_cluster_that_joins_again_at_once_keeps_its_node(monkeypatch):
-    monkeypatch.setattr(controller, "STAY_S", 60.0)
+    monkeypatch.setattr(controller, "DELETION_DELAY_S", 60.0)
     async with Source().acting() as source:
         epoch = source.join()
         await source.becomes("True")

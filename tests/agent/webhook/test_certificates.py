@@ -45,8 +45,8 @@ def certificates(at, issuer):
 async def test_the_first_replica_creates_the_secret_and_the_next_uses_it():
     at = cluster()
 
-    first = await certificates(at, Stamp("a")).current()
-    second = await certificates(at, Stamp("b")).current()
+    first = await certificates(at, Stamp("a")).load_or_renew()
+    second = await certificates(at, Stamp("b")).load_or_renew()
 
     assert first == second == ServingCertificate(certificate=b"a-1", key=b"k", ca_bundle=b"c")
     secret = await at.get(SECRETS, "webhook", namespace="default")
@@ -59,11 +59,11 @@ async def test_a_replica_that_loses_the_race_to_create_uses_the_winners_secret()
     async def overtake(request):
         if request.verb == "create" and at.before:
             at.before = None
-            await certificates(at, Stamp("winner")).current()
+            await certificates(at, Stamp("winner")).load_or_renew()
 
     at.before = overtake
 
-    assert (await certificates(at, Stamp("loser")).current()).certificate == b"winner-1"
+    assert (await certificates(at, Stamp("loser")).load_or_renew()).certificate == b"winner-1"
 
 
 async def test_a_replica_that_loses_the_race_to_renew_uses_the_winners_certificate():
@@ -74,11 +74,11 @@ async def test_a_replica_that_loses_the_race_to_renew_uses_the_winners_certifica
     async def overtake(request):
         if request.verb == "patch" and at.before:
             at.before = None
-            await certificates(at, Stamp("winner")).current()
+            await certificates(at, Stamp("winner")).load_or_renew()
 
     at.before = overtake
 
-    assert (await certificates(at, Stamp("loser")).current()).certificate == b"winner-1"
+    assert (await certificates(at, Stamp("loser")).load_or_renew()).certificate == b"winner-1"
 
 
 async def test_repeated_conflicts_on_the_secret_raise_an_error():
@@ -91,7 +91,7 @@ async def test_repeated_conflicts_on_the_secret_raise_an_error():
     at.before = refuse
 
     with pytest.raises(Conflict):
-        await certificates(at, Stamp()).current()
+        await certificates(at, Stamp()).load_or_renew()
 
 
 async def test_without_an_issuer_the_secret_is_only_read():
@@ -101,7 +101,7 @@ async def test_without_an_issuer_the_secret_is_only_read():
     manifest = {"metadata": {"name": "webhook"}, "data": encoded}
     await at.create(SECRETS, manifest, namespace="default")
 
-    found = await certificates(at, None).current()
+    found = await certificates(at, None).load_or_renew()
 
     assert found == ServingCertificate(certificate=b"crt", key=b"key", ca_bundle=b"ca")
 
@@ -114,4 +114,4 @@ async def test_without_an_issuer_an_incomplete_secret_is_an_error(data):
         await at.create(SECRETS, manifest, namespace="default")
 
     with pytest.raises(BadSettings, match="default/webhook"):
-        await certificates(at, None).current()
+        await certificates(at, None).load_or_renew()

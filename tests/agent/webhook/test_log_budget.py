@@ -18,7 +18,7 @@ def create(budget, namespace, *, operation="CREATE", **fields):
         "spec": {"containers": [{"name": "main"}]},
     }
     request = {"uid": "r", "namespace": namespace, "operation": operation, "object": pod, **fields}
-    _, body = review(json.dumps({"request": request}).encode(), KEYS, budget.refusal)
+    _, body = review(json.dumps({"request": request}).encode(), KEYS, budget.charge)
     return json.loads(body)["response"].get("status")
 
 

@@ -44,7 +44,7 @@ def cluster():
 async def test_a_missing_registration_is_created():
     at = cluster()
     made = registration(at)
-    assert made.missing()
+    assert made.get_unready_reason()
 
     await made.ensure_webhook(b"PEM")
 
@@ -52,7 +52,7 @@ async def test_a_missing_registration_is_created():
     assert (
         hook["clientConfig"]["url"] == f"https://a/mutate/{registered_word(await registered(at))}"
     )
-    assert not made.missing()
+    assert not made.get_unready_reason()
 
 
 async def test_a_correct_registration_is_not_written_again():
@@ -125,11 +125,11 @@ async def test_a_read_only_agent_verifies_that_its_certificate_is_trusted():
     await registration(at).ensure_webhook(b"OTHER")
     with pytest.raises(Forbidden, match="does not trust"):
         await checked.ensure_webhook(b"PEM")
-    assert checked.missing()
+    assert checked.get_unready_reason()
 
     await checked.ensure_webhook(b"OTHER")
 
-    assert not checked.missing()
+    assert not checked.get_unready_reason()
 
 
 async def reset(at):

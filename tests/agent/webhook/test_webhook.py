@@ -27,7 +27,7 @@ class Source:
     def __init__(self):
         self.material = ServingCertificate(certificate=b"c", key=b"k", ca_bundle=b"ca")
 
-    async def current(self):
+    async def load_or_renew(self):
         if isinstance(self.material, Exception):
             raise self.material
         return self.material

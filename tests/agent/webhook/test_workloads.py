@@ -16,7 +16,7 @@ REQUEST = {"uid": "u", "namespace": "default", "object": {"spec": {"template": P
 async def answer(cluster, body=None):
     reviewer = WorkloadReviewer("c1", cluster, (), KEYS)
     body = json.dumps({"request": REQUEST}).encode() if body is None else body
-    status, text = await reviewer.answer(body)
+    status, text = await reviewer.review(body)
     return status, json.loads(text)
 
 

@@ -67,7 +67,7 @@ def test_a_schedulers_options_reach_its_settings(called):
 
 
 def test_a_rehearsal_of_no_policy_is_no_scheduler(called):
-    with pytest.raises(BadSettings, match="'' is no policy"):
+    with pytest.raises(BadSettings, match="'' is not a valid policy"):
         invoke(scheduler, "--rehearse=")
     assert called == []
 

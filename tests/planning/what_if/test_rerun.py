@@ -23,6 +23,7 @@ from mcs.planning.what_if.outcome import difference, figures
 from mcs.planning.what_if.recorder import Recorder
 from mcs.planning.what_if.recording import Recording, faster, recording_of
 from mcs.planning.what_if.rerun import Change, rerun
+from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.planning.histories import LaggingWorld, Working, busy
 from tests.random_histories import RandomWorld
@@ -31,15 +32,16 @@ from tests.stored_log import StoredLog
 
 async def record(world, at="") -> Recording:
     """Create a recording of a log, from its first message or from the point in time `at`."""
-    log, state = StoredLog.of(world), Recorder()
+    log, state = StoredLog.of(world), State()
     ends, begin_ms = await Ends.of(log), world.observations[0][2] // 1_000_000
     if at:
         moment = await find(log, parse_moment(at, 0.0), ends, 0.0)
         await fold(log, state, moment.ends)
         begin_ms = moment.time_ns // 1_000_000
-    state.begin(begin_ms)
+    recorder = Recorder(begin_ms)
+    state.add_listener(recorder)
     await fold(log, state, ends)
-    return state.recording(world.now_ns // 1_000_000)
+    return recorder.recording(world.now_ns // 1_000_000)
 
 
 @pytest.mark.parametrize("at", ["", "dec:70"])

@@ -74,7 +74,7 @@ def test_waiting_pods_have_their_reasons_as_text_and_as_data():
     waiting, gated = seen(world).waiting
 
     assert waiting.reasons == {
-        "c1": "not enough cpu: asks 200m cpu, the only eligible node (n1) has 100m"
+        "c1": "not enough cpu: requests 200m cpu, the only eligible node (n1) has 100m free"
     }
     assert msgspec.to_builtins(waiting.verdicts) == {
         "c1": {"verdict": "insufficient", "resource": "cpu"}

@@ -102,4 +102,4 @@ async def test_an_explanation_names_the_preempted_pod():
     for name in ("pod-batch", "pod-report"):
         (pod,) = await PodExplainer(log, cache, moment).explain(PodKey("default", name))
         words = [plain(line.words) for line in pod.explanation.lines]
-        assert any(each.endswith("make room: default/pod-batch") for each in words)
+        assert any(each.endswith("preempting default/pod-batch") for each in words)

@@ -178,7 +178,7 @@ def test_a_pod_is_gone():
 def test_the_stories_of_both_pods_say_who_makes_room():
     """With the words of ``docs/placement.md``."""
     page = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
-    (said,) = re.findall(r"^placed .*to make room: .*", page, re.MULTILINE)
+    (said,) = re.findall(r"^placed .*, preempting .*", page, re.MULTILINE)
     world = World()
     world.join("c1", roles=("source",))
     urgent = {"kind": "PriorityClass", "name": "urgent"}

@@ -45,5 +45,5 @@ def test_a_waiting_pod_has_current_verdicts():
     assert found["standing"] == "it waits to be placed"
     (row,) = found["verdicts"]
     assert row["verdict"] == {"verdict": "insufficient", "resource": "cpu"}
-    assert row["text"].endswith("asks 200m cpu, the only eligible node (n1) has 100m")
+    assert row["text"].endswith("requests 200m cpu, the only eligible node (n1) has 100m free")
     assert [each["text"] for each in row["behind"]] == ["node n1 has 100m cpu, 16Gi memory, ready"]

@@ -29,7 +29,10 @@ def test_a_proxy_is_explained_up_to_its_end():
     assert text.startswith("default/pod-u1 of c1  (uid u1)")
     assert "When it was last deferred, by decision 2" in text
     assert "Now it waits to be placed." in text
-    assert text.count("not enough cpu: asks 200m cpu, the only eligible node (n1) has 100m") == 2
+    assert (
+        text.count("not enough cpu: requests 200m cpu, the only eligible node (n1) has 100m free")
+        == 2
+    )
 
 
 def busy():
@@ -48,7 +51,7 @@ def busy():
 def test_a_verdict_names_its_events_and_the_bookings_that_counted():
     text = shown(busy(), "u3")
 
-    assert "c1            1   fits: there is room for 1 of its kind   ← chosen: tie with c2" in text
+    assert "c1            1   fits: capacity for 1 such pod   ← chosen: tie with c2" in text
     assert "tie with c1" in text
     rest = text.partition("Based on:\n")[2].partition("\n\n")[0]
     assert rest.splitlines() == [

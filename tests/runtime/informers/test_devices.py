@@ -54,7 +54,7 @@ async def test_devices_allocated_to_a_pod_are_not_free():
         await target.clock.advance(PAUSE_S)
         await target.settled()
 
-        assert target.observer.summary().free[GPU] == 0
+        assert target.observer.summarize_capacity().free[GPU] == 0
 
     (listed,) = target.published("capacity", PodsObserved)
     assert listed.requests == ({"cpu": 200, GPU: 1},)
@@ -73,7 +73,7 @@ async def test_a_device_removed_by_its_driver_counts_as_neither_capacity_nor_usa
         await target.clock.advance(PAUSE_S)
         await target.settled()
 
-        assert target.observer.summary().free[GPU] == 1
+        assert target.observer.summarize_capacity().free[GPU] == 1
 
 
 async def test_a_delegate_uses_its_requested_devices_until_its_claim_is_read():

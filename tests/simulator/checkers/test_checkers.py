@@ -63,9 +63,9 @@ def test_run_without_faults_has_no_violations(created_checkers):
     (checkers,) = created_checkers
     assert outcome.failure == ""
     assert checkers.pods == 9
-    replayed = checkers.journal.replayed
-    assert replayed.cycles >= 10
-    assert len(replayed.plain.placed) >= 6
+    checker = checkers.journal.checker
+    assert checker.cycles >= 10
+    assert len(checker.plain.placed) >= 6
     phases = [pod.phase for pod in checkers.history.proxies.values() if not pod.gone]
     assert phases.count("Pending") == 2
     assert phases.count("Failed") == 1

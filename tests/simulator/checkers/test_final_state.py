@@ -145,10 +145,10 @@ async def test_a_proxy_with_a_true_reason():
 @pytest.mark.parametrize(
     ("message", "words"),
     [
-        (FITS_NOT, "node n1 has room for it"),
-        (FITS_NOT.replace("c1:", "c9:"), "names c9, which is no target"),
+        (FITS_NOT, "the pod fits on node n1"),
+        (FITS_NOT.replace("c1:", "c9:"), "names c9, which is not a target"),
         (FITS_NOT.replace("c1:", "c9:"), "does not name c1"),
-        ("never mind", "has no verdicts"),
+        ("never mind", "lists no clusters"),
     ],
 )
 async def test_i2_a_false_reason(message, words):
@@ -163,7 +163,7 @@ async def test_i2_a_false_reason(message, words):
     [
         ("not enough memory on any one node", "no eligible node is short of that"),
         ("node cordoned", "nothing excludes n1"),
-        ("it fits, in a later cycle", "that is not a verdict"),
+        ("it fits, in a later cycle", "that is not a known reason"),
     ],
 )
 async def test_i2_a_wrong_reason(said, words):
@@ -210,7 +210,7 @@ async def test_i2_tried_without_a_delegate():
     await world.says("waits for a node in cluster c1", reason="WaitingForDelegate")
 
     (text,) = world.ends()
-    assert "shows that it is tried, but has no delegate" in text
+    assert "shows WaitingForDelegate, but has no delegate" in text
 
 
 @pytest.mark.parametrize("true", [True, False])

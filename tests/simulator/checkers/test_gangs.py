@@ -9,7 +9,7 @@ from tests.simulator.checkers.test_final_state import Ends
 from tests.simulator.checkers.watched import KEYS, container
 
 INCOMPLETE = "its group waits for members: 2 are placed together, or none"
-PARTLY = "not enough room for the whole group"
+PARTLY = "not enough capacity for the whole group"
 
 
 async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **fields):
