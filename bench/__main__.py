@@ -17,22 +17,22 @@ from pathlib import Path
 import msgspec
 
 from bench.machine import describe_machine
-from bench.report import Figure, print_results, progress
+from bench.report import BenchmarkResult, print_results, print_progress
 from bench.saved_runs import SavedRun, save_run
 
 _FOLDER = Path(__file__).parent
 
 
-def benchmarks() -> list[str]:
+def list_benchmarks() -> list[str]:
     """Return the names of all benchmarks. A module is one if it creates `Report("<its name>")`."""
     return sorted(
         file.stem for file in _FOLDER.glob("*.py") if f'Report("{file.stem}")' in file.read_text()
     )
 
 
-def run_benchmark(name: str, *, short: bool) -> tuple[list[Figure], bool]:
+def run_benchmark(name: str, *, short: bool) -> tuple[list[BenchmarkResult], bool]:
     """Run one benchmark in a child process, and return its results and whether it succeeded."""
-    progress(f"bench.{name}")
+    print_progress(f"bench.{name}")
     figures = []
     command = [sys.executable, "-m", f"bench.{name}", *(["--short"] if short else [])]
     began = time.monotonic()
@@ -40,23 +40,23 @@ def run_benchmark(name: str, *, short: bool) -> tuple[list[Figure], bool]:
         assert child.stdout is not None, "stdout was opened as a pipe"
         for line in child.stdout:
             print(line, end="", flush=True)
-            figures.append(msgspec.json.decode(line, type=Figure))
-    progress(f"bench.{name}: {time.monotonic() - began:.0f} s")
+            figures.append(msgspec.json.decode(line, type=BenchmarkResult))
+    print_progress(f"bench.{name}: {time.monotonic() - began:.0f} s")
     return figures, not child.returncode
 
 
 def main() -> int:
     """Run the selected benchmarks, and return the exit code, which is 1 if any of them failed."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", choices=[[], *benchmarks()], default=[])
+    parser.add_argument("names", nargs="*", choices=[[], *list_benchmarks()], default=[])
     parser.add_argument("--short", action="store_true", help="use small sizes for a quick run")
     parser.add_argument(
         "--keep", action="store_true", help="save the results as docs/performance/NAME.jsonl"
     )
     options = parser.parse_args()
-    figures: list[Figure] = []
+    figures: list[BenchmarkResult] = []
     failed = []
-    for name in options.names or benchmarks():
+    for name in options.names or list_benchmarks():
         machine_before = describe_machine()
         results, succeeded = run_benchmark(name, short=options.short)
         figures += results
@@ -66,7 +66,7 @@ def main() -> int:
             save_run(name, SavedRun(machine=machine_before, short=options.short, figures=results))
     print_results(figures)
     if failed:
-        progress(f"these benchmarks failed: {', '.join(failed)}")
+        print_progress(f"these benchmarks failed: {', '.join(failed)}")
     return bool(failed)
 
 

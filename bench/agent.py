@@ -23,9 +23,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from bench.clusters import Client
+from bench.clusters import AdminClient
 from bench.large_cluster import EtcdClient, LargeCluster
-from bench.report import Report, arguments, progress
+from bench.report import Report, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import JetStream
 from mcs.events import codec, subjects
 from mcs.events.observations import ResyncCompleted, ResyncStarted
@@ -144,7 +144,7 @@ class AgentBenchmark:
             for process in (self.agent, self.floor)
         )
         last = (await self.log.info(Stream.OBSERVATIONS)).last
-        progress(f"{when}: planned {seconds:g} s, took {took:.0f} s, {last - first} frames")
+        print_progress(f"{when}: planned {seconds:g} s, took {took:.0f} s, {last - first} frames")
         self.report.add(f"CPU {when}", agent_mcpu, "mCPU", floor_mcpu)
         if changes:
             self.report.add(f"pod changes {when}", changes / took, "1/s")
@@ -200,7 +200,7 @@ async def prepare_benchmark(report: Report, nodes: int, pods: int) -> AsyncItera
         plane, agent = federation.planes["c1"], federation.agents["c1"]
         log = await federation.connect()
         stack.push_async_callback(log.close)
-        client = await stack.enter_async_context(Client(plane))
+        client = await stack.enter_async_context(AdminClient(plane))
         await asyncio.sleep(SETTLE_S)
         report.add("memory in an empty cluster", read_memory_mib(agent), "MiB")
         agent.stop()
@@ -208,7 +208,7 @@ async def prepare_benchmark(report: Report, nodes: int, pods: int) -> AsyncItera
         cluster = LargeCluster(plane, client, etcd, nodes=nodes, pods=pods)
         begun = time.monotonic()
         await cluster.fill()
-        progress(f"created {nodes} nodes and {pods} pods in {time.monotonic() - begun:.0f} s")
+        print_progress(f"created {nodes} nodes and {pods} pods in {time.monotonic() - begun:.0f} s")
         bench = AgentBenchmark(report, federation, log, cluster)
         file = federation.folder / "floor.log"
         bench.floor = Process(
@@ -225,7 +225,7 @@ async def prepare_benchmark(report: Report, nodes: int, pods: int) -> AsyncItera
 
 async def main() -> None:
     """Run the benchmark."""
-    options = arguments(__doc__, nodes=5_000, pods=20_000, seconds=60)
+    options = parse_arguments(__doc__, nodes=5_000, pods=20_000, seconds=60)
     divisor = 10 if options.short else 1
     nodes, pods = options.nodes // divisor, options.pods // divisor
     seconds = options.seconds / (3 if options.short else 1)
@@ -234,7 +234,7 @@ async def main() -> None:
         try:
             await measure(bench, seconds)
         except BaseException:
-            progress(bench.federation.tails())
+            print_progress(bench.federation.format_log_tails())
             raise
     report.show()
 

@@ -21,10 +21,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from bench.cycles import Core, TimedCycle
-from bench.observation_writer import ObservationWriter, chunks, cluster_names, make_uid, proxy
-from bench.report import Report, arguments
-from bench.shapes import Shape, node, node_name, shapes
+from bench.cycles import InMemoryScheduler, TimedCycle
+from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, make_uid, build_proxy_observed
+from bench.report import Report, parse_arguments
+from bench.shapes import PodShape, build_node_observed, make_node_name, generate_shapes
 from mcs.events import subjects
 from mcs.events.constraints import Constraints, Requirement, Term
 from mcs.events.observations import NodeObserved, PodGone, PodObserved, ProxyObserved
@@ -34,8 +34,8 @@ from mcs.settings import SchedulerSettings
 _EVENTS_PER_FRAME: Final = 100
 _FILLER_REQUESTS: Final = {"cpu": 63_000, "memory": 1 << 30}
 # A node has 64 cores, so exactly one such pod fits on an empty node.
-_QUEUED_SHAPE: Final = Shape({"cpu": 33_000, "memory": 1 << 28})
-_OTHER_USER_SHAPE: Final = Shape({"cpu": 500, "strangers.example/device": 1})
+_QUEUED_SHAPE: Final = PodShape({"cpu": 33_000, "memory": 1 << 28})
+_OTHER_USER_SHAPE: Final = PodShape({"cpu": 500, "strangers.example/device": 1})
 _BATCH_MESSAGES: Final = SchedulerSettings().slice_messages
 _MAX_STEPS: Final = 10_000
 # This is higher than all other serial numbers, which gives the pod the highest UID.
@@ -76,10 +76,10 @@ class FullFederation:
     """
 
     def __init__(self, clusters: int, nodes: int) -> None:
-        self.core = Core()
+        self.core = InMemoryScheduler()
         self._inbox: deque[Stored] = deque()
         self.feed = ObservationWriter(self._inbox.append)
-        self.names = cluster_names(clusters)
+        self.names = make_cluster_names(clusters)
         self.nodes = nodes
         self._submitted = self._freed = self._flaps = 0
         for index, name in enumerate(self.names):
@@ -98,7 +98,7 @@ class FullFederation:
         return self.core.cycle()
 
     def submit(
-        self, pods: int, pod_shapes: list[Shape], *, settled: bool = False, **overrides: str
+        self, pods: int, pod_shapes: list[PodShape], *, settled: bool = False, **overrides: str
     ) -> None:
         """Submit pods in the first cluster.
 
@@ -110,10 +110,10 @@ class FullFederation:
         """
         events = []
         for number in range(pods):
-            event = proxy(self._submitted, pod_shapes[number % len(pod_shapes)])
+            event = build_proxy_observed(self._submitted, pod_shapes[number % len(pod_shapes)])
             self._submitted += 1
             events.append(_replace_fields(event, overrides) if overrides else event)
-        for batch in chunks(events, _EVENTS_PER_FRAME):
+        for batch in split_into_chunks(events, _EVENTS_PER_FRAME):
             self.feed.observe(self.names[0], subjects.PROXY, *batch)
         if settled:
             self.settle()
@@ -132,7 +132,7 @@ class FullFederation:
         Args:
             before_step: A function to call before each step, which can generate more load.
         """
-        event = proxy(_OTHER_USER_SERIAL, _OTHER_USER_SHAPE, namespace="stranger")
+        event = build_proxy_observed(_OTHER_USER_SERIAL, _OTHER_USER_SHAPE, namespace="stranger")
         self.feed.observe(self.names[-1], subjects.PROXY, event)
         longest_s, began = 0.0, time.process_time()
         for number in range(1, _MAX_STEPS):
@@ -164,7 +164,7 @@ class FullFederation:
 
 
 def _build_node(number: int, *, last: bool = False, ready: bool = True) -> NodeObserved:
-    base = node(number, ready=ready)
+    base = build_node_observed(number, ready=ready)
     extra = {"strangers.example/device": 4} if last else {}
     return NodeObserved(
         name=base.name,
@@ -180,7 +180,7 @@ def _build_filler_pod(serial: int, number: int) -> PodObserved:
         uid=make_uid(serial),
         namespace="own",
         name=name,
-        node=node_name(number),
+        node=make_node_name(number),
         requests=_FILLER_REQUESTS,
     )
 
@@ -218,14 +218,14 @@ def report_freed_capacity(report: Report, queue: FullFederation, count: int, pod
 
 def report_fairness(report: Report, make_queue: Callable[[], FullFederation], pods: int) -> None:
     """Report how long another user's pod is delayed by each kind of expensive load."""
-    small, tenth = Shape({"cpu": 10, "memory": 1 << 20}), pods // 10
+    small, tenth = PodShape({"cpu": 10, "memory": 1 << 20}), pods // 10
     alone = make_queue().measure_other_user_delay(_do_nothing)
     loads: dict[str, Callable[[FullFederation], None]] = {
         "a cluster flaps": lambda _: None,
         f"a cluster flaps, {pods} wait": lambda q: q.submit(pods, [_QUEUED_SHAPE], settled=True),
         f"{pods} pods of one namespace that fit nowhere": lambda q: q.submit(pods, [_QUEUED_SHAPE]),
         f"{pods} pods of one namespace that fit": lambda q: q.submit(pods, [small]),
-        f"{tenth} distinct shapes": lambda q: q.submit(tenth, shapes(tenth)),
+        f"{tenth} distinct shapes": lambda q: q.submit(tenth, generate_shapes(tenth)),
         f"{tenth} pods with 1,000 terms": lambda q: q.submit(tenth, [_build_expensive_shape()]),
         f"{tenth} invalid pods": lambda q: q.submit(tenth, [small], problem="unreadable manifest"),
     }
@@ -241,13 +241,13 @@ def report_fairness(report: Report, make_queue: Callable[[], FullFederation], po
         report.add(f"stranger, {name}: longest step", longest_ms, "ms", floor_ms)
 
 
-def _build_expensive_shape() -> Shape:
+def _build_expensive_shape() -> PodShape:
     """Return a shape with the longest allowed node affinity, which no node satisfies."""
     terms = tuple(
         Term(labels=(Requirement(key=f"key-{number}", operator="In", values=("a", "b", "c")),))
         for number in range(1000)
     )
-    return Shape({"cpu": 10}, Constraints(affinity=terms))
+    return PodShape({"cpu": 10}, Constraints(affinity=terms))
 
 
 def _do_nothing() -> None:
@@ -256,7 +256,7 @@ def _do_nothing() -> None:
 
 def main() -> None:
     """Measure queues of several lengths, and then the delay of another user's pod."""
-    options = arguments(__doc__, waiting=100_000, clusters=100, nodes=50)
+    options = parse_arguments(__doc__, waiting=100_000, clusters=100, nodes=50)
     size, longest = (options.clusters, options.nodes), options.waiting
     assert options.nodes >= 41, "--nodes must be at least 41, to free 1 + 10 + 30 nodes"
     if options.short:

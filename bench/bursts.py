@@ -14,15 +14,15 @@ from functools import partial
 
 import msgspec
 
-from bench.clusters import CLUSTERS, Client, Kind, PodTimestamps, PodWatch, pod, run_concurrently
+from bench.clusters import TARGET_BY_KIND, AdminClient, PodKind, PodTimestamps, PodWatch, build_pod, run_concurrently
 from bench.costs import ProcessUsage, RequestCounts, UsageMeter, read_write_counts, sum_counts
-from bench.report import Report, median, progress
-from bench.stages import Trace, report_stages
+from bench.report import Report, median, print_progress
+from bench.stages import PlacementTrace, report_stages
 from tools.federation import Federation
 
 NAMESPACE = "bench"
-PATH = f"/api/v1/namespaces/{NAMESPACE}/pods"
-REST_S = 4.0
+PODS_PATH = f"/api/v1/namespaces/{NAMESPACE}/pods"
+PAUSE_S = 4.0
 # Events and Leases are written shortly after the pods, so wait this long before counting writes.
 SETTLE_S = 2.0
 # This maps each burst size to the number of repetitions.
@@ -33,12 +33,12 @@ SHORT_ROUNDS = {100: 1, 300: 1}
 CONTAINERS = 40
 
 
-class Bench:
+class KubernetesBenchmark:
     """The shared state of the Kubernetes benchmarks: the federation, its clients and the report."""
 
     def __init__(self, federation: Federation, report: Report, *, short: bool) -> None:
         self.federation, self.report, self.short = federation, report, short
-        self.clients: dict[str, Client] = {}
+        self.clients: dict[str, AdminClient] = {}
         self._serial = 0
 
     def names(self, count: int) -> list[str]:
@@ -55,16 +55,16 @@ class Bench:
                 for name, client in self.clients.items()
             }
 
-    async def create(self, name: str, kind: Kind) -> tuple[float, float]:
+    async def create(self, name: str, kind: PodKind) -> tuple[float, float]:
         """Create a pod in c1, and return the Unix times of the request and of its response."""
         sent = time.time()
-        await self.clients["c1"].ask("POST", PATH, pod(name, kind))
+        await self.clients["c1"].ask("POST", PODS_PATH, build_pod(name, kind))
         return sent, time.time()
 
     async def delete(self, names: list[str]) -> None:
         """Delete these pods in c1 concurrently."""
         await run_concurrently(
-            [partial(self.clients["c1"].ask, "DELETE", f"{PATH}/{name}") for name in names]
+            [partial(self.clients["c1"].ask, "DELETE", f"{PODS_PATH}/{name}") for name in names]
         )
 
     async def count_writes(self) -> RequestCounts:
@@ -90,21 +90,21 @@ class BurstResult(msgspec.Struct, frozen=True, kw_only=True):
     used: dict[str, ProcessUsage]
 
 
-async def burst(bench: Bench) -> None:
+async def measure_bursts(bench: KubernetesBenchmark) -> None:
     """Measure bursts of all sizes, with plain and with elected pods."""
     # Warm up connections, caches and compiled admission policies.
-    for kind in CLUSTERS:
+    for kind in TARGET_BY_KIND:
         await _run_burst(bench, WARM_UP_PODS, kind, staged=False)
     sizes = SHORT_ROUNDS if bench.short else ROUNDS
     for size, count in sizes.items():
-        rounds: dict[Kind, list[BurstResult]] = {kind: [] for kind in CLUSTERS}
+        rounds: dict[PodKind, list[BurstResult]] = {kind: [] for kind in TARGET_BY_KIND}
         for number in range(count):
-            for kind in CLUSTERS:
-                await asyncio.sleep(REST_S)
+            for kind in TARGET_BY_KIND:
+                await asyncio.sleep(PAUSE_S)
                 staged = kind == "elsewhere" and number == 0
                 result = await _run_burst(bench, size, kind, staged=staged)
                 rounds[kind].append(result)
-                progress(f"{size} {kind}: Running {result.up_s:.2f} s, gone {result.down_s:.2f} s")
+                print_progress(f"{size} {kind}: Running {result.up_s:.2f} s, gone {result.down_s:.2f} s")
         plain = rounds.pop("plain")
         for kind, elected in rounds.items():
             _report_bursts(bench.report, f"{size} {kind}", size, elected, plain)
@@ -112,14 +112,14 @@ async def burst(bench: Bench) -> None:
                 _report_usage(bench.report, f"{size} {kind}", elected[-1], plain[-1])
 
 
-async def burst_of_containers(bench: Bench) -> None:
+async def measure_container_bursts(bench: KubernetesBenchmark) -> None:
     """Measure alternating bursts of plain pods and local elected pods with real containers."""
-    rounds: dict[Kind, list[BurstResult]] = {"plain": [], "at home": []}
+    rounds: dict[PodKind, list[BurstResult]] = {"plain": [], "at home": []}
     for number in range(3 if bench.short else 7):
         for kind, results in rounds.items():
-            await asyncio.sleep(REST_S)
+            await asyncio.sleep(PAUSE_S)
             latest = await _run_burst(bench, CONTAINERS, kind, staged=False)
-            progress(f"{CONTAINERS} containers {kind}: Running {latest.up_s:.2f} s")
+            print_progress(f"{CONTAINERS} containers {kind}: Running {latest.up_s:.2f} s")
             # Discard the first round, because it includes pulling the image.
             if number:
                 results.append(latest)
@@ -131,14 +131,14 @@ async def burst_of_containers(bench: Bench) -> None:
     )
 
 
-async def _run_burst(bench: Bench, size: int, kind: Kind, *, staged: bool) -> BurstResult:
+async def _run_burst(bench: KubernetesBenchmark, size: int, kind: PodKind, *, staged: bool) -> BurstResult:
     names = bench.names(size)
     answered: dict[str, tuple[float, float]] = {}
 
     async def create(name: str) -> None:
         answered[name] = await bench.create(name, kind)
 
-    trace = await Trace.begin(bench.federation)
+    trace = await PlacementTrace.begin(bench.federation)
     before, meter = await bench.count_writes(), UsageMeter(bench.federation)
     async with bench.watches() as watches:
         pods = watches["c1"].pods
@@ -156,13 +156,13 @@ async def _run_burst(bench: Bench, size: int, kind: Kind, *, staged: bool) -> Bu
                 trace,
                 answered=answered,
                 proxies=pods,
-                delegates=delegates(watches),
+                delegates=collect_delegates(watches),
             )
-        await asyncio.sleep(REST_S)
+        await asyncio.sleep(PAUSE_S)
         begun = time.time()
         await bench.delete(names)
         for watch in watches.values():
-            await watch.until(watch.emptied)
+            await watch.until(watch.are_all_pods_deleted)
         ends = [seen.gone or 0 for watch in watches.values() for seen in watch.pods.values()]
         await asyncio.sleep(SETTLE_S)
     await trace.close()
@@ -175,7 +175,7 @@ async def _run_burst(bench: Bench, size: int, kind: Kind, *, staged: bool) -> Bu
     )
 
 
-def delegates(watches: dict[str, PodWatch]) -> dict[str, PodTimestamps]:
+def collect_delegates(watches: dict[str, PodWatch]) -> dict[str, PodTimestamps]:
     """Return the recorded times of the delegates in all clusters, by the name of their proxy."""
     prefix = f"c1-{NAMESPACE}-"
     return {

@@ -13,17 +13,17 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from bench.cycles import Core
+from bench.cycles import InMemoryScheduler
 from bench.observation_writer import (
     ObservationWriter,
-    chunks,
-    cluster_names,
-    local_pod,
+    split_into_chunks,
+    make_cluster_names,
+    build_pod_observed,
     make_uid,
-    proxy,
+    build_proxy_observed,
 )
 from bench.recorded import Recording, recorded
-from bench.shapes import node, node_name, shapes
+from bench.shapes import build_node_observed, make_node_name, generate_shapes
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame
@@ -71,7 +71,7 @@ class LogBuilder:
 
     def __init__(self) -> None:
         self.messages: list[Stored] = []
-        self.core = Core()
+        self.core = InMemoryScheduler()
         self.messages += [stored for stored, _ in self.core.written]
         self.feed = ObservationWriter(self._append)
         self._begun = (0, 0)
@@ -98,7 +98,7 @@ class LogBuilder:
 
 def join_clusters(log: LogBuilder, clusters: int) -> list[str]:
     """Join this many clusters to the federation, and return their names."""
-    names = cluster_names(clusters)
+    names = make_cluster_names(clusters)
     for name in names:
         log.feed.join(name)
     return names
@@ -110,7 +110,7 @@ def build_node_resync(clusters: int, count: int) -> FoldCase:
     names = join_clusters(log, clusters)
     log.begin()
     for name in names:
-        log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
+        log.feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(count)))
     return log.to_case("full resync of nodes")
 
 
@@ -120,25 +120,25 @@ def build_pod_resync(clusters: int, count: int, pods: int, *, columns: bool) -> 
     names = join_clusters(log, clusters)
     per_cluster = pods // clusters
     for name in names:
-        log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
+        log.feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(count)))
     log.begin()
     for index, name in enumerate(names):
         observed = (
-            local_pod(index * per_cluster + number, node_name(number % count))
+            build_pod_observed(index * per_cluster + number, make_node_name(number % count))
             for number in range(per_cluster)
         )
-        batch = columned(observed) if columns else observed
+        batch = to_columnar_events(observed) if columns else observed
         log.feed.resync(name, subjects.CAPACITY, batch)
     case = log.to_case(f"full resync of pods{', as columns' if columns else ''}")
     return case._replace(events=per_cluster * clusters)
 
 
-def columned(pods: Iterator[PodObserved]) -> Iterator[Observation]:
+def to_columnar_events(pods: Iterator[PodObserved]) -> Iterator[Observation]:
     """Convert pod observations into columnar `PodsObserved` events.
 
     Such an event stores each distinct value once, and an index into those values for each pod.
     """
-    for batch in chunks(pods, _PODS_PER_EVENT):
+    for batch in split_into_chunks(pods, _PODS_PER_EVENT):
         nodes, node = _index_values([pod.node for pod in batch])
         namespaces, namespace = _index_values([pod.namespace for pod in batch])
         texts, request_indices = _index_values([msgspec.json.encode(pod.requests) for pod in batch])
@@ -168,9 +168,9 @@ def build_steady_changes(clusters: int, count: int, events: int) -> FoldCase:
     running: dict[str, list[str]] = {}
     serial = 0
     for name in names:
-        log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
+        log.feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(count)))
         initial_pods = [
-            local_pod(serial + number, node_name(number % count)) for number in range(count)
+            build_pod_observed(serial + number, make_node_name(number % count)) for number in range(count)
         ]
         serial += count
         log.feed.observe(name, subjects.CAPACITY, *initial_pods)
@@ -182,12 +182,12 @@ def build_steady_changes(clusters: int, count: int, events: int) -> FoldCase:
             batch: list[Observation] = []
             for _ in range(rng.choice((1, 2, 6))):
                 serial += 1
-                batch.append(local_pod(serial, node_name(rng.randrange(count))))
+                batch.append(build_pod_observed(serial, make_node_name(rng.randrange(count))))
                 at = rng.randrange(len(running[name]))
                 batch.append(PodGone(uid=running[name][at]))
                 running[name][at] = make_uid(serial)
             if rng.random() < 0.2:
-                batch.append(node(rng.randrange(count), generation=serial))
+                batch.append(build_node_observed(rng.randrange(count), generation=serial))
             log.feed.observe(name, subjects.CAPACITY, *batch)
         if rng.random() < 0.05:
             log.feed.heartbeats()
@@ -199,13 +199,13 @@ def build_pod_lifecycles(clusters: int, count: int, events: int) -> FoldCase:
     log = LogBuilder()
     names = join_clusters(log, clusters)
     for name in names:
-        log.feed.resync(name, subjects.CAPACITY, (node(number) for number in range(count)))
-    pod_shapes, serial, decisions = shapes(32), 0, 0
+        log.feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(count)))
+    pod_shapes, serial, decisions = generate_shapes(32), 0, 0
     log.begin()
     begun = log.feed.events
     while log.feed.events + decisions < begun + events:
         for source in names[:4]:
-            batch = [proxy(serial + number, pod_shapes[number]) for number in range(32)]
+            batch = [build_proxy_observed(serial + number, pod_shapes[number]) for number in range(32)]
             serial += 32
             log.feed.observe(source, subjects.PROXY, *batch)
         placed = log.run_cycle()

@@ -24,13 +24,13 @@ from tools.cluster.controlplane import ControlPlane
 CONCURRENT = 32
 # These values are part of the case names in the saved results, so they keep their spelling.
 # "at home" is a local elected pod, and "elsewhere" is a remote one.
-Kind = Literal["plain", "at home", "elsewhere"]
-CLUSTERS: Mapping[Kind, str] = {"plain": "", "at home": "c1", "elsewhere": "c2"}
+PodKind = Literal["plain", "at home", "elsewhere"]
+TARGET_BY_KIND: Mapping[PodKind, str] = {"plain": "", "at home": "c1", "elsewhere": "c2"}
 """The target cluster that each kind of pod requests. All pods are created in c1."""
-ENABLED = {"multicluster-scheduler": "enabled", "from.multicluster-scheduler/ALL": "enabled"}
+OPEN_NAMESPACE_LABELS = {"multicluster-scheduler": "enabled", "from.multicluster-scheduler/ALL": "enabled"}
 
 
-class Client:
+class AdminClient:
     """An HTTP client that connects to one API server as the administrator."""
 
     def __init__(self, plane: ControlPlane) -> None:
@@ -133,7 +133,7 @@ class PodWatch:
         pods: The recorded times, by pod name.
     """
 
-    def __init__(self, client: Client, namespace: str) -> None:
+    def __init__(self, client: AdminClient, namespace: str) -> None:
         self.pods: dict[str, PodTimestamps] = {}
         self._client = client
         self._path = f"/api/v1/namespaces/{namespace}/pods"
@@ -169,7 +169,7 @@ class PodWatch:
         """Return whether the pod has been seen in the Running phase."""
         return name in self.pods and bool(self.pods[name].running)
 
-    def emptied(self) -> bool:
+    def are_all_pods_deleted(self) -> bool:
         """Return whether all pods that this watch has seen are deleted."""
         return self.count("gone") == len(self.pods)
 
@@ -213,9 +213,9 @@ class PodWatch:
             seen.gone = seen.gone or now
 
 
-def pod(name: str, kind: Kind, **annotations: str) -> Object:
+def build_pod(name: str, kind: PodKind, **annotations: str) -> Object:
     """Return a pod manifest. Elected and plain pods differ only in their annotations."""
-    keys, cluster = Keys(), CLUSTERS[kind]
+    keys, cluster = Keys(), TARGET_BY_KIND[kind]
     election: dict[str, Any] = {keys.elect: "", keys.clustername: cluster} if cluster else {}
     # The requests are small enough that 40 real containers fit on a small machine.
     requests = {"cpu": "10m", "memory": "16Mi"}

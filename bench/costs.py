@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from bench.clusters import Client
+from bench.clusters import AdminClient
 from tools.federation import Federation
 from tools.process.processes import Process
 from tools.servers.nats import NatsServer
@@ -19,7 +19,7 @@ RequestCounts = Counter[str]
 """The number of requests by verb and resource, such as `create pods/binding`."""
 
 
-async def read_write_counts(client: Client) -> RequestCounts:
+async def read_write_counts(client: AdminClient) -> RequestCounts:
     """Return the write requests that an API server has served for all clients, from its metrics."""
     counts: RequestCounts = Counter()
     for line in (await client.ask("GET", "/metrics")).decode().splitlines():
@@ -32,7 +32,7 @@ async def read_write_counts(client: Client) -> RequestCounts:
     return counts
 
 
-async def webhook_seconds(client: Client) -> tuple[float, int]:
+async def read_webhook_totals(client: AdminClient) -> tuple[float, int]:
     """Return the API server's total time in mutating webhooks in seconds, and the call count."""
     total, count = 0.0, 0
     prefix = "apiserver_admission_webhook_admission_duration_seconds_"

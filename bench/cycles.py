@@ -51,7 +51,7 @@ class TimedCycle(NamedTuple):
         return sum(isinstance(event, PodDeferred) for event in self.events)
 
 
-class Core:
+class InMemoryScheduler:
     """The scheduling logic of an active scheduler, without any I/O.
 
     Attributes:

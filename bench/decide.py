@@ -29,11 +29,11 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from bench.cycles import Core, TimedCycle
-from bench.observation_writer import ObservationWriter, cluster_names, proxy
-from bench.report import Report, arguments, median, progress
+from bench.cycles import InMemoryScheduler, TimedCycle
+from bench.observation_writer import ObservationWriter, make_cluster_names, build_proxy_observed
+from bench.report import Report, parse_arguments, median, print_progress
 from bench.sampling_profiler import SamplingProfiler
-from bench.shapes import Shape, cluster_labels, node, shapes
+from bench.shapes import PodShape, make_cluster_labels, build_node_observed, generate_shapes
 from mcs.events import subjects
 from mcs.events.decisions import Policy
 
@@ -108,11 +108,11 @@ class GeneratedFederation:
     """An in-memory scheduler with generated clusters and nodes, to which pods can be submitted."""
 
     def __init__(self, case: PlacementCase) -> None:
-        self.core = Core(Policy(score=case.policy))
+        self.core = InMemoryScheduler(Policy(score=case.policy))
         self.feed = ObservationWriter(self.core.take)
-        self.names = cluster_names(case.clusters)
+        self.names = make_cluster_names(case.clusters)
         self.nodes_per_cluster = max(1, case.nodes // case.clusters)
-        self._shapes = shapes(case.shapes, case.kind)
+        self._shapes = generate_shapes(case.shapes, case.kind)
         self._shape_cycle = round_robin(self._shapes)
         self._sources = round_robin(self.names[: case.sources])
         self._serial = 0
@@ -120,8 +120,8 @@ class GeneratedFederation:
         self._generation = 0
         for index, name in enumerate(self.names):
             self.feed.join(name)
-            labels = cluster_labels(index, name) if case.kind == "rules" else {}
-            nodes = (node(number, labels=labels) for number in range(self.nodes_per_cluster))
+            labels = make_cluster_labels(index, name) if case.kind == "rules" else {}
+            nodes = (build_node_observed(number, labels=labels) for number in range(self.nodes_per_cluster))
             self.feed.resync(name, subjects.CAPACITY, nodes)
         self.core.settle()
 
@@ -141,13 +141,13 @@ class GeneratedFederation:
         self._generation += 1
         for _ in range(0, count, 4):
             changed = [
-                node(next(self._node_cycle), generation=self._generation)
+                build_node_observed(next(self._node_cycle), generation=self._generation)
                 for _ in range(min(4, count))
             ]
             self.feed.observe(next(names), subjects.CAPACITY, *changed)
 
-    def _submit_shapes(self, pod_shapes: list[Shape]) -> None:
-        events = [proxy(self._serial + number, shape) for number, shape in enumerate(pod_shapes)]
+    def _submit_shapes(self, pod_shapes: list[PodShape]) -> None:
+        events = [build_proxy_observed(self._serial + number, shape) for number, shape in enumerate(pod_shapes)]
         self._serial += len(pod_shapes)
         self.feed.observe(next(self._sources), subjects.PROXY, *events)
 
@@ -293,7 +293,7 @@ def list_curves(*, short: bool) -> list[list[PlacementCase]]:
 
 def main() -> None:
     """Measure all curves."""
-    options = arguments(__doc__, pods=20_000, patience=300.0, only="")
+    options = parse_arguments(__doc__, pods=20_000, patience=300.0, only="")
     pods = 2000 if options.short else options.pods
     patience = 20.0 if options.short else options.patience
     report = Report("decide")
@@ -304,9 +304,9 @@ def main() -> None:
             began = time.process_time()
             report_case(report, case, measure(case, pods))
             took = time.process_time() - began
-            progress(f"{case.name}: {took:.1f} s")
+            print_progress(f"{case.name}: {took:.1f} s")
             if took > patience:
-                progress(f"skipping the rest of this curve: the case took over {patience:g} s")
+                print_progress(f"skipping the rest of this curve: the case took over {patience:g} s")
                 break
     if "rules".startswith(options.only):
         report_rules(report, pods, 3000 if options.short else 50_000)

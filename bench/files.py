@@ -17,9 +17,9 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.report import Report, arguments
+from bench.report import Report, parse_arguments
 from mcs.adapters.archive.reader import open_folder
-from mcs.adapters.archive.segment import LEVEL
+from mcs.adapters.archive.segment import GZIP_LEVEL
 from mcs.adapters.archive.writer import SEGMENT_BYTES, open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.events import codec, subjects
@@ -86,7 +86,7 @@ def read(folder: Path) -> None:
 def packed(data: bytes, folder: Path) -> None:
     for at in range(0, len(data), SEGMENT_BYTES):
         with (folder / f"{at}.gz").open("wb") as file:
-            file.write(gzip.compress(data[at : at + SEGMENT_BYTES], LEVEL, mtime=0))
+            file.write(gzip.compress(data[at : at + SEGMENT_BYTES], GZIP_LEVEL, mtime=0))
             file.flush()
             os.fsync(file.fileno())
 
@@ -97,7 +97,7 @@ def unpacked(folder: Path) -> None:
 
 
 def main() -> None:
-    chosen = arguments(__doc__)
+    chosen = parse_arguments(__doc__)
     frames = 500 if chosen.short else 5000
     report = Report("files")
     broker = filled(frames)

@@ -18,7 +18,7 @@ import msgspec
 
 from bench import cases
 from bench.cases import FoldCase
-from bench.report import Report, arguments, median, progress
+from bench.report import Report, parse_arguments, median, print_progress
 from bench.sampling_profiler import SamplingProfiler
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.ports import Stored
@@ -78,7 +78,7 @@ def measure(report: Report, case: FoldCase, rounds: int) -> None:
 
 def main() -> None:
     """Measure all cases."""
-    options = arguments(__doc__, clusters=20, nodes=1000, pods=400_000, events=1_000_000, rounds=3)
+    options = parse_arguments(__doc__, clusters=20, nodes=1000, pods=400_000, events=1_000_000, rounds=3)
     if options.short:
         options.clusters, options.nodes, options.pods = 10, 200, 40_000
         options.events, options.rounds = 60_000, 1
@@ -96,7 +96,7 @@ def main() -> None:
     report = Report("fold")
     for make in makers:
         case = make()
-        progress(
+        print_progress(
             f"{case.name}: {case.events:,} events in {len(case.messages) - case.before:,} frames"
         )
         measure(report, case, options.rounds)

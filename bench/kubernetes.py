@@ -16,11 +16,11 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
-from bench.bursts import NAMESPACE, PATH, REST_S, Bench, burst, burst_of_containers, delegates
-from bench.clusters import CLUSTERS, ENABLED, Client, Kind, pod
-from bench.costs import webhook_seconds
-from bench.report import Report, arguments, percentile
-from bench.stages import Trace, report_stages
+from bench.bursts import NAMESPACE, PODS_PATH, PAUSE_S, KubernetesBenchmark, measure_bursts, measure_container_bursts, collect_delegates
+from bench.clusters import TARGET_BY_KIND, OPEN_NAMESPACE_LABELS, AdminClient, PodKind, build_pod
+from bench.costs import read_webhook_totals
+from bench.report import Report, parse_arguments, percentile
+from bench.stages import PlacementTrace, report_stages
 from mcs.demo.scenarios import fastest_s, scenarios
 from mcs.names import Keys
 from tools.cluster.kubelet import NodeOptions, install
@@ -31,38 +31,38 @@ CASES = ("webhook", "single", "burst", "containers", "argo")
 FILES = {"alone": "single-cluster-parallel", "elected": "multi-cluster-parallel"}
 
 
-async def webhook(bench: Bench) -> None:
+async def webhook(bench: KubernetesBenchmark) -> None:
     """Measure the latency that the webhook adds to a create, with dry runs."""
-    client, path = bench.clients["c1"], f"{PATH}?dryRun=All"
-    took: dict[Kind, list[float]] = {kind: [] for kind in CLUSTERS}
-    before = await webhook_seconds(client)
+    client, path = bench.clients["c1"], f"{PODS_PATH}?dryRun=All"
+    took: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
+    before = await read_webhook_totals(client)
     for number in range(200 if bench.short else 1000):
-        for kind in CLUSTERS:
+        for kind in TARGET_BY_KIND:
             begun = time.perf_counter()
-            await client.ask("POST", path, pod(f"dry-{number}", kind))
+            await client.ask("POST", path, build_pod(f"dry-{number}", kind))
             took[kind].append((time.perf_counter() - begun) * 1000)
-    after = await webhook_seconds(client)
+    after = await read_webhook_totals(client)
     _report(bench.report, "webhook: create, dry run,", took)
     mean = (after[0] - before[0]) / (after[1] - before[1]) * 1000
     bench.report.add("webhook: as the API server counts it, mean", mean, "ms")
 
 
-async def single(bench: Bench) -> None:
+async def single(bench: KubernetesBenchmark) -> None:
     """Measure one pod at a time, from its create to Running."""
-    took: dict[Kind, list[float]] = {kind: [] for kind in CLUSTERS}
+    took: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
     answered: dict[str, tuple[float, float]] = {}
-    trace = await Trace.begin(bench.federation)
+    trace = await PlacementTrace.begin(bench.federation)
     async with bench.watches() as watches:
         pods = watches["c1"].pods
         for number in range(-3, 30 if bench.short else 150):  # three to warm up
-            for kind in CLUSTERS:
+            for kind in TARGET_BY_KIND:
                 (name,) = bench.names(1)
                 asked, done = await bench.create(name, kind)
                 await watches["c1"].until(partial(watches["c1"].runs, name))
                 await asyncio.sleep(0.05)
                 await bench.delete([name])
                 for watch in watches.values():
-                    await watch.until(watch.emptied)
+                    await watch.until(watch.are_all_pods_deleted)
                 if number >= 0:
                     took[kind].append(((pods[name].running or 0) - asked) * 1000)
                     if kind == "elsewhere":
@@ -74,12 +74,12 @@ async def single(bench: Bench) -> None:
             trace,
             answered=answered,
             proxies=pods,
-            delegates=delegates(watches),
+            delegates=collect_delegates(watches),
         )
     await trace.close()
 
 
-def _report(report: Report, case: str, took: dict[Kind, list[float]]) -> None:
+def _report(report: Report, case: str, took: dict[PodKind, list[float]]) -> None:
     """Report the milliseconds of elected pods, with plain ones as the floor, and the difference."""
     plain = took.pop("plain")
     for kind, ours in took.items():
@@ -105,7 +105,7 @@ async def argo(report: Report) -> None:
 
 async def main() -> None:
     """Run the chosen cases, on new control planes."""
-    chosen = arguments(__doc__, only=",".join(CASES))
+    chosen = parse_arguments(__doc__, only=",".join(CASES))
     cases, report = chosen.only.split(","), Report("kubernetes")
     if set(cases) & {"webhook", "single", "burst"}:
         await _pods(report, cases, short=chosen.short)
@@ -121,8 +121,8 @@ async def _pods(report: Report, cases: list[str], *, short: bool) -> None:
     async with _prepared(Federation("c1", "c2"), report, short=short) as bench:
         for plane in bench.federation.planes.values():
             await plane.add_nodes(10, cpu="32", memory="128Gi", pods=250)
-        await asyncio.sleep(REST_S)
-        for case, run in (("webhook", webhook), ("single", single), ("burst", burst)):
+        await asyncio.sleep(PAUSE_S)
+        for case, run in (("webhook", webhook), ("single", single), ("burst", measure_bursts)):
             if case in cases:
                 await run(bench)
 
@@ -132,22 +132,22 @@ async def _containers(report: Report, *, short: bool) -> None:
     install()
     federation = Federation("c1", node=NodeOptions())
     async with _prepared(federation, report, short=short) as bench:
-        await burst_of_containers(bench)
+        await measure_container_bursts(bench)
 
 
 @asynccontextmanager
-async def _prepared(federation: Federation, report: Report, *, short: bool) -> AsyncIterator[Bench]:
+async def _prepared(federation: Federation, report: Report, *, short: bool) -> AsyncIterator[KubernetesBenchmark]:
     """Start the clusters, with an open namespace each."""
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(federation)
-        bench = Bench(federation, report, short=short)
+        bench = KubernetesBenchmark(federation, report, short=short)
         for name, plane in federation.planes.items():
             opened = {"apiVersion": "v1", "kind": "Namespace"}
-            await plane.apply({**opened, "metadata": {"name": NAMESPACE, "labels": ENABLED}})
+            await plane.apply({**opened, "metadata": {"name": NAMESPACE, "labels": OPEN_NAMESPACE_LABELS}})
             await plane.api.wait(
                 f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/default", lambda _: True
             )
-            bench.clients[name] = await stack.enter_async_context(Client(plane))
+            bench.clients[name] = await stack.enter_async_context(AdminClient(plane))
         yield bench
 
 

@@ -21,7 +21,7 @@ from pathlib import Path
 import aiohttp
 from aiohttp import web
 
-from bench.report import Report, arguments
+from bench.report import Report, parse_arguments
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.kubernetes.kinds import PODS
 from mcs.ports import Patch
@@ -183,7 +183,7 @@ async def report_list_and_watch(
 
 async def main() -> None:
     """Start the fake API server, and run all measurements against it."""
-    requests = REQUESTS // 5 if arguments(__doc__).short else REQUESTS
+    requests = REQUESTS // 5 if parse_arguments(__doc__).short else REQUESTS
     report = Report("kubernetes_adapter")
     with tempfile.TemporaryDirectory() as scratch:
         folder = Path(scratch)

@@ -19,7 +19,7 @@ from uuid import UUID
 import aiohttp
 import msgspec
 
-from bench.clusters import Client
+from bench.clusters import AdminClient
 from tools.cluster.api import Object
 from tools.cluster.controlplane import ControlPlane
 
@@ -42,7 +42,7 @@ class LargeCluster:
     """A generator that fills a control plane with many nodes and pods, and then changes them."""
 
     def __init__(
-        self, plane: ControlPlane, client: Client, etcd: EtcdClient, *, nodes: int, pods: int
+        self, plane: ControlPlane, client: AdminClient, etcd: EtcdClient, *, nodes: int, pods: int
     ) -> None:
         self.nodes, self.pods = nodes, pods
         self._plane, self._client, self._etcd = plane, client, etcd

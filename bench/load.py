@@ -17,8 +17,8 @@ from typing import Final
 import msgspec
 
 from bench.cases import build_delegate_observed, write_delegate_events
-from bench.observation_writer import ObservationWriter, chunks, cluster_names, proxy
-from bench.shapes import node, shapes
+from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, build_proxy_observed
+from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced
@@ -53,20 +53,20 @@ class LoadGenerator:
             mark: The bytes that occur in a DECISIONS message once for each placed pod.
             simulate_targets: Whether to report a running delegate for each placement.
         """
-        self.names = cluster_names(clusters)
+        self.names = make_cluster_names(clusters)
         self.placed = self.submitted = 0
         self.decided: list[Stored] = []
         self._log, self._mark, self._simulate_targets = log, mark, simulate_targets
         self._outbox: deque[Stored] = deque()
         self.feed = ObservationWriter(self._outbox.append)
-        self._shapes = shapes(32)
+        self._shapes = generate_shapes(32)
         self._progress = asyncio.Event()
 
     async def set_up(self, nodes: int) -> None:
         """Join all clusters and write their full resyncs, before the load starts."""
         for name in self.names:
             self.feed.join(name)
-            self.feed.resync(name, subjects.CAPACITY, map(node, range(nodes)))
+            self.feed.resync(name, subjects.CAPACITY, map(build_node_observed, range(nodes)))
             self.feed.resync(name, subjects.PROXY, ())
             if self._simulate_targets:
                 for source in self.names[:SOURCES]:
@@ -107,9 +107,9 @@ class LoadGenerator:
 
     def generate_frames(self, pods: int, size: int) -> Iterator[Stored]:
         """Yield frames that submit `pods` pods, `size` per frame, cycling through the sources."""
-        for number, batch in enumerate(chunks(range(pods), size)):
+        for number, batch in enumerate(split_into_chunks(range(pods), size)):
             events = [
-                proxy(self.submitted + offset, self._shapes[(self.submitted + offset) % 32])
+                build_proxy_observed(self.submitted + offset, self._shapes[(self.submitted + offset) % 32])
                 for offset in range(len(batch))
             ]
             self.submitted += len(batch)
@@ -128,7 +128,7 @@ class LoadGenerator:
             task.add_done_callback(sending.discard)
         await asyncio.gather(*sending)
         await self.wait_until_placed()
-        return {proxy(number, self._shapes[0]).uid for number in range(first, self.submitted)}
+        return {build_proxy_observed(number, self._shapes[0]).uid for number in range(first, self.submitted)}
 
     async def submit_burst(self, pods: int) -> float:
         """Submit pods as fast as possible, and return the placements per second in server time."""

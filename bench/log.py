@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from bench.report import Report, arguments, percentile
+from bench.report import Report, parse_arguments, percentile
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.ports import Stream
@@ -208,7 +208,7 @@ async def measure_bare_read_rate(client: Client, stream: str, messages: int) -> 
 
 async def main() -> None:
     """Start a new NATS server, and run all measurements against it."""
-    short = arguments(__doc__).short
+    short = parse_arguments(__doc__).short
     report, rounds = Report("log"), 500 if short else 2000
     async with embedded_server() as server:
         log, other = await connect(server.url), await connect(server.url)

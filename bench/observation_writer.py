@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
-from bench.shapes import Shape
+from bench.shapes import PodShape
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame, digest
 from mcs.events.observations import (
@@ -70,7 +70,7 @@ class ObservationWriter:
                 for n in NAMESPACES
             ]
             self.observe(cluster, channel, *namespaces)
-        for batch in chunks(events, EVENTS_PER_FRAME):
+        for batch in split_into_chunks(events, EVENTS_PER_FRAME):
             self.observe(cluster, channel, *batch)
         self.observe(cluster, channel, ResyncCompleted(started=started))
 
@@ -110,14 +110,14 @@ class ObservationWriter:
         return self.sequence
 
 
-def chunks(items: Iterable[T], size: int) -> Iterator[Sequence[T]]:
+def split_into_chunks(items: Iterable[T], size: int) -> Iterator[Sequence[T]]:
     """Split items into sequences of at most this size."""
     remaining = iter(items)
     while chunk := tuple(islice(remaining, size)):
         yield chunk
 
 
-def cluster_names(count: int) -> list[str]:
+def make_cluster_names(count: int) -> list[str]:
     """Return this many cluster names, starting with `c0001`."""
     return [f"c{number:04d}" for number in range(1, count + 1)]
 
@@ -127,7 +127,7 @@ def make_uid(serial: int) -> str:
     return f"{serial:08x}-7d88-4aab-9e9c-5fac945d0000"
 
 
-def local_pod(serial: int, node: str) -> PodObserved:
+def build_pod_observed(serial: int, node: str) -> PodObserved:
     """Return the observation of a non-elected pod on a node.
 
     The pods have only a few distinct resource requests, as the pods of Deployments do.
@@ -140,7 +140,7 @@ def local_pod(serial: int, node: str) -> PodObserved:
     )
 
 
-def proxy(serial: int, shape: Shape, *, namespace: str = "default") -> ProxyObserved:
+def build_proxy_observed(serial: int, shape: PodShape, *, namespace: str = "default") -> ProxyObserved:
     """Return the observation of a pending proxy. Its creation time increases with `serial`."""
     name = f"step-{serial}"
     minute, second = divmod(serial // 1000 % 3600, 60)

@@ -28,10 +28,10 @@ from typing import Any, Final, TypeVar
 
 import aiohttp
 
-from bench.observation_writer import ObservationWriter, cluster_names, proxy
+from bench.observation_writer import ObservationWriter, make_cluster_names, build_proxy_observed
 from bench.recorded import Recording, recorded
-from bench.report import Report, arguments, median, percentile, progress
-from bench.shapes import node, shapes
+from bench.report import Report, parse_arguments, median, percentile, print_progress
+from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
@@ -138,7 +138,7 @@ async def past(report: Report, recording: Recording, rounds: int) -> None:
     async with embedded_server() as server:
         log = await connect(server.url)
         await apply_streams(log)
-        progress(f"copying {recording.events:,} events to nats-server")
+        print_progress(f"copying {recording.events:,} events to nats-server")
         await copy(log, recording)
         state = await snapshot(log)
         ends = await Ends.of(log)
@@ -200,14 +200,14 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
         await apply_streams(log)
         written: list[Stored] = []
         feed = ObservationWriter(written.append)
-        progress(case)
-        for name in cluster_names(clusters):
+        print_progress(case)
+        for name in make_cluster_names(clusters):
             feed.join(name)
-            feed.resync(name, subjects.CAPACITY, (node(number) for number in range(nodes)))
+            feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(nodes)))
             await store(log, written)
             written.clear()
         reader = await log.read(Stream.OBSERVATIONS, after=feed.sequence)
-        shape = shapes(1)[0]
+        shape = generate_shapes(1)[0]
         async with served(server.url) as (page, pid), contextlib.aclosing(follow(page)) as news:
             async for each in news:
                 if each["read"] == 1 and each["picture"].get("observation") == feed.sequence:
@@ -215,7 +215,7 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
             feed.resync("c0001", subjects.PROXY, ())
 
             async def change() -> tuple[float, float]:
-                feed.observe("c0001", subjects.PROXY, proxy(feed.sequence, shape))
+                feed.observe("c0001", subjects.PROXY, build_proxy_observed(feed.sequence, shape))
                 began = time.perf_counter()
                 await store(log, written)
                 written.clear()
@@ -257,7 +257,7 @@ async def _watch(page: Page) -> None:
 
 def main() -> None:
     """Run the benchmark."""
-    options = arguments(__doc__, events=1_000_000, clusters=100, nodes=5000, rounds=50)
+    options = parse_arguments(__doc__, events=1_000_000, clusters=100, nodes=5000, rounds=50)
     events, clusters, nodes, rounds = (
         options.events,
         options.clusters,

@@ -12,7 +12,7 @@ import re
 from itertools import groupby
 from typing import Final
 
-from bench.report import Figure, format_number, format_table
+from bench.report import BenchmarkResult, format_number, format_table
 from bench.saved_runs import FOLDER, load_saved_run
 from bench.targets import TARGETS, PerformanceTarget
 
@@ -22,7 +22,7 @@ _BLOCK: Final = re.compile(
 )
 
 
-def updated(page: str) -> str:
+def update_generated_parts(page: str) -> str:
     """Return the text of the performance page with its generated parts brought up to date."""
 
     def render_block(match: re.Match[str]) -> str:
@@ -52,7 +52,7 @@ def format_targets_table() -> str:
 
 
 def _judge_target(
-    target: PerformanceTarget, figure: Figure | None, *, short: bool
+    target: PerformanceTarget, figure: BenchmarkResult | None, *, short: bool
 ) -> tuple[str, str, str]:
     bound = f"{'≤' if target.most else '≥'} {format_number(target.value)}"
     if figure is None:
@@ -66,7 +66,7 @@ def main() -> None:
     """Update the performance page and its plots."""
     from bench.plots import draw_plots
 
-    PAGE.write_text(updated(PAGE.read_text()))
+    PAGE.write_text(update_generated_parts(PAGE.read_text()))
     draw_plots(FOLDER)
 
 

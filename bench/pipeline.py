@@ -27,7 +27,7 @@ from typing import Any, Final
 import msgspec
 
 from bench.load import LoadGenerator
-from bench.report import Report, arguments, percentile, progress
+from bench.report import Report, parse_arguments, percentile, print_progress
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.events import subjects
@@ -168,7 +168,7 @@ async def measure_pipeline(
 
 async def main() -> None:
     """Measure the scheduler and the echo baseline, with and without an fsync for each write."""
-    options = arguments(__doc__, pods=100_000, seconds=20.0, clusters=20, nodes=50, echo="")
+    options = parse_arguments(__doc__, pods=100_000, seconds=20.0, clusters=20, nodes=50, echo="")
     if options.echo:
         await run_echo(options.echo)
         return
@@ -191,7 +191,7 @@ async def main() -> None:
                 1e6 * cpu_s / options.pods for cpu_s in (seconds, floor.cpu_s[process])
             )
             report.add(f"saturation: processor of {process}, per pod{sync}", value, "us", baseline)
-        progress(f"finished the runs{sync or ' with the default sync interval'}")
+        print_progress(f"finished the runs{sync or ' with the default sync interval'}")
     with_targets = await measure_pipeline(options, "", echoes=False, simulate_targets=True)
     report.add("saturation, targets answer", with_targets.pods_per_s, "pods/s")
     report.show()

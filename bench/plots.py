@@ -14,7 +14,7 @@ import matplotlib as mpl
 from matplotlib.figure import Figure as Drawing
 from matplotlib.ticker import NullFormatter
 
-from bench.report import progress
+from bench.report import print_progress
 from bench.saved_runs import load_saved_run
 
 _STYLE: Final[Any] = {
@@ -117,7 +117,7 @@ def _draw_plot(curve: PlotSpec, file: Path) -> None:
         axes.plot(xs, ys, marker="o", label=legend)
         drawn = True
     if not drawn:
-        progress(f"skipping the plot {curve.name}: it has no saved results")
+        print_progress(f"skipping the plot {curve.name}: it has no saved results")
         return
     for axis in (axes.xaxis, axes.yaxis):
         axis.set_major_formatter("{x:,g}")

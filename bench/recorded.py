@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 
 from bench.observation_writer import ObservationWriter
-from bench.report import progress
+from bench.report import print_progress
 from bench.shapes import GIB
 from mcs.adapters.archive.reader import open_folder
 from mcs.adapters.archive.writer import open_archive
@@ -244,9 +244,9 @@ def recorded(events: int) -> Recording:
     folder = Path(tempfile.gettempdir()) / f"mcs-bench-log-{GENERATION}-{SCHEMA}.{RULES}-{events}"
     if not (folder / "whole").exists():
         shutil.rmtree(folder, ignore_errors=True)
-        progress(f"making a log of {events:,} events in {folder}")
+        print_progress(f"making a log of {events:,} events in {folder}")
         _keep(_made(events), folder)
-    progress(f"reading {folder}")
+    print_progress(f"reading {folder}")
     return asyncio.run(_read(folder))
 
 

@@ -19,11 +19,11 @@ from collections.abc import Callable
 import msgspec
 
 from bench.recorded import Recording, recorded
-from bench.report import Report, arguments, median, progress
+from bench.report import Report, parse_arguments, median, print_progress
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.log.reader import Ends, fold
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.rerun import Change, rerun
+from mcs.planning.what_if.rerun import WhatIfChange, simulate_recording
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.query.audit.verify import verify
@@ -78,8 +78,8 @@ def decided_again(recording: Recording) -> tuple[float, float, int]:
     demand = recorder.recording(0)
     gc.collect()
     began = time.process_time()
-    outcome = rerun(demand, Change())
-    return read_s, time.process_time() - began, len(outcome.stays)
+    outcome = simulate_recording(demand, WhatIfChange())
+    return read_s, time.process_time() - began, len(outcome.runs)
 
 
 def profiled(path: str, work: Callable[[], object]) -> None:
@@ -87,12 +87,12 @@ def profiled(path: str, work: Callable[[], object]) -> None:
     profile = cProfile.Profile()
     profile.runcall(work)
     profile.dump_stats(path)
-    progress(f"profile in {path}")
+    print_progress(f"profile in {path}")
 
 
 def main() -> None:
     """Run the benchmark."""
-    options = arguments(__doc__, events=1_000_000, profile="", rounds=3)
+    options = parse_arguments(__doc__, events=1_000_000, profile="", rounds=3)
     events = 100_000 if options.short else options.events
     recording = recorded(events)
     if options.profile:

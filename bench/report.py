@@ -19,7 +19,7 @@ import msgspec
 from bench.machine import describe_machine
 
 
-class Figure(msgspec.Struct, frozen=True, kw_only=True):
+class BenchmarkResult(msgspec.Struct, frozen=True, kw_only=True):
     """One benchmark result. The field names are keys in `docs/performance/*.jsonl`.
 
     Attributes:
@@ -44,12 +44,12 @@ class Report:
     """A collector for the results of one benchmark."""
 
     def __init__(self, bench: str) -> None:
-        self.figures: list[Figure] = []
+        self.figures: list[BenchmarkResult] = []
         self._bench = bench
 
     def add(self, case: str, value: float, unit: str, floor: float | None = None) -> None:
         """Record a result and print it immediately, so that it survives an interrupted run."""
-        figure = Figure(
+        figure = BenchmarkResult(
             bench=self._bench,
             case=case,
             value=_round_significant(value),
@@ -69,7 +69,7 @@ PROFILE_PREFIX: Final = "profile of "
 """The prefix of the case names that report a function's share of a profile."""
 
 
-def print_results(figures: Iterable[Figure]) -> None:
+def print_results(figures: Iterable[BenchmarkResult]) -> None:
     """Print a description of the machine and all results except profiles on stderr."""
     shown = [figure for figure in figures if not figure.case.startswith(PROFILE_PREFIX)]
     print(
@@ -79,7 +79,7 @@ def print_results(figures: Iterable[Figure]) -> None:
     )
 
 
-def format_results(figures: Iterable[Figure]) -> str:
+def format_results(figures: Iterable[BenchmarkResult]) -> str:
     """Format benchmark results as a Markdown table."""
     rows = [
         (
@@ -106,7 +106,7 @@ def format_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(formatted)
 
 
-def arguments(doc: str | None, **options: Any) -> argparse.Namespace:
+def parse_arguments(doc: str | None, **options: Any) -> argparse.Namespace:
     """Parse the command line of a benchmark.
 
     Args:
@@ -131,7 +131,7 @@ def median(values: Sequence[float]) -> float:
     return statistics.median(values)
 
 
-def progress(message: str) -> None:
+def print_progress(message: str) -> None:
     """Print a progress message on stderr."""
     print(message, file=sys.stderr, flush=True)
 

@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
-from bench.machine import Machine
-from bench.report import Figure
+from bench.machine import MachineInfo
+from bench.report import BenchmarkResult
 
 FOLDER: Final = Path(__file__).parents[1] / "docs" / "performance"
 
@@ -21,7 +21,7 @@ class RunHeader(msgspec.Struct, frozen=True, kw_only=True):
     """The first line of a results file, which describes the run."""
 
     short: bool
-    machine: Machine
+    machine: MachineInfo
 
 
 class SavedRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,9 +33,9 @@ class SavedRun(msgspec.Struct, frozen=True, kw_only=True):
         figures: The results.
     """
 
-    machine: Machine
+    machine: MachineInfo
     short: bool
-    figures: list[Figure]
+    figures: list[BenchmarkResult]
 
     @property
     def description(self) -> str:
@@ -59,5 +59,5 @@ def load_saved_run(bench: str) -> SavedRun | None:
         return None
     first, *lines = file.read_bytes().splitlines()
     head = msgspec.json.decode(first, type=RunHeader)
-    figures = [msgspec.json.decode(line, type=Figure) for line in lines]
+    figures = [msgspec.json.decode(line, type=BenchmarkResult) for line in lines]
     return SavedRun(machine=head.machine, short=head.short, figures=figures)

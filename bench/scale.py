@@ -28,11 +28,11 @@ from typing import IO, Final
 
 import msgspec
 
-from bench.cases import columned
-from bench.cycles import Core
-from bench.observation_writer import ObservationWriter, chunks, cluster_names, local_pod, proxy
-from bench.report import Report, arguments, percentile, progress
-from bench.shapes import Shape, node, node_name, shapes
+from bench.cases import to_columnar_events
+from bench.cycles import InMemoryScheduler
+from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, build_pod_observed, build_proxy_observed
+from bench.report import Report, parse_arguments, percentile, print_progress
+from bench.shapes import PodShape, build_node_observed, make_node_name, generate_shapes
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.events import subjects
@@ -89,26 +89,26 @@ class Sizes(msgspec.Struct, frozen=True):
 def write(pipe: IO[bytes], sizes: Sizes) -> None:
     """Write all messages, with requests for cycles in between."""
     feed = ObservationWriter(lambda stored: _send(pipe, stored))
-    names = cluster_names(sizes.clusters)
+    names = make_cluster_names(sizes.clusters)
     for name in names:
         feed.join(name)
     each = sizes.pods // sizes.clusters
     for place, name in enumerate(names):
-        feed.resync(name, subjects.CAPACITY, (node(number) for number in range(sizes.nodes)))
+        feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(sizes.nodes)))
         found = (
-            local_pod(place * each + number, node_name(number % sizes.nodes))
+            build_pod_observed(place * each + number, make_node_name(number % sizes.nodes))
             for number in range(each)
         )
         if sizes.columns:
-            for event in columned(found):
+            for event in to_columnar_events(found):
                 feed.observe(name, subjects.CAPACITY, event)
         else:
-            for part in chunks(found, 1000):
+            for part in split_into_chunks(found, 1000):
                 feed.observe(name, subjects.CAPACITY, *part)
         _ask(pipe, _CYCLE)
-    for number, shape in enumerate(shapes(sizes.shapes)):
+    for number, shape in enumerate(generate_shapes(sizes.shapes)):
         too_much = {resource: 1000 * amount for resource, amount in shape.requests.items()}
-        feed.observe(names[0], subjects.PROXY, proxy(number, Shape(too_much)))
+        feed.observe(names[0], subjects.PROXY, build_proxy_observed(number, PodShape(too_much)))
     _ask(pipe, _CYCLE)
     _ask(pipe, _SNAPSHOT)
     _ask(pipe, "steady")
@@ -127,10 +127,10 @@ def _changes(feed: ObservationWriter, names: list[str], sizes: Sizes, each: int)
         for number in range(0, count, 5):
             name = next(turn)
             place = names.index(name)
-            changed = [node((number + at) % sizes.nodes, generation=generation) for at in range(5)]
+            changed = [build_node_observed((number + at) % sizes.nodes, generation=generation) for at in range(5)]
             serial += 1
-            pod = local_pod(serial, node_name(serial % sizes.nodes))
-            left = PodGone(uid=local_pod(gone[place], "").uid)
+            pod = build_pod_observed(serial, make_node_name(serial % sizes.nodes))
+            left = PodGone(uid=build_pod_observed(gone[place], "").uid)
             gone[place] += 1
             feed.observe(name, subjects.CAPACITY, *changed, left, pod)
         if generation % 50 == 0:
@@ -150,7 +150,7 @@ def _ask(pipe: IO[bytes], word: str) -> None:
 
 async def fold(pipe: IO[bytes]) -> Took:
     """Fold the messages of the pipe, and measure."""
-    core, took, prefix = Core(clock=time.perf_counter), Took(), "resync"
+    core, took, prefix = InMemoryScheduler(clock=time.perf_counter), Took(), "resync"
     store = _Store()
     keeper = Snapshotter(
         store, ProcessFork(), SystemClock(), SchedulerSettings(snapshot_messages=1)
@@ -202,7 +202,7 @@ def run(sizes: Sizes) -> tuple[Took, float]:
 
 def main() -> None:
     """Measure resyncs with pods in columns, and with one event per pod."""
-    options = arguments(
+    options = parse_arguments(
         __doc__, clusters=100, nodes=5000, pods=2_000_000, shapes=32, seconds=30, child=""
     )
     if options.child:
@@ -215,7 +215,7 @@ def main() -> None:
     report = Report("scale")
     for columns in (True, False):
         sizes = Sizes(*size, options.shapes, seconds, columns)
-        progress(str(sizes))
+        print_progress(str(sizes))
         report_run(report, "" if columns else ", pod by pod", *run(sizes))
     report.show()
 

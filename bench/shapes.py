@@ -20,7 +20,7 @@ from mcs.events.constraints import (
     Toleration,
 )
 from mcs.events.observations import NodeObserved
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
 
 GIB: Final = 1 << 30
 ZONES: Final = 10
@@ -28,24 +28,24 @@ POOLS: Final = ("general", "general", "fast", "gpu")
 KINDS: Final = ("plain", "selectors", "taints", "affinity", "mixed", "rules")
 
 
-class Shape(NamedTuple):
+class PodShape(NamedTuple):
     """The resource requests and scheduling constraints of a pod."""
 
     requests: dict[str, int]
     constraints: Constraints = Constraints()
 
 
-def node_name(number: int) -> str:
+def make_node_name(number: int) -> str:
     """Return the name of the node with this number."""
     return f"node-{number:05d}"
 
 
-def cluster_labels(number: int, name: str) -> dict[str, str]:
+def make_cluster_labels(number: int, name: str) -> dict[str, str]:
     """Return the labels that `mcs agent --label` would add to a cluster: its name and a price."""
-    return {CLUSTER_LABEL: name, "price": str(1 + number % 10)}
+    return {CLUSTER_NAME_LABEL: name, "price": str(1 + number % 10)}
 
 
-def node(
+def build_node_observed(
     number: int,
     *,
     ready: bool = True,
@@ -61,7 +61,7 @@ def node(
             a kubelet upgrade would.
         labels: Additional labels, such as those of the cluster.
     """
-    name = node_name(number)
+    name = make_node_name(number)
     return NodeObserved(
         name=name,
         allocatable={
@@ -85,10 +85,10 @@ def node(
     )
 
 
-def shapes(count: int, kind: str = "plain") -> list[Shape]:
+def generate_shapes(count: int, kind: str = "plain") -> list[PodShape]:
     """Return this many distinct pod shapes with constraints of the given kind."""
     return [
-        Shape(
+        PodShape(
             {"cpu": 100 + number % 400, "memory": (1 + number // 400) << 28},
             build_constraints(kind, number),
         )
@@ -120,7 +120,7 @@ _AFFORDABLE: Final = Term(labels=(Requirement(key="price", operator="Lt", values
 
 
 def _build_preferences(number: int) -> Iterator[Preference]:
-    favorite = Requirement(key=CLUSTER_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",))
+    favorite = Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",))
     yield Preference(weight=80, term=Term(labels=(favorite,)))
     fast = Requirement(key="pool", operator="In", values=("fast",))
     yield Preference(weight=20, term=Term(labels=(fast,)))

@@ -25,14 +25,14 @@ from mcs.ports import Stream
 from tools.federation import Federation
 
 
-class Trace:
+class PlacementTrace:
     """A reader of the times at which proxies are observed and placed after a starting point."""
 
     def __init__(self, log: JetStream, after: Mapping[Stream, int]) -> None:
         self._log, self._after = log, after
 
     @classmethod
-    async def begin(cls, federation: Federation) -> Trace:
+    async def begin(cls, federation: Federation) -> PlacementTrace:
         """Connect to NATS, and start at the current end of both streams. Call `close` when done."""
         log = await federation.connect()
         return cls(log, {stream: (await log.info(stream)).last for stream in Stream})
@@ -68,7 +68,7 @@ class Trace:
 async def report_stages(
     report: Report,
     case: str,
-    trace: Trace,
+    trace: PlacementTrace,
     *,
     answered: Mapping[str, tuple[float, float]],
     proxies: Mapping[str, PodTimestamps],

@@ -20,7 +20,7 @@ from typing import TypeVar
 
 from bench.recorded import _CLUSTERS, Recording, _Federation, _Writer, recorded
 from bench.replay import decode
-from bench.report import Report, arguments, median, progress
+from bench.report import Report, parse_arguments, median, print_progress
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
@@ -106,7 +106,7 @@ async def start(recording: Recording, packed: bytes) -> tuple[float, float]:
 
 def big_state(pods: int) -> State:
     """The state of a federation with this many running delegates."""
-    progress(f"placing {pods:,} pods")
+    print_progress(f"placing {pods:,} pods")
     writer = _Writer(seed=4)
     federation = _Federation(writer)
     while len(writer.state.ledger.placements) < pods:
@@ -147,7 +147,7 @@ def weighed(report: Report, case: str, state: State) -> bytes:
 
 def main() -> None:
     """Run the benchmark."""
-    options = arguments(__doc__, tail=100_000, pods=15_000, rounds=3)
+    options = parse_arguments(__doc__, tail=100_000, pods=15_000, rounds=3)
     tail = 20_000 if options.short else options.tail
     recording = recorded(100_000 if options.short else 1_000_000)
     report = Report("startup")

@@ -13,7 +13,7 @@ import subprocess
 import time
 from typing import Final
 
-from bench.report import Report, arguments, percentile
+from bench.report import Report, parse_arguments, percentile
 from tools.cluster.kubelet import NodeOptions, install
 from tools.federation import Federation
 from tools.installation import parts
@@ -92,7 +92,7 @@ async def measure(federation: Federation, report: Report, *, short: bool) -> Non
 
 async def main() -> None:
     """Run the benchmark on two new clusters, each with a real kubelet."""
-    options = arguments(__doc__)
+    options = parse_arguments(__doc__)
     install()
     report = Report("streams")
     roles = {"source": "--source", "target": "--target"}

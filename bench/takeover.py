@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple, Self
 
-from bench.report import Report, arguments, median, percentile
+from bench.report import Report, parse_arguments, median, percentile
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
 from mcs.ports import Stream
@@ -87,7 +87,7 @@ def find_active_scheduler(schedulers: list[Process]) -> Process:
     )
 
 
-async def take_over(federation: Federation, name: str) -> TakeoverTimes:
+async def measure_takeover(federation: Federation, name: str) -> TakeoverTimes:
     """Kill the active scheduler, time the standby's takeover, and restart the killed process."""
     victim, api = find_active_scheduler(federation.schedulers), federation.planes["c1"].api
     body = {**POD, "metadata": {**POD["metadata"], "name": name}}  # type: ignore[dict-item]
@@ -116,14 +116,14 @@ async def take_over(federation: Federation, name: str) -> TakeoverTimes:
 
 async def main() -> None:
     """Measure several takeovers between the same two schedulers."""
-    options = arguments(__doc__, rounds=20)
+    options = parse_arguments(__doc__, rounds=20)
     rounds = 10 if options.short else options.rounds
     sync = {"jetstream": {"sync_interval": "always"}}
     async with Federation("c1", "c2", nats=sync) as federation:
         for plane in federation.planes.values():
             await plane.add_nodes(2)
         await federation.add_scheduler()
-        takeovers = [await take_over(federation, f"round-{number}") for number in range(rounds)]
+        takeovers = [await measure_takeover(federation, f"round-{number}") for number in range(rounds)]
     report, floor = Report("takeover"), SchedulerSettings().silence_s
     for what, values in (
         ("kill -9 to the claim", [takeover.claimed_s for takeover in takeovers]),

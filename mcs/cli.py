@@ -32,7 +32,7 @@ from mcs.errors import (
     Uncertain,
 )
 from mcs.query.errors import NotInLog
-from mcs.text.phrases import printable
+from mcs.text.phrases import replace_control_characters
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
@@ -138,7 +138,7 @@ class LazyGroup(click.Group):
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
             return 0
         except NotInLog as error:
-            raise _UnknownName(printable(str(error))) from error
+            raise _UnknownName(replace_control_characters(str(error))) from error
 
     def format_commands(
         self,
@@ -219,7 +219,7 @@ def exit_code(error: McsError) -> int:
 
 def _exit_with(error: McsError) -> None:
     click.secho("mcs: ", err=True, fg="red", bold=True, nl=False)
-    click.echo(printable(str(error)), err=True)
+    click.echo(replace_control_characters(str(error)), err=True)
     sys.exit(exit_code(error))
 
 

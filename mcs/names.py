@@ -34,7 +34,7 @@ EXEC_ROLE: Final = "mcs-agent-exec"
 GATE: Final = "multicluster-scheduler/placement"
 """The scheduling gate that holds an elected pod that may run locally, until the pod is placed."""
 VIRTUAL_NODE_PREFIX: Final = "mcs-"
-PROSPECTIVE: Final = "+"
+PROSPECTIVE_NODE_PREFIX: Final = "+"
 """The name prefix of nodes that an autoscaler may still add. Real node names cannot contain it."""
 # The label that enables mcs for the pods of a namespace.
 NAMESPACE_LABEL: Final = "multicluster-scheduler"
@@ -195,7 +195,7 @@ class Keys(msgspec.Struct, frozen=True):
         """The delegate annotation with the digest of the user's pod at the last update."""
         return self.key("updated")
 
-    def creators(self) -> tuple[str, str]:
+    def get_creator_keys(self) -> tuple[str, str]:
         """Return the keys of the annotations that identify the user who created the pod."""
         return self.creator, self.creator_groups
 
@@ -239,12 +239,12 @@ class Keys(msgspec.Struct, frozen=True):
         """The proxy annotation that lists the delegate's pod IPs, separated by commas."""
         return self.key("delegate-pod-ips")
 
-    def ours(self, key: str) -> bool:
+    def is_mcs_key(self, key: str) -> bool:
         """Return whether an annotation or label key belongs to mcs."""
         return key.startswith(self.domain + "/")
 
 
-def cluster_name(text: str) -> ClusterName:
+def parse_cluster_name(text: str) -> ClusterName:
     """Validate `text` as a cluster name, and return it.
 
     Raises:
@@ -258,7 +258,7 @@ def cluster_name(text: str) -> ClusterName:
     return ClusterName(text)
 
 
-def placement_id(uid: str, attempt: int) -> PlacementId:
+def format_placement_id(uid: str, attempt: int) -> PlacementId:
     """Return the id of one attempt to run a proxy, `<proxy uid>.<attempt>`."""
     return PlacementId(f"{uid}.{attempt}")
 
@@ -275,30 +275,30 @@ def split_placement(placement: str) -> tuple[ProxyUid, int]:
     return ProxyUid(uid), int(attempt)
 
 
-def is_virtual_name(node: str | None) -> bool:
+def is_virtual_node_name(node: str | None) -> bool:
     """Return whether a node name has the prefix that is reserved for virtual nodes."""
     return bool(node) and str(node).startswith(VIRTUAL_NODE_PREFIX)
 
 
-def virtual_node(target: str) -> str:
+def format_virtual_node_name(target: str) -> str:
     """Return the name of the virtual node that represents `target` in every source cluster."""
     return VIRTUAL_NODE_PREFIX + target
 
 
-def prospective_node(pool: str, number: int) -> str:
+def format_prospective_node_name(pool: str, number: int) -> str:
     """Return the name of a node that an autoscaler may still add to `pool`.
 
     Numbers start at 1.
     """
-    return f"{PROSPECTIVE}{pool}/{number}"
+    return f"{PROSPECTIVE_NODE_PREFIX}{pool}/{number}"
 
 
-def pool_to_grow(node: str) -> str:
+def get_prospective_pool(node: str) -> str:
     """Return the node pool of a prospective node, or an empty string for any other node name."""
-    return node[1:].rpartition("/")[0] if node[:1] == PROSPECTIVE else ""
+    return node[1:].rpartition("/")[0] if node[:1] == PROSPECTIVE_NODE_PREFIX else ""
 
 
-def delegate_name(source: str, pod: PodKey, *, salt: str = "") -> str:
+def format_delegate_name(source: str, pod: PodKey, *, salt: str = "") -> str:
     """Return the name of a delegate pod, which is normally `<source>-<namespace>-<pod>`.
 
     If the name would exceed 253 characters, or if there is a salt, it is truncated as needed and

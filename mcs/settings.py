@@ -13,7 +13,7 @@ import msgspec
 
 from mcs.events.decisions import Policy
 from mcs.events.observations import NodePoolObserved
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.names import DEFAULT_DOMAIN
 
 SOURCE: Final = "source"
@@ -72,7 +72,7 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def all_labels(self) -> dict[str, str]:
         """The labels of the cluster, including the label that holds its name."""
-        return {**self.labels, CLUSTER_LABEL: self.cluster}
+        return {**self.labels, CLUSTER_NAME_LABEL: self.cluster}
 
 
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,8 +14,8 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from mcs.commands.cli_support.options import epilog
-from mcs.text.styles import paint
-from simulator.campaign import SeedBlock, run_seeds, silenced
+from mcs.text.styles import to_rich_text
+from simulator.campaign import SeedBlock, run_seeds, suppress_logging
 from simulator.plan_generator import generate_plan
 from simulator.runner import RunResult, run
 from simulator.shrink import shrink
@@ -94,11 +94,11 @@ def main(
 def _run_one(seed: int, *, trace: bool, shrinking: bool) -> int:
     """Run one seed, print its result, and return the exit code."""
     console = _create_console()
-    with silenced():
+    with suppress_logging():
         result = run(generate_plan(seed), keep_trace=trace)
     if trace:
         _print_trace(console, result)
-    console.print(paint(format_summary(result)))
+    console.print(to_rich_text(format_summary(result)))
     if result.failure and not trace:
         _explain_failure(console, result, shrinking=shrinking)
     return bool(result.failure)
@@ -127,9 +127,9 @@ def _run_many(begin: int, seeds: int, *, jobs: int, journal: Path | None, shrink
     _print_totals(console, total, time.monotonic() - started_s)
     # Workers return no traces, so run the failed seeds again. A run is deterministic.
     for failure in total.failures[:_MAX_EXPLAINED]:
-        with silenced():
+        with suppress_logging():
             result = run(generate_plan(failure.seed))
-        console.print(paint(format_summary(result)))
+        console.print(to_rich_text(format_summary(result)))
         if result.failure:
             _explain_failure(console, result, shrinking=shrinking)
     return bool(total.failures)
@@ -142,21 +142,21 @@ def _create_console() -> Console:
 def _print_trace(console: Console, result: RunResult, *, last: int = 0) -> None:
     """Print the plan and the events of a run, or only the `last` events if that is not 0."""
     for line in format_plan(result):
-        console.print(paint(line))
+        console.print(to_rich_text(line))
     console.print("\nThe last events:" if last else "")
     for line in format_trace(result, last=last):
-        console.print(paint(line))
+        console.print(to_rich_text(line))
 
 
 def _explain_failure(console: Console, result: RunResult, *, shrinking: bool) -> None:
     """Print the plan and the last events of a failed run, after shrinking the plan if requested."""
     if shrinking:
-        with silenced():
+        with suppress_logging():
             smallest, runs = shrink(result, run)
             result = run(smallest.plan, keep_trace=True)
         console.print(f"\nThe smallest plan found that violates {result.invariant} ({runs} runs):")
     _print_trace(console, result, last=_LAST_EVENTS)
-    console.print(paint(format_summary(result)))
+    console.print(to_rich_text(format_summary(result)))
     click.echo(
         f"\nTo see the full trace, run: python -m simulator --seed {result.plan.seed} --trace"
     )

@@ -35,7 +35,7 @@ class AdapterLog(ProcessLog):
         observer: ProcessObserver,
         process: str,
     ) -> None:
-        self._client = server.client(
+        self._client = server.create_client(
             delays=self._choose_delays, wait_until_running=instance.wait_until_running
         )
         self._adapter = JetStream(self._client.connect(request_timeout_s=RESPONSE_TIMEOUT_S))

@@ -65,7 +65,7 @@ class SeedBlock(msgspec.Struct, kw_only=True):
 
 
 @contextmanager
-def silenced() -> Iterator[None]:
+def suppress_logging() -> Iterator[None]:
     """Keep the log records of mcs off the terminal, while the checkers still receive them (I10)."""
     loggers = [logging.getLogger(name) for name in ("mcs", "asyncio")]
     propagation, null_handler = [logger.propagate for logger in loggers], logging.NullHandler()
@@ -84,7 +84,7 @@ def run_block(begin: int, end: int) -> SeedBlock:
     """Run the seeds from `begin` up to, but not including, `end`, and combine their results."""
     block = SeedBlock(begin=begin, end=end, fault_counts={})
     for seed in range(begin, end):
-        with silenced():
+        with suppress_logging():
             result = run(generate_plan(seed))
         failures = []
         if result.failure:

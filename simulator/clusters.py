@@ -14,10 +14,10 @@ from typing import Final
 from mcs.errors import ClusterError, NotFound
 from mcs.events.frames import SCHEMA
 from mcs.kubernetes.kinds import CLAIMS, NAMESPACES, NODES, PODS, PRIORITY_CLASSES, SECRETS, Pod
-from mcs.kubernetes.pods.tolerations import NOT_READY
+from mcs.kubernetes.pods.tolerations import NOT_READY_TAINT
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.ports import Clock
-from mcs.projections.tables import HOMES
+from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.autoscaler import Autoscaler, Machines
@@ -91,7 +91,7 @@ class SimulatedCluster:
         even in
         its source cluster.
         """
-        local_cluster = self.name if "target" in self.plan.roles and schema >= HOMES else ""
+        local_cluster = self.name if "target" in self.plan.roles and schema >= SCHEMA_WITH_LOCAL_PODS else ""
         self.api.mutators[:] = [_prioritize, admission(self._keys, home=local_cluster)]
 
     async def set_up(self) -> None:
@@ -221,7 +221,7 @@ def _get_toleration_s(pod: Json) -> float:
     durations_s = [
         float(toleration.get("tolerationSeconds", "inf"))
         for toleration in pod["spec"].get("tolerations") or ()
-        if toleration.get("key") in {None, "", NOT_READY}
+        if toleration.get("key") in {None, "", NOT_READY_TAINT}
         and toleration.get("effect") in {None, "", "NoExecute"}
     ]
     return min(durations_s, default=0.0)

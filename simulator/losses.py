@@ -16,7 +16,7 @@ from mcs.errors import BadFrame
 from mcs.events import codec
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.kinds import LEASES
-from mcs.log.checked_log import KnownLog
+from mcs.log.checked_log import StreamFingerprint
 from mcs.ports import Stored, Stream
 from simulator.process_instance import ProcessInstance
 from simulator.world import World
@@ -51,7 +51,7 @@ def _find_leases(world: World, stream: Stream, last: int) -> Iterator[str]:
     for name, cluster in world.clusters.items():
         for lease in cluster.api.objects(LEASES):
             text = (lease["metadata"].get("annotations") or {}).get(world.keys.key("logs"), "{}")
-            known = msgspec.json.decode(text, type=dict[Stream, KnownLog]).get(stream)
+            known = msgspec.json.decode(text, type=dict[Stream, StreamFingerprint]).get(stream)
             if known is not None and known.position > last:
                 yield f"the Lease of {name}"
 

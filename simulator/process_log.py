@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Final, Protocol, TypeVar
 
-from mcs.adapters.nats.append_limits import stream_of
+from mcs.adapters.nats.append_limits import get_stream_for_subject
 from mcs.errors import LogLost
 from mcs.ports import EventLog, Reader, Stored, Stream, StreamInfo
 from mcs.testing.api_server.registry import Request
@@ -89,7 +89,7 @@ class ProcessLog(ABC):
         # happened is not a violation.
         batch, was_ahead = list(messages), self.ahead_of_log
         last = await self._store(batch, expected_last)
-        stream = stream_of(batch[0][0])
+        stream = get_stream_for_subject(batch[0][0])
         if was_ahead:
             self._observer.on_append_after_loss(self._process, stream, last)
         self.known[stream] = max(self.known[stream], last)

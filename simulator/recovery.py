@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any, Final
 
-from mcs.agent.observer.new_nodes import PATIENCE_S
+from mcs.agent.observer.new_nodes import MAX_HOLD_S
 from mcs.errors import LogLost, McsError
 from mcs.kubernetes.kinds import PODS
 from simulator.checkers import Violation
@@ -65,10 +65,10 @@ async def check_recovery(
     await _wait_until_settled(world, users)
     if any(cluster.machines for cluster in world.plan.clusters):
         # A booting node causes no visible activity, so the federation may only appear settled.
-        await asyncio.sleep(PATIENCE_S)
+        await asyncio.sleep(MAX_HOLD_S)
         await _wait_until_settled(world, users)
         # An agent may wait this long before it reports a new node.
-        await asyncio.sleep(PATIENCE_S)
+        await asyncio.sleep(MAX_HOLD_S)
     checking.cancel()
     _check_no_false_loss(world)
     _check_delays(world)
@@ -128,7 +128,7 @@ def _list_unsettled_pods(world: World) -> list[str]:
                 # After its cluster has rejoined, a proxy may still show an outdated reason while
                 # its remote delegate has yet to finish. Seeds 1367 and 2089 found this case.
                 reason = bool(list_other_gates(pod["spec"]) or _has_reason(pod))
-                waits = reason and not world.checkers.logged.awaits(metadata["uid"])
+                waits = reason and not world.checkers.logged.has_open_placement(metadata["uid"])
             if "deletionTimestamp" in metadata or not (ended or waits):
                 unsettled.append(f"{cluster.name}/{metadata['name']}")
     return unsettled

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from mcs.testing.virtual_time import EPOCH_S
-from mcs.text.log_lines import LogFormatter, columns
-from mcs.text.phrases import Phrase, bad, cluster, good, phrase, plain, quiet, wait
+from mcs.text.log_lines import LogFormatter, format_log_columns
+from mcs.text.phrases import StyledText, bad, cluster, good, build_text, to_plain_text, quiet, wait
 from simulator.runner import RunResult
 from simulator.world import TraceNote
 
@@ -14,7 +14,7 @@ _ACTOR_WIDTH = 14
 _POSITION_WIDTH = 9
 
 
-def format_trace(result: RunResult, *, last: int = 0) -> Iterator[Phrase]:
+def format_trace(result: RunResult, *, last: int = 0) -> Iterator[StyledText]:
     """Yield one line for each log event and trace note of a run, in chronological order.
 
     Args:
@@ -23,68 +23,68 @@ def format_trace(result: RunResult, *, last: int = 0) -> Iterator[Phrase]:
     """
     lines = sorted([*_format_log(result), *_format_notes(result)], key=lambda line: line[0])
     for at_s, text in lines[-last:]:
-        yield phrase(quiet(f"{at_s:8.3f} s  "), text)
+        yield build_text(quiet(f"{at_s:8.3f} s  "), text)
 
 
-def format_summary(result: RunResult) -> Phrase:
+def format_summary(result: RunResult) -> StyledText:
     """Format the result of a run as one line."""
     plan = result.plan
     faults = f"{sum(result.fault_counts.values())} faults" if result.fault_counts else "no fault"
-    head = phrase(
+    head = build_text(
         f"seed {plan.seed}: ",
         f"{result.duration_s:.0f} s, {result.events} frames, {result.pods} pods, {faults}: ",
     )
     if not result.failure:
-        return phrase(head, good("every invariant held"))
-    return phrase(head, bad(result.failure))
+        return build_text(head, good("every invariant held"))
+    return build_text(head, bad(result.failure))
 
 
-def format_plan(result: RunResult) -> Iterator[Phrase]:
+def format_plan(result: RunResult) -> Iterator[StyledText]:
     """Yield the lines that describe a run's clusters, workload and faults."""
     plan = result.plan
     for cluster_plan in plan.clusters:
         nodes = ", ".join(f"{milli}m" for milli in cluster_plan.nodes)
         join_time = f", joins at {cluster_plan.begins_s:.1f} s" if cluster_plan.begins_s else ""
         roles = " and ".join(cluster_plan.roles)
-        yield phrase(
+        yield build_text(
             "  ",
             cluster(cluster_plan.name),
             f": {roles}; nodes {nodes}; agents {cluster_plan.agents}{join_time}",
         )
-    yield phrase(
+    yield build_text(
         f"  schedulers {plan.schedulers}; an unresponsive cluster is lost after "
         f"{plan.lost_after_s} s; the fault phase lasts {plan.fault_phase_s:.1f} s"
     )
     if plan.adapter:
-        yield phrase("  processes use the real NATS adapter with an in-memory server")
+        yield build_text("  processes use the real NATS adapter with an in-memory server")
     for item in plan.workload:
-        yield phrase("  workload  ", str(item))
+        yield build_text("  workload  ", str(item))
     for fault in plan.faults:
-        yield phrase("  fault     ", wait(str(fault)))
+        yield build_text("  fault     ", wait(str(fault)))
 
 
-def _format_log(result: RunResult) -> Iterator[tuple[float, Phrase]]:
+def _format_log(result: RunResult) -> Iterator[tuple[float, StyledText]]:
     """Yield the time and the text of each event in the log, except for routine events."""
     formatter = LogFormatter()
     for stored in result.log:
-        for line in formatter.lines(stored):
+        for line in formatter.format_message(stored):
             if line.quiet:
                 continue
-            _, position, clusters, text = columns(line)
-            formatted = phrase(_pad(clusters, _ACTOR_WIDTH), _pad(position, _POSITION_WIDTH), text)
+            _, position, clusters, text = format_log_columns(line)
+            formatted = build_text(_pad(clusters, _ACTOR_WIDTH), _pad(position, _POSITION_WIDTH), text)
             yield stored.time_ns / 1e9 - EPOCH_S, formatted
 
 
-def _format_notes(result: RunResult) -> Iterator[tuple[float, Phrase]]:
+def _format_notes(result: RunResult) -> Iterator[tuple[float, StyledText]]:
     for note in result.notes:
         yield note.at_s, _format_note(note)
 
 
-def _format_note(note: TraceNote) -> Phrase:
+def _format_note(note: TraceNote) -> StyledText:
     if not note.process:
-        return phrase(wait(f"—— {note.text.strip()}"))
-    return phrase(_pad(phrase(quiet(note.process)), _ACTOR_WIDTH), " " * _POSITION_WIDTH, note.text)
+        return build_text(wait(f"—— {note.text.strip()}"))
+    return build_text(_pad(build_text(quiet(note.process)), _ACTOR_WIDTH), " " * _POSITION_WIDTH, note.text)
 
 
-def _pad(text: Phrase, width: int) -> Phrase:
-    return phrase(text, " " * max(1, width - len(plain(text))))
+def _pad(text: StyledText, width: int) -> StyledText:
+    return build_text(text, " " * max(1, width - len(to_plain_text(text))))

@@ -67,5 +67,5 @@ def pytest_runtest_makereport(item, call):
     if report.failed and call.when == "call":
         for name, value in item.funcargs.items():
             if hasattr(value, "tails"):
-                report.sections.append((f"last log lines of {name}", value.tails()))
+                report.sections.append((f"last log lines of {name}", value.format_log_tails()))
     return report

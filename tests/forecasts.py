@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from mcs.events.forecasts import Forecast
-from mcs.planning.estimate.alibaba_trace import read
-from mcs.planning.estimate.synthetic import MODELS, Size, generate
+from mcs.planning.estimate.alibaba_trace import read_trace
+from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.forecast import forecast
-from mcs.planning.growth import Growth
+from mcs.planning.growth import AutoscalerSettings
 from mcs.planning.playback import WorkloadSimulation
 from mcs.planning.workload import create_random
 
@@ -34,7 +34,7 @@ class ForecastingSimulation(WorkloadSimulation):
     """Workload simulation that makes up to `max_forecasts` forecasts at random times."""
 
     def __init__(self, workload, seed, max_forecasts):
-        super().__init__(workload, "most-replicas", Growth())
+        super().__init__(workload, "most-replicas", AutoscalerSettings())
         self._random = create_random("cases", seed)
         self._max_forecasts = max_forecasts
         self._forecasts = {}
@@ -64,7 +64,7 @@ def collect_cases(model, seeds, *, pods=1500, most=10):
     """Simulate one workload of the model for each seed, with at most `most` forecasts each."""
     cases = []
     for seed in seeds:
-        workload = generate(model, Size(pods=pods), seed).faster(LOADS[model])
+        workload = generate_workload(model, WorkloadSize(pods=pods), seed).speed_up(LOADS[model])
         cases += ForecastingSimulation(workload, seed, most).collect_cases()
     return cases
 
@@ -94,7 +94,7 @@ def main(paths):
     )
     write_line("|---|---|---|---|---|")
     if paths:
-        workload = read([Path(path) for path in paths], clusters=4, seed=1).faster(1000)
+        workload = read_trace([Path(path) for path in paths], clusters=4, seed=1).speed_up(1000)
         cases = ForecastingSimulation(workload, 1, 60).collect_cases()
         write_line(format_row("Alibaba's trace", cases))
         return

@@ -12,7 +12,7 @@ PAGE = Path(__file__).parents[1] / "docs" / "quality.md"
 EXAMPLE = re.compile(r"^```console\n\$ mcs (.+)\n(?:.*\n)*?```$", re.MULTILINE)
 
 
-def page():
+def render_page():
     """Return the text of docs/quality.md with the current output of its example commands."""
     return EXAMPLE.sub(lambda match: run_example(match[1]), PAGE.read_text())
 
@@ -26,4 +26,4 @@ def run_example(arguments):
 
 
 if __name__ == "__main__":
-    PAGE.write_text(page())
+    PAGE.write_text(render_page())

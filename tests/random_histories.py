@@ -24,7 +24,7 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.projections.placement import Stage
+from mcs.projections.placement import PlacementStage
 from tests.log_builder import GIB, World, delegate, deleted, node, pod, proxy
 
 CLUSTERS = ("c1", "c2", "c3")
@@ -159,7 +159,7 @@ class RandomWorld(World):
 
     def leave_delegate_unscheduled(self):
         """Leave a delegate unscheduled until its pod is placed elsewhere."""
-        known = [p for p in self.state.ledger.placements.values() if p.stage is Stage.DECIDED]
+        known = [p for p in self.state.ledger.placements.values() if p.stage is PlacementStage.DECIDED]
         known = [p for p in known if p.live and p.decided and p.target in self.epochs]
         if not known:
             return

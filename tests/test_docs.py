@@ -14,10 +14,10 @@ import pytest
 
 import mcs
 from mcs import settings
-from mcs.decisions.cycle_budget import subject_of
+from mcs.decisions.cycle_budget import get_decision_subject
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.registry import ARGUED, FORMS, PLAIN
-from mcs.deployment.workloads import METRICS_PORT, labels_of
+from mcs.deployment.workloads import METRICS_PORT, build_app_labels
 from mcs.events import constraints, decisions, observations
 from mcs.events.decisions import (
     Cause,
@@ -41,7 +41,7 @@ from mcs.events.observations import (
 from mcs.install.checks.catalogue import CATALOGUE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, Stage
+from mcs.projections.placement import Intent, PlacementStage
 
 ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
@@ -164,7 +164,7 @@ def test_a_decisions_subject_is_the_one_in_the_catalogue(event):
     sample = msgspec.convert(required | numbers | cause, event, strict=False)
 
     text = sections("events.md")[titles()[event]]
-    assert text.strip().startswith(f"On `{subject_of(sample)}`")
+    assert text.strip().startswith(f"On `{get_decision_subject(sample)}`")
 
 
 def test_the_catalogue_names_no_tag_that_does_not_exist():
@@ -242,7 +242,7 @@ def real_table(read, events, reach):
 @pytest.mark.parametrize(
     ("title", "read", "events", "reach", "states"),
     [
-        ("Placements: stage", lambda p: p.stage, STAGE_EVENTS, REACH, Stage),
+        ("Placements: stage", lambda p: p.stage, STAGE_EVENTS, REACH, PlacementStage),
         ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, Intent),
     ],
 )
@@ -468,7 +468,7 @@ def test_every_metric_is_documented():
 
 def test_the_command_that_asks_agents_fits_the_manifests():
     section = sections("operating.md", level=2)["Without NATS"]
-    ((key, name), _) = labels_of("mcs-agent").items()
+    ((key, name), _) = build_app_labels("mcs-agent").items()
 
     assert f"-l {key}={name} " in section
     assert f"/pods/{{}}:{METRICS_PORT}/proxy/debug/placements\n" in section

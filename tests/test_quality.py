@@ -2,12 +2,12 @@
 
 from mcs.planning.estimate.alibaba_trace import NODE_COLUMNS, POD_COLUMNS
 from mcs.planning.estimate.synthetic import LOAD, MODELS
-from tests.quality import EXAMPLE, PAGE, page
+from tests.quality import EXAMPLE, PAGE, render_page
 
 
 def test_the_examples_show_real_output():
     assert EXAMPLE.search(PAGE.read_text())
-    assert page() == PAGE.read_text()
+    assert render_page() == PAGE.read_text()
 
 
 def test_every_model_is_on_the_page_with_its_description():

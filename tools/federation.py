@@ -39,10 +39,10 @@ from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
 from tools.process.processes import Process
 from tools.process.started import ManagedResource
-from tools.servers.members import Members
+from tools.servers.members import FederationCredentials
 from tools.servers.nats import NatsServer
 from tools.servers.nats_cluster import NatsCluster
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 # Three new NATS servers may need this long to elect a leader.
 _ELECTION_TIMEOUT_S = 90.0
@@ -103,7 +103,7 @@ class Federation(ManagedResource):
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
         self.planes = {name: ControlPlane(name, options, node) for name in clusters}
         machines = [plane.machine.host for plane in self.planes.values() if plane.machine]
-        self.members = Members(self.folder / "members", clusters, ["127.0.0.1", *machines])
+        self.members = FederationCredentials(self.folder / "members", clusters, ["127.0.0.1", *machines])
         nats = {**self.members.configuration(), **(nats or {})}
         if machines:
             # A machine has its own network namespace, so it cannot reach the host's loopback.
@@ -115,7 +115,7 @@ class Federation(ManagedResource):
             else NatsCluster(store, size=servers, configuration=nats, linked=linked)
         )
         self._linked = linked
-        self.links: dict[str, SilentLink] = dict(getattr(self.nats, "links", {}))
+        self.links: dict[str, PartitionableLink] = dict(getattr(self.nats, "links", {}))
         self._replicas = servers
         self.scheduler: Process
         self.agents: dict[str, Process] = {}
@@ -231,9 +231,9 @@ class Federation(ManagedResource):
                 await asyncio.sleep(time.monotonic() - began_s)
             return result
 
-        return await eventually(check, what=what, timeout_s=timeout_s, details=self.tails)
+        return await eventually(check, what=what, timeout_s=timeout_s, details=self.format_log_tails)
 
-    def tails(self, names: Iterable[str] = ()) -> str:
+    def format_log_tails(self, names: Iterable[str] = ()) -> str:
         """Return the last log lines of the named mcs processes, or of all if none is named."""
         processes = {**self.agents, **self.extra}
         if hasattr(self, "scheduler"):
@@ -342,7 +342,7 @@ class Federation(ManagedResource):
         """Start a proxy to `url`, add it to `links`, and return the URL of the proxy."""
         port = urlsplit(url).port
         assert port is not None
-        link = self.links[name] = SilentLink(port)
+        link = self.links[name] = PartitionableLink(port)
         link.start()
         return url.replace(str(port), str(link.port))
 
@@ -353,7 +353,7 @@ class Federation(ManagedResource):
 
 
 @contextlib.asynccontextmanager
-async def stopped(process: Process) -> Any:
+async def keep_stopped(process: Process) -> Any:
     """Kill a process for the duration of a `with` block, and restart it afterwards."""
     process.kill()
     try:

@@ -14,8 +14,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-SERVER: Final = ExtendedKeyUsageOID.SERVER_AUTH
-CLIENT: Final = ExtendedKeyUsageOID.CLIENT_AUTH
+SERVER_AUTH: Final = ExtendedKeyUsageOID.SERVER_AUTH
+CLIENT_AUTH: Final = ExtendedKeyUsageOID.CLIENT_AUTH
 
 # Certificates are backdated so that machines with a slow clock accept them immediately.
 _BACKDATING: Final = dt.timedelta(hours=1)
@@ -27,16 +27,16 @@ class KeyPair(msgspec.Struct, frozen=True):
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
 
-    def certificate_pem(self) -> bytes:
+    def to_certificate_pem(self) -> bytes:
         """Return the certificate in PEM format."""
         return encode_certificate_pem(self.certificate)
 
-    def key_pem(self) -> bytes:
+    def to_key_pem(self) -> bytes:
         """Return the private key in unencrypted PEM format."""
-        return key_pem(self.key)
+        return encode_key_pem(self.key)
 
 
-def new_authority(name: str, now: dt.datetime, lifetime: dt.timedelta) -> KeyPair:
+def create_ca(name: str, now: dt.datetime, lifetime: dt.timedelta) -> KeyPair:
     """Create a self-signed certificate authority (CA).
 
     Args:
@@ -45,7 +45,7 @@ def new_authority(name: str, now: dt.datetime, lifetime: dt.timedelta) -> KeyPai
         lifetime: How long the CA certificate is valid.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    subject = common_name(name)
+    subject = build_subject(name)
     builder = (
         _create_builder(subject, subject, key, now, lifetime)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
@@ -55,7 +55,7 @@ def new_authority(name: str, now: dt.datetime, lifetime: dt.timedelta) -> KeyPai
     return KeyPair(builder.sign(key, hashes.SHA256()), key)
 
 
-def issue(
+def issue_certificate(
     ca: KeyPair,
     subject: x509.Name,
     now: dt.datetime,
@@ -103,12 +103,12 @@ def load_key_pair(certificate: bytes, key: bytes) -> KeyPair:
     return KeyPair(parsed, private_key)
 
 
-def common_name(text: str) -> x509.Name:
+def build_subject(text: str) -> x509.Name:
     """Return an X.509 subject that consists only of the given common name."""
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
-def host_name(host: str) -> x509.GeneralName:
+def to_alternative_name(host: str) -> x509.GeneralName:
     """Convert a DNS name or an IP address to a subject alternative name."""
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
@@ -118,7 +118,7 @@ def host_name(host: str) -> x509.GeneralName:
 
 def list_hosts(certificate: x509.Certificate) -> list[str]:
     """Return the DNS names and IP addresses that a server certificate is valid for, sorted."""
-    names = alternative_names(certificate)
+    names = get_alternative_names(certificate)
     return sorted(
         [
             *names.get_values_for_type(x509.DNSName),
@@ -127,7 +127,7 @@ def list_hosts(certificate: x509.Certificate) -> list[str]:
     )
 
 
-def alternative_names(certificate: x509.Certificate) -> x509.SubjectAlternativeName:
+def get_alternative_names(certificate: x509.Certificate) -> x509.SubjectAlternativeName:
     """Return the subject alternative names of a certificate, which may be empty."""
     try:
         return certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -135,7 +135,7 @@ def alternative_names(certificate: x509.Certificate) -> x509.SubjectAlternativeN
         return x509.SubjectAlternativeName([])
 
 
-def issued_by(certificate: x509.Certificate, ca: x509.Certificate) -> bool:
+def is_issued_by(certificate: x509.Certificate, ca: x509.Certificate) -> bool:
     """Return whether the certificate was signed by the given CA."""
     try:
         certificate.verify_directly_issued_by(ca)
@@ -155,7 +155,7 @@ def is_due_for_renewal(certificate: x509.Certificate, now: dt.datetime) -> bool:
     return now >= start + (end - start) * 2 / 3
 
 
-def days_left(data: bytes) -> float:
+def get_days_until_expiry(data: bytes) -> float:
     """Return the number of days until a PEM certificate expires, or 0 if it is unreadable."""
     try:
         end = x509.load_pem_x509_certificate(data).not_valid_after_utc
@@ -169,7 +169,7 @@ def encode_certificate_pem(certificate: x509.Certificate) -> bytes:
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
-def key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def encode_key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
     """Return a private key in unencrypted PEM format."""
     return key.private_bytes(
         serialization.Encoding.PEM,

@@ -21,7 +21,7 @@ REQUIREMENTS: Final[dict[Extra, str]] = {
 """The requirement of each extra, as declared in pyproject.toml."""
 
 
-def install_advice(extra: Extra) -> str:
+def format_install_advice(extra: Extra) -> str:
     """Return a sentence that says how to add an extra to the environment in which mcs runs."""
     if getattr(sys, "frozen", False):
         return (

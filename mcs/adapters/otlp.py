@@ -45,7 +45,7 @@ class SpanSender:
     """
 
     def __init__(self) -> None:
-        self.asked_s = 0.0
+        self.retry_after_s = 0.0
         self._status = 0
         # The exporter reports only success or failure, so a response hook on its session records
         # the HTTP status. A credential provider creates its own session, which must not be
@@ -62,7 +62,7 @@ class SpanSender:
             Refused: The collector rejected the spans permanently.
             Unavailable: The collector rejected the spans temporarily, or did not respond in time.
         """
-        self.asked_s, self._status = 0.0, 0
+        self.retry_after_s, self._status = 0.0, 0
         sdk_spans = [_to_sdk_span(span) for span in spans]
         if await asyncio.to_thread(self._exporter.export, sdk_spans) is SpanExportResult.SUCCESS:
             return
@@ -80,7 +80,7 @@ class SpanSender:
     def _record_response(self, response: requests.Response, **_: object) -> None:
         self._status = response.status_code
         retry_after = response.headers.get("Retry-After", "")
-        self.asked_s = (
+        self.retry_after_s = (
             min(float(retry_after), _MAX_RETRY_AFTER_S) if retry_after.isdecimal() else 0.0
         )
 

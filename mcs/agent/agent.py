@@ -27,7 +27,7 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.membership import (
     Epoch,
     check_cluster_name,
-    cluster_uid,
+    fetch_cluster_uid,
     end_epoch_on_removal,
     join,
     leave,
@@ -42,8 +42,8 @@ from mcs.events.observations import ClusterJoined
 from mcs.log.checked_log import CheckedLog
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster, EventLog, NodeServers, Requests, Sealing
-from mcs.runtime.control.resyncs import answer_resyncs
-from mcs.runtime.endless_tasks import EndlessTasks
+from mcs.runtime.control.resyncs import serve_resync_requests
+from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.runtime.retry import retry
 from mcs.settings import AgentSettings
 
@@ -136,10 +136,10 @@ class Agent:
         """
         with contextlib.suppress(_StoppedError):
             await self._await_unless_stopped(self._check_name())
-        async with EndlessTasks() as tasks:
+        async with EndlessTaskGroup() as tasks:
             always = [tasks.create_task(run()) for run in self._always]
             while not self._stopping.is_set():
-                await self._term()
+                await self._run_term()
             for task in always:
                 task.cancel()
 
@@ -151,7 +151,7 @@ class Agent:
         """
 
         async def check() -> None:
-            uid = await cluster_uid(self._cluster)
+            uid = await fetch_cluster_uid(self._cluster)
             await check_cluster_name(self._log, self.settings.cluster, uid)
 
         errors = Unavailable, ClusterError
@@ -160,7 +160,7 @@ class Agent:
             check, self._clock, on=errors, what="cannot verify the cluster name yet", wait_s=wait_s
         )
 
-    async def _term(self) -> None:
+    async def _run_term(self) -> None:
         """Acquire the Lease, lead until the term ends, then back off before the next attempt."""
         settings, started_s = self.settings, self._clock.monotonic()
         try:
@@ -191,7 +191,7 @@ class Agent:
 
     async def _lead(self) -> None:
         """Run one epoch as the leader, until an error occurs or the agent is stopped."""
-        async with EndlessTasks() as term:
+        async with EndlessTaskGroup() as term:
             renewing = term.create_task(self._lease.renew())
             reset = f"delete the Lease {self._lease.name} and start again"
             checked_log = CheckedLog(
@@ -250,7 +250,7 @@ class Agent:
     async def _join(self, checked_log: CheckedLog) -> Epoch:
         event = ClusterJoined(
             id=self._draw_id(),
-            uid=await cluster_uid(self._cluster),
+            uid=await fetch_cluster_uid(self._cluster),
             key=self._sealing.renew(),
             roles=self.settings.roles,
             kubernetes=await self._cluster.version(),
@@ -261,12 +261,12 @@ class Agent:
     async def _serve(self, context: AgentContext, epoch: Epoch, checked_log: CheckedLog) -> None:
         """Run the observer, the shared informers and the controllers until cancelled."""
         end_epoch_on_removal(context.cluster_status, context.name, epoch)
-        async with EndlessTasks() as tasks:
+        async with EndlessTaskGroup() as tasks:
             tasks.create_task(watch_for_newer_agent(checked_log, context.name, epoch))
             tasks.create_task(checked_log.watch(self.settings.heartbeat_s))
             tasks.create_task(publish_heartbeats(context, kubernetes=epoch.join.kubernetes))
             tasks.create_task(
-                answer_resyncs(self._requests, context.name, context.observer.request_resync)
+                serve_resync_requests(self._requests, context.name, context.observer.request_resync)
             )
             for controller in self._controllers:
                 tasks.create_task(controller(context))

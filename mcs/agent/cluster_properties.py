@@ -6,20 +6,20 @@ import logging
 from functools import partial
 
 from mcs.errors import ClusterError, Forbidden, NotFound, Unreachable
-from mcs.kubernetes.pods.cluster_labels import PROPERTIES, property_labels
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_PROPERTY_KINDS, convert_properties_to_labels
 from mcs.ports import Clock, Cluster
 from mcs.runtime.retry import retry
 
 _logger = logging.getLogger(__name__)
 
 
-async def read_properties(cluster: Cluster, clock: Clock) -> dict[str, str]:
+async def read_property_labels(cluster: Cluster, clock: Clock) -> dict[str, str]:
     """Return the cluster labels that ClusterProperty objects define.
 
     Retries while the API server is unreachable. The result is empty if the ClusterProperty CRD is
     not installed or the agent has no permission to list the objects.
     """
-    for kind in PROPERTIES:
+    for kind in CLUSTER_PROPERTY_KINDS:
         try:
             listed = await retry(
                 partial(cluster.list, kind),
@@ -29,7 +29,7 @@ async def read_properties(cluster: Cluster, clock: Clock) -> dict[str, str]:
                 wait_s=1.0,
                 max_wait_s=10.0,
             )
-            return property_labels(listed.items)
+            return convert_properties_to_labels(listed.items)
         except NotFound:
             # The cluster may serve another version of the API.
             continue

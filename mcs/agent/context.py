@@ -14,7 +14,7 @@ from mcs.agent.sealed.requests import SealedRequests
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import Keys, cluster_name
+from mcs.names import Keys, parse_cluster_name
 from mcs.ports import Clock, Cluster, EventLog, NodeServers, Requests
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
@@ -75,12 +75,12 @@ class AgentContext:
             self.cluster,
             self.keys,
             clock,
-            home=cluster_name(self.name),
+            home=parse_cluster_name(self.name),
             virtual_nodes=self.nodes.virtual.keys(),
         )
         self.cluster_status = ClusterStatus(log)
         is_target = TARGET in settings.roles
-        self.placements = PlacementLedger.of_target(log, self.name) if is_target else None
+        self.placements = PlacementLedger.for_target(log, self.name) if is_target else None
         self.objects = ObjectInformer(self.cluster, clock)
         self.observer = Observer(
             publisher,

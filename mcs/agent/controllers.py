@@ -31,11 +31,11 @@ from mcs.agent.virtual_nodes.kubelet_servers import KubeletServers
 from mcs.agent.virtual_nodes.queue_quotas import QueueQuotaController
 from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.agent.webhook.identity import whoami
-from mcs.runtime.endless_tasks import EndlessTasks
+from mcs.runtime.endless_tasks import EndlessTaskGroup
 from mcs.settings import SOURCE, TARGET
 
 
-async def open_namespaces(context: AgentContext) -> None:
+async def grant_namespace_access(context: AgentContext) -> None:
     """Grant this agent access to ConfigMaps and Secrets in the namespaces that opted in."""
     user = await whoami(context.cluster, context.clock)
     await NamespaceAccessController(context.cluster, context.clock, user).run()
@@ -52,7 +52,7 @@ async def run_proxy_controllers(context: AgentContext) -> None:
     manifests = ManifestResponder(context, feedback.ledger)
     services = ServiceResponder(context, feedback.ledger, feedback.services, feedback.ready)
     feedback.subscribe(manifests.on_event)
-    async with EndlessTasks() as tasks:
+    async with EndlessTaskGroup() as tasks:
         tasks.create_task(feedback.run())
         tasks.create_task(ProxyEvictor(context).run())
         tasks.create_task(context.sealed.answer(TOPIC, originals.handle_request))
@@ -68,7 +68,7 @@ async def run_virtual_node_controllers(context: AgentContext) -> None:
     API for commands such as `kubectl logs`.
     """
     targets, endpoint_of = TargetHeartbeats(context.log), None
-    async with EndlessTasks() as tasks:
+    async with EndlessTaskGroup() as tasks:
         if context.servers is not None:
             authorization = KubeletAuthorizer(context.cluster, context.clock)
             api = KubeletApi(context, authorization, targets.format_last_seen)

@@ -5,7 +5,7 @@ Lease has not changed for its full duration. The leader gives up earlier, counti
 it sent its last successful renewal. Each write carries the resourceVersion that was read, so only
 one of two competing candidates wins.
 
-An annotation of the Lease also stores the last known position in both streams (`KnownLog`). With
+An annotation of the Lease also stores the last known position in both streams (`StreamFingerprint`). With
 it, the next leader detects a log that was replaced or has lost messages.
 """
 
@@ -19,10 +19,10 @@ import msgspec
 
 from mcs.errors import BadSettings, ClusterError, LeadershipLost, NotFound
 from mcs.kubernetes.kinds import LEASES, Lease, LeaseSpec
-from mcs.log.checked_log import KnownLog
+from mcs.log.checked_log import StreamFingerprint
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster, Stream
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import LeaseSettings
 
 _logger = logging.getLogger(__name__)
@@ -43,7 +43,7 @@ class LeaderElector:
         self, cluster: Cluster, clock: Clock, keys: Keys, settings: LeaseSettings, identity: str
     ) -> None:
         self.identity = identity
-        self.known: dict[Stream, KnownLog] = {}
+        self.known: dict[Stream, StreamFingerprint] = {}
         self._cluster = cluster
         self._clock = clock
         self._settings = settings
@@ -55,7 +55,7 @@ class LeaderElector:
         self._observed: tuple[LeaseSpec, float] | None = None
         self._holder = ""
         # Positions in streams that only a newer version knows. They are written back unchanged.
-        self._unknown_streams: dict[str, KnownLog] = {}
+        self._unknown_streams: dict[str, StreamFingerprint] = {}
 
     @property
     def name(self) -> str:
@@ -168,7 +168,7 @@ class LeaderElector:
         """
         text = (lease.metadata.annotations or {}).get(self._annotation, "{}")
         try:
-            positions = msgspec.json.decode(text, type=dict[str, KnownLog])
+            positions = msgspec.json.decode(text, type=dict[str, StreamFingerprint])
         except (msgspec.DecodeError, RecursionError) as error:
             raise BadSettings(
                 f"cannot parse the log positions in Lease {self.name} ({error}), so lost messages "
@@ -186,7 +186,7 @@ class LeaderElector:
         self.known = known
 
     def _build_spec(self, before: LeaseSpec) -> dict[str, object]:
-        now = timestamp(self._clock.now())
+        now = format_micro_time(self._clock.now())
         spec: dict[str, object] = {
             "holderIdentity": self.identity,
             "leaseDurationSeconds": self._settings.duration_s,

@@ -24,11 +24,11 @@ from mcs.events.observations import ClusterJoined, ClusterLeft
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.consumer import StreamConsumer
-from mcs.log.joins import known_cluster
+from mcs.log.joins import find_joined_cluster
 from mcs.log.ranges import read_range
 from mcs.ports import Clock, Cluster, EventLog, Stored, Stream
 from mcs.runtime.retry import retry
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 
 # The uid of this namespace identifies a cluster, because it always exists and cannot be deleted.
 IDENTITY_NAMESPACE: Final = "kube-system"
@@ -50,7 +50,7 @@ class Epoch(NamedTuple):
     digest: str
 
 
-async def cluster_uid(cluster: Cluster) -> str:
+async def fetch_cluster_uid(cluster: Cluster) -> str:
     """Return the uid of the `kube-system` namespace, which identifies the cluster.
 
     Raises:
@@ -66,7 +66,7 @@ async def check_cluster_name(log: EventLog, cluster: str, uid: str) -> None:
         BadSettings: The name belongs to another cluster.
         Unavailable: The log is unreachable.
     """
-    known = await known_cluster(log, cluster)
+    known = await find_joined_cluster(log, cluster)
     if known is None or known.uid == uid or not known.epoch:
         return
     if await _was_removed(log, cluster, known.epoch):
@@ -98,7 +98,7 @@ async def join(log: EventLog, clock: Clock, cluster: str, event: ClusterJoined) 
     before = (await with_retries(lambda: log.info(Stream.OBSERVATIONS))).last
     await with_retries(lambda: check_cluster_name(log, cluster, event.uid))
     subject = subjects.observation(cluster, subjects.CLUSTER)
-    at = timestamp(clock.now())
+    at = format_micro_time(clock.now())
     frame = ObservationFrame(cluster=cluster, channel=subjects.CLUSTER, at=at, events=(event,))
     data = codec.encode(frame)
     await with_retries(lambda: log.append([(subject, data)]))

@@ -13,7 +13,7 @@ from mcs.log.placement_ledger import PlacementLedger
 from mcs.runtime.workqueue import QUEUES
 
 
-def what_waits(context: AgentContext | None, lacks: str = "") -> Json:
+def describe_wait_reasons(context: AgentContext | None, lacks: str = "") -> Json:
     """Return why the agent and its placements are waiting, and the state of its work queues.
 
     Args:

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from mcs.adapters.http.node_server import NodeServers
+from mcs.adapters.http.node_server import TcpNodeServers
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
@@ -23,10 +23,10 @@ from mcs.adapters.process.metrics import (
 )
 from mcs.adapters.process.sealing import HpkeSealing
 from mcs.agent.agent import Agent
-from mcs.agent.cluster_properties import read_properties
-from mcs.agent.controllers import CONTROLLERS, open_namespaces
+from mcs.agent.cluster_properties import read_property_labels
+from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
 from mcs.agent.leader_election import LeaderElector
-from mcs.agent.waiting import what_waits
+from mcs.agent.waiting import describe_wait_reasons
 from mcs.app.availability import SchedulerAvailability
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import (
@@ -55,7 +55,7 @@ async def run_agent(
     webhook: WebhookSettings,
     process: ProcessSettings,
     *,
-    servers: NodeServers | None = None,
+    servers: TcpNodeServers | None = None,
     kubeconfig: str = "",
     context: str = "",
 ) -> None:
@@ -90,12 +90,12 @@ async def run_agent(
             return "the webhook has not started yet"
         if not connections and (SOURCE not in settings.roles or not vacant.is_set()):
             return _NOT_CONNECTED
-        return admission.registration.missing()
+        return admission.registration.get_unready_reason()
 
     def describe_placements() -> Json:
         nats_problem = describe_connection_problem(connections) if connections else _NOT_CONNECTED
         context = agent.context if agent else None
-        return what_waits(context, get_unready_reason() or nats_problem)
+        return describe_wait_reasons(context, get_unready_reason() or nats_problem)
 
     async with contextlib.AsyncExitStack() as stack:
         meter_certificate(source, registry)
@@ -134,7 +134,7 @@ def _start_reading_labels(
     The labels are read in the background, so that a slow API server does not delay the start of the
     webhooks.
     """
-    reading = asyncio.create_task(read_properties(cluster, SystemClock()))
+    reading = asyncio.create_task(read_property_labels(cluster, SystemClock()))
     stack.callback(reading.cancel)
 
     async def labels() -> dict[str, str]:
@@ -189,7 +189,7 @@ def _build_agent(
     admission: AdmissionWebhooks,
     registry: CollectorRegistry,
     *,
-    servers: NodeServers | None,
+    servers: TcpNodeServers | None,
 ) -> Agent:
     clock = SystemClock()
     log, streams = connections
@@ -204,7 +204,7 @@ def _build_agent(
         sealing=HpkeSealing(),
         clock=clock,
         draw_id=generate_id,
-        controllers=[(settings.roles[0], open_namespaces), *CONTROLLERS],
+        controllers=[(settings.roles[0], grant_namespace_access), *CONTROLLERS],
         always=[admission.webhook.run],
     )
 

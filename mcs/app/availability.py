@@ -51,5 +51,5 @@ class SchedulerAvailability:
                     self._cached_reason = "no mcs scheduler is active" if is_stale else ""
                     self._checked_s = time.monotonic()
         except (TimeoutError, LogError):
-            return log.connection.missing or "the event log is not responding"
+            return log.connection.unavailable_reason or "the event log is not responding"
         return self._cached_reason

@@ -11,7 +11,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.app.process import ProcessSettings, serve_metrics
 from mcs.app.webhook import WebhookSettings, build_webhook_registration
-from mcs.deployment.rights import AGENT
+from mcs.deployment.rights import AGENT_APP
 from mcs.settings import AgentSettings
 
 
@@ -32,8 +32,8 @@ async def run_cert_controller(
         cluster = await connect(kubeconfig, context)
         stack.push_async_callback(cluster.close)
         certificates, registration = build_webhook_registration(
-            cluster, settings, webhook, agents=AGENT
+            cluster, settings, webhook, agents=AGENT_APP
         )
         controller = WebhookController(None, certificates, registration, SystemClock())
-        await serve_metrics(stack, process, CollectorRegistry(), registration.missing)
+        await serve_metrics(stack, process, CollectorRegistry(), registration.get_unready_reason)
         await controller.run()

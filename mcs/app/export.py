@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from mcs.adapters.archive.format import Manifest
 from mcs.adapters.archive.writer import open_archive
-from mcs.adapters.extras import install_advice
+from mcs.adapters.extras import format_install_advice
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import connect_history
 from mcs.app.log_source import LogSource
@@ -49,7 +49,7 @@ async def export_tables(
         from mcs.adapters.parquet import open_tables
     except ImportError as error:
         raise BadSettings(
-            f"--parquet needs pyarrow ({error}). {install_advice('parquet')}"
+            f"--parquet needs pyarrow ({error}). {format_install_advice('parquet')}"
         ) from error
 
     async with connect_history(source, name="mcs export") as history:

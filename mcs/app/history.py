@@ -47,7 +47,7 @@ def create_history(
     if isinstance(log, FolderLog):
         export = ExportInfo(
             folder=folder or str(log.folder),
-            is_complete=not log.manifest.missing,
+            is_complete=not log.manifest.missing_messages,
             read_checkpoint=lambda: log.checkpoint,
         )
     else:

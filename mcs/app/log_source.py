@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from mcs.adapters.archive.reader import FolderLog, open_folder
-from mcs.adapters.nats.credentials import Credentials, member_of
-from mcs.adapters.nats.credentials_folder import CredentialsFolder, default_folder
+from mcs.adapters.nats.credentials import Credentials, read_member
+from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
 from mcs.adapters.nats.event_log import JetStream, connect
-from mcs.adapters.nats.tls import expiry
+from mcs.adapters.nats.tls import read_certificate_expiry
 from mcs.adapters.process.clock import SystemClock
-from mcs.app.member_rights import check_rights
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_server import DEFAULT
+from mcs.app.member_rights import check_permissions
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NoStream, Unavailable
 from mcs.ports import Stream
 from mcs.runtime.retry import retry
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 Log = JetStream | FolderLog
 """A live log, or an exported one."""
 DEFAULT_URL: Final = "nats://127.0.0.1:4222"
-OPERATOR: Final = Member(Role.OPERATOR, DEFAULT)
+OPERATOR: Final = NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)
 
 
 class LogSource(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,8 +44,8 @@ class LogSource(msgspec.Struct, frozen=True, kw_only=True):
 
     url: str = ""
     nats_dir: str = ""
-    member: Member = OPERATOR
-    needs: Role = Role.AUDITOR
+    member: NatsMember = OPERATOR
+    needs: NatsRole = NatsRole.AUDITOR
     """Whose rights are needed; most commands only read."""
     folder: str = ""
     demo_dir: str = ""
@@ -85,13 +85,13 @@ async def open_nats(source: LogSource, *, name: str) -> AsyncGenerator[JetStream
 
             run = newest_run(Path(source.demo_dir))
             url = await stack.enter_async_context(serve_run(run))
-            credentials = credentials_of(run).login(source.member).credentials
+            credentials = credentials_of(run).get_login(source.member).credentials
         else:
             url, credentials = find_login(source)
         url = await stack.enter_async_context(reached(url))
         log = await connect(url, credentials=credentials, name=name)
         try:
-            await check_rights(log, credentials, Member(source.needs, source.member.name))
+            await check_permissions(log, credentials, NatsMember(source.needs, source.member.name))
             yield log
         finally:
             await log.close()
@@ -103,18 +103,18 @@ async def reached(url: str) -> AsyncGenerator[str, None]:
     if not url.startswith("kubernetes://"):
         yield url
         return
-    from mcs.adapters.kubernetes.port_forward import forwarded  # half a second, and few need it
+    from mcs.adapters.kubernetes.port_forward import open_port_forward  # half a second, and few need it
 
-    async with forwarded(url) as near:
+    async with open_port_forward(url) as near:
         yield near
 
 
 def find_login(source: LogSource) -> tuple[str, Credentials]:
     """The URL of NATS, and the credentials. Raises BadSettings."""
-    folder = Path(source.nats_dir) if source.nats_dir else default_folder()
+    folder = Path(source.nats_dir) if source.nats_dir else get_default_folder()
     if not source.nats_dir and (source.url or not folder.exists()):
         return source.url or DEFAULT_URL, source.credentials
-    login = CredentialsFolder(folder).login(source.member)
+    login = CredentialsFolder(folder).get_login(source.member)
     credentials = login.credentials if source.credentials == Credentials() else source.credentials
     return source.url or login.url or DEFAULT_URL, credentials
 
@@ -126,7 +126,7 @@ def reader_of(source: LogSource) -> str:
     if source.folder:
         return ""
     login = source.credentials if source.demo_dir else find_login(source)[1]
-    member = source.member if source.demo_dir else member_of(login.tls_cert)
+    member = source.member if source.demo_dir else read_member(login.tls_cert)
     if member is not None:
         return f"{member.role} {member.name}"
     return login.user or login.creds_file or login.nkey_file or login.tls_cert
@@ -134,11 +134,11 @@ def reader_of(source: LogSource) -> str:
 
 def meter_certificate(source: LogSource, registry: CollectorRegistry) -> None:
     """Report when the certificate for NATS expires, if there is one. Raises BadSettings."""
-    from mcs.adapters.process.metrics import meter_expiration  # only processes have metrics
+    from mcs.adapters.process.metrics import register_certificate_expiry_metric  # only processes have metrics
 
     certificate = find_login(source)[1].tls_cert
     if certificate:
-        meter_expiration(lambda: expiry(certificate).timestamp(), registry)
+        register_certificate_expiry_metric(lambda: read_certificate_expiry(certificate).timestamp(), registry)
 
 
 async def wait_for_log(stack: contextlib.AsyncExitStack, source: LogSource, name: str) -> JetStream:

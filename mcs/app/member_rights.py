@@ -10,33 +10,33 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.nats.credentials import Credentials, member_of
+from mcs.adapters.nats.credentials import Credentials, read_member
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream
-from mcs.deployment.nats_accounts import LOG, Member, Role, suffices
-from mcs.deployment.nats_server import DEFAULT
+from mcs.deployment.nats_accounts import LOG_ACCOUNT, NatsMember, NatsRole, has_permissions_of
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import BadSettings, LogError
 
 _WHO_AM_I: Final = "$SYS.REQ.USER.INFO"
 _TIMEOUT_S: Final = 2.0
 _ACTIONS: Final = {
-    Role.CLUSTER: "act as the agent of {}",
-    Role.SCHEDULER: "place pods",
-    Role.OPERATOR: "run operator commands",
-    Role.AUDITOR: "read the whole log",
-    Role.ADMIN: "create and change streams",
+    NatsRole.CLUSTER: "act as the agent of {}",
+    NatsRole.SCHEDULER: "place pods",
+    NatsRole.OPERATOR: "run operator commands",
+    NatsRole.AUDITOR: "read the whole log",
+    NatsRole.ADMIN: "create and change streams",
 }
 
 
-async def check_rights(log: JetStream, credentials: Credentials, needed: Member) -> None:
+async def check_permissions(log: JetStream, credentials: Credentials, needed: NatsMember) -> None:
     """Check that the member named in the client certificate has the permissions of `needed`.
 
     Raises:
         BadSettings: The member lacks the permissions. The message says whose credentials were used,
             and which credentials to use instead.
     """
-    member = member_of(credentials.tls_cert)
-    if member is None or suffices(member, needed) or not await _has_account(log, member):
+    member = read_member(credentials.tls_cert)
+    if member is None or has_permissions_of(member, needed) or not await _has_account(log, member):
         return
     directory = Path(credentials.tls_cert).parent
     raise BadSettings(
@@ -45,10 +45,10 @@ async def check_rights(log: JetStream, credentials: Credentials, needed: Member)
     )
 
 
-async def _has_account(log: JetStream, member: Member) -> bool:
+async def _has_account(log: JetStream, member: NatsMember) -> bool:
     """Return whether the server uses the accounts of mcs. Otherwise, it may allow everything."""
     # Members of the log's account are not allowed to request their user information.
-    if member.account == LOG:
+    if member.account == LOG_ACCOUNT:
         return True
     try:
         reply = await log.connection.request(_WHO_AM_I, timeout_s=_TIMEOUT_S)
@@ -58,20 +58,20 @@ async def _has_account(log: JetStream, member: Member) -> bool:
         return False
 
 
-def _suggest_remedy(directory: Path, needed: Member) -> str:
+def _suggest_remedy(directory: Path, needed: NatsMember) -> str:
     """Return advice on which credentials to use, preferably a member in the same folder."""
     folder = CredentialsFolder(directory.parent.parent)
-    members = folder.members() if folder.exists() else {}
+    members = folder.list_members() if folder.exists() else {}
     # Do not suggest the powerful scheduler or admin credentials merely to read the log.
-    excluded_roles = {Role.SCHEDULER, Role.ADMIN} - {needed.role}
+    excluded_roles = {NatsRole.SCHEDULER, NatsRole.ADMIN} - {needed.role}
     candidates = [
         member
         for member in members
-        if suffices(member, needed) and member.role not in excluded_roles
+        if has_permissions_of(member, needed) and member.role not in excluded_roles
     ]
     if candidates:
-        best = max(candidates, key=lambda member: member.name == DEFAULT)
-        return f"use --nats-dir {folder.place(best)}"
-    if needed.role is Role.CLUSTER:
+        best = max(candidates, key=lambda member: member.name == DEFAULT_MEMBER_NAME)
+        return f"use --nats-dir {folder.get_member_path(best)}"
+    if needed.role is NatsRole.CLUSTER:
         return f"create suitable credentials with `mcs nats add {needed.name}`"
     return f"create suitable credentials with `mcs nats add NAME --role {needed.role}`"

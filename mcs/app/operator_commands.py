@@ -13,7 +13,7 @@ import msgspec
 
 from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, open_nats
-from mcs.deployment.nats_accounts import Role
+from mcs.deployment.nats_accounts import NatsRole
 from mcs.errors import Unavailable, Uncertain
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
@@ -23,7 +23,7 @@ from mcs.ports import EventLog, Stream
 from mcs.projections.state import State
 from mcs.query.errors import NotInLog
 from mcs.query.status.model import SILENT_S
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 
 _ATTEMPTS: Final = 3
 _SUGGESTED: Final = 10
@@ -65,7 +65,7 @@ async def send_command(
         name=name,
         by=by or getpass.getuser(),
     )
-    source = msgspec.structs.replace(source, needs=Role.OPERATOR)
+    source = msgspec.structs.replace(source, needs=NatsRole.OPERATOR)
     async with open_nats(source, name=f"mcs {command.verb}") as log:
         history = create_history(log)
         present = await history.locate()
@@ -73,7 +73,7 @@ async def send_command(
         _check(state, command)
         now_s = time.time()
         frame = ObservationFrame(
-            cluster=OPERATOR, channel=command.verb, at=timestamp(now_s), events=(command,)
+            cluster=OPERATOR, channel=command.verb, at=format_micro_time(now_s), events=(command,)
         )
         sequence = await _append(log, subjects.operator(command.verb), codec.encode(frame))
     effect = _EFFECTS[command.verb].format(

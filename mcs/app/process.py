@@ -90,7 +90,7 @@ async def serve_metrics(
 
 def describe_connection_problem(connections: Sequence[JetStream]) -> str:
     """Return why a connection to NATS is down, or an empty string if all of them are up."""
-    return next(filter(None, (log.connection.missing for log in connections)), "")
+    return next(filter(None, (log.connection.unavailable_reason for log in connections)), "")
 
 
 def generate_id() -> str:

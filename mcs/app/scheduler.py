@@ -19,7 +19,7 @@ from mcs.adapters.process.metrics import (
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import ProcessSettings, generate_id, serve_metrics
 from mcs.decisions.capacity import kernel
-from mcs.planning.forecast import quick_forecasts
+from mcs.planning.forecast import forecast_if_quick
 from mcs.projections.state import State
 from mcs.scheduler.rehearsal import rehearse
 from mcs.scheduler.scheduler import Scheduler
@@ -52,7 +52,7 @@ async def run_scheduler(
     def get_unready_reason() -> str:
         if scheduler is None:
             return "not connected to NATS yet"
-        return connections[0].connection.missing or ("" if scheduler.state.term else "starting")
+        return connections[0].connection.unavailable_reason or ("" if scheduler.state.term else "starting")
 
     async with contextlib.AsyncExitStack() as stack:
         register_state_metrics(get_state, clock, registry)
@@ -73,7 +73,7 @@ async def run_scheduler(
             fork=ProcessFork(),
             storage=log,
             on_active=freeze_gc,
-            forecasts=quick_forecasts,
+            forecasts=forecast_if_quick,
         )
         freeze_gc()
         await scheduler.run()
@@ -89,7 +89,7 @@ async def run_rehearsal(source: LogSource, score: str, process: ProcessSettings)
     connections: list[JetStream] = []
 
     def get_unready_reason() -> str:
-        return connections[0].connection.missing if connections else "not connected to NATS yet"
+        return connections[0].connection.unavailable_reason if connections else "not connected to NATS yet"
 
     async with contextlib.AsyncExitStack() as stack:
         await serve_metrics(

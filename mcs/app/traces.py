@@ -6,7 +6,7 @@ import logging
 from contextlib import aclosing, closing
 from typing import TYPE_CHECKING, Final
 
-from mcs.adapters.extras import install_advice
+from mcs.adapters.extras import format_install_advice
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.query.history import History
@@ -46,7 +46,7 @@ def _create_sender() -> SpanSender:
         from mcs.adapters.otlp import SpanSender
     except ImportError as error:
         raise BadSettings(
-            f"mcs trace needs the OpenTelemetry exporter ({error}). {install_advice('otel')}"
+            f"mcs trace needs the OpenTelemetry exporter ({error}). {format_install_advice('otel')}"
         ) from error
     return SpanSender()
 
@@ -69,7 +69,7 @@ async def send_batch(sender: SpanSender, spans: list[PodSpan], *, keep_trying: b
             # The collector would refuse these spans again, which would delay all later ones.
             _logger.warning("%d spans are dropped: %s", len(spans), error)
         except Unavailable:
-            await clock.sleep(sender.asked_s)
+            await clock.sleep(sender.retry_after_s)
             raise
 
     await retry(

@@ -15,22 +15,22 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionReviewer
 from mcs.agent.webhook.certificates import CertificateSecret
 from mcs.agent.webhook.log_budget import LogBudget
-from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.agent.webhook.workloads import WorkloadReviewer
 from mcs.errors import BadSettings
-from mcs.kubernetes.admission.hints import hint_review
+from mcs.kubernetes.admission.hints import review_hints
 from mcs.kubernetes.admission.registration import (
     EVICTION_PATH,
     HINTS_PATH,
-    PATH,
+    PODS_PATH,
     RESULTS_PATH,
     WORKLOADS_PATH,
-    Service,
-    Url,
+    WebhookService,
+    WebhookUrl,
 )
-from mcs.kubernetes.admission.result_review import result_review
-from mcs.kubernetes.admission.review import review
+from mcs.kubernetes.admission.result_review import review_task_result
+from mcs.kubernetes.admission.review import review_pod
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import TARGET, AgentSettings
@@ -66,7 +66,7 @@ class AdmissionWebhooks(NamedTuple):
 
     evictions: EvictionReviewer
     webhook: WebhookController
-    registration: Registration
+    registration: WebhookRegistration
 
 
 async def start_webhook(
@@ -96,29 +96,29 @@ async def start_webhook(
 
     async def admit(body: bytes) -> tuple[int, bytes]:
         unavailable_reason = "" if webhook.refuse_while_away else await check_availability()
-        return review(
+        return review_pod(
             body,
             keys,
-            budget.refusal,
+            budget.charge,
             home=local_target,
             labels=await labels(),
             away=unavailable_reason,
         )
 
     async def review_result(body: bytes) -> tuple[int, bytes]:
-        return result_review(body)
+        return review_task_result(body)
 
-    async def review_hints(body: bytes) -> tuple[int, bytes]:
-        return hint_review(body, keys)
+    async def serve_hints(body: bytes) -> tuple[int, bytes]:
+        return review_hints(body, keys)
 
     evictions = EvictionReviewer(settings.cluster, cluster, keys)
     workloads = WorkloadReviewer(settings.cluster, cluster, settings.joined_networks, keys)
     handlers = {
-        PATH: admit,
-        EVICTION_PATH: evictions.answer,
+        PODS_PATH: admit,
+        EVICTION_PATH: evictions.review,
         RESULTS_PATH: review_result,
-        WORKLOADS_PATH: workloads.answer,
-        HINTS_PATH: review_hints,
+        WORKLOADS_PATH: workloads.review,
+        HINTS_PATH: serve_hints,
     }
     certificates, registration = build_webhook_registration(cluster, settings, webhook)
     server = WebhookServer(handlers, registration.is_registered, port=webhook.port)
@@ -133,7 +133,7 @@ def build_webhook_registration(
     webhook: WebhookSettings,
     *,
     agents: str = "",
-) -> tuple[CertificateSecret, Registration]:
+) -> tuple[CertificateSecret, WebhookRegistration]:
     """Build the managers of the webhook certificate and the webhook configurations.
 
     Args:
@@ -147,14 +147,14 @@ def build_webhook_registration(
         BadSettings: The webhook URL is invalid.
     """
     namespace, clock, writes = settings.lease.namespace, SystemClock(), webhook.own_certificate
-    service = Service(namespace=namespace, name=webhook.service)
-    endpoint: Url | Service = Url(webhook.url) if webhook.url else service
+    service = WebhookService(namespace=namespace, name=webhook.service)
+    endpoint: WebhookUrl | WebhookService = WebhookUrl(webhook.url) if webhook.url else service
     hosts = (_parse_host(webhook.url),) if webhook.url else service.hosts
     issuer = CertificateAuthority(hosts) if writes else None
     certificates = CertificateSecret(
         cluster, clock, issuer, namespace=namespace, name=webhook.secret
     )
-    registration = Registration(
+    registration = WebhookRegistration(
         cluster,
         Keys(settings.domain),
         clock,

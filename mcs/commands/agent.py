@@ -108,12 +108,12 @@ from mcs.commands.cli_support.processes import (
 @process_options
 def agent(**options: Any) -> None:
     """Run the agent of one cluster. Several may run: one leads, and all serve the webhook."""
-    from mcs.adapters.http.node_server import NodeServers
+    from mcs.adapters.http.node_server import TcpNodeServers
     from mcs.app.agent import run_agent
     from mcs.kubernetes.nodes.node_pools import parse_pool
-    from mcs.names import cluster_name
+    from mcs.names import parse_cluster_name
 
-    cluster_name(options["cluster"])  # fail now, with the reason
+    parse_cluster_name(options["cluster"])  # fail now, with the reason
     source = log_source(options, "cluster", options["cluster"])
     address, port = options["node_address"], options["node_port"]
     pair = {"certificate": options["node_certificate"], "key": options["node_key"]}
@@ -125,7 +125,7 @@ def agent(**options: Any) -> None:
         to_agent_settings(options),
         to_webhook_settings(options),
         to_process_settings(options),
-        servers=NodeServers(address, port, **pair) if address else None,
+        servers=TcpNodeServers(address, port, **pair) if address else None,
         kubeconfig=options["kubeconfig"],
         context=options["context"],
     )

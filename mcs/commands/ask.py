@@ -54,24 +54,24 @@ def ask(
     """
     from mcs.commands.cli_support.output import Output, echo_json
     from mcs.commands.cli_support.queries import run_query
-    from mcs.kubernetes.pods.templates import pod_templates
+    from mcs.kubernetes.pods.templates import find_pod_templates
     from mcs.names import Keys
-    from mcs.planning.ask.trial_view import answer_data, answer_view
+    from mcs.planning.ask.trial_view import convert_dry_run_to_json, render_dry_run
     from mcs.query.ask import parse_documents
 
     source = log_source(options)
     documents = [each for file in files for each in parse_documents(_read_file(file), file)]
     # Reject documents without a pod before connecting.
-    pod_templates(documents, namespace)
+    find_pod_templates(documents, namespace)
     result = run_query(
         source, lambda history: history.ask(documents, namespace=namespace, cluster=cluster)
     )
     if as_json:
-        echo_json(answer_data(result.answers, result.source, Keys()))
+        echo_json(convert_dry_run_to_json(result.answers, result.source, Keys()))
     else:
-        Output().print(answer_view(result.answers, result.source, Keys()))
+        Output().print(render_dry_run(result.answers, result.source, Keys()))
     if any(answer.waiting for answer in result.answers):
-        can_all_run = all(answer.ever for answer in result.answers)
+        can_all_run = all(answer.could_ever_run for answer in result.answers)
         raise click.exceptions.Exit(WAITS if can_all_run else NEVER)
 
 

@@ -111,24 +111,24 @@ def estimate(
 
     from mcs.events.decisions import Policy
     from mcs.kubernetes.nodes.node_pools import parse_pool
-    from mcs.planning.estimate.comparison import compare
-    from mcs.planning.estimate.tables import print_comparison
-    from mcs.planning.growth import Growth
-    from mcs.planning.playback import unlimited_policy
+    from mcs.planning.estimate.comparison import compare_setups
+    from mcs.planning.estimate.tables import print_estimate_report
+    from mcs.planning.growth import AutoscalerSettings
+    from mcs.planning.playback import create_simulation_policy
 
     if not pools and any(map(typed, ("boot_s", "idle_s", "after_s"))):
         raise click.UsageError("--boot, --idle and --grow-after need a --pool, which adds nodes")
     policies = policies or (Policy().score,)
     for policy in policies:
-        unlimited_policy(policy)  # refuses an unknown one before the work begins
-    growth = Growth(
+        create_simulation_policy(policy)  # refuses an unknown one before the work begins
+    growth = AutoscalerSettings(
         pools=tuple(map(parse_pool, pools)), boot_s=boot_s, idle_s=idle_s, after_s=after_s
     )
-    found = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed).faster(
+    found = load_workload(workload, clusters=clusters, nodes=nodes, pods=pods, seed=seed).speed_up(
         load
     )
-    compared = compare(found, policies, growth, separate=separate, trials=trials, seed=seed)
+    compared = compare_setups(found, policies, growth, separate=separate, trials=trials, seed=seed)
     if as_json:
         click.echo(msgspec.json.encode(compared))
     else:
-        print_comparison(found, compared)
+        print_estimate_report(found, compared)

@@ -77,7 +77,7 @@ async def print_events(
     """Print events as they arrive, and return how many were shown and how many were hidden."""
     from mcs.commands.cli_support.output import Output, echo_json
     from mcs.text import log_lines
-    from mcs.text.styles import paint
+    from mcs.text.styles import to_rich_text
 
     console = Output(highlight=False, soft_wrap=not sys.stdout.isatty())
     shown = hidden = 0
@@ -91,8 +91,8 @@ async def print_events(
                 if entry.event is not None:
                     echo_json(entry.to_cloud_event())
             elif as_json:
-                echo_json(log_lines.as_json(entry.line))
+                echo_json(log_lines.encode_log_line(entry.line))
             else:
                 is_old = time.time_ns() - entry.time_ns > _DAY_NS
-                console.print(paint(log_lines.sentence(entry.line, date=is_old)), soft_wrap=True)
+                console.print(to_rich_text(log_lines.format_log_line(entry.line, date=is_old)), soft_wrap=True)
     return shown, hidden

@@ -76,20 +76,20 @@ def manifests() -> None:
 @_shared
 def agent(**options: Any) -> None:
     """Print what one cluster needs: agent, RBAC, webhook and admission policies."""
-    from mcs.deployment.manifests import agent_manifests
-    from mcs.deployment.rbac import ROLES
-    from mcs.names import cluster_name
+    from mcs.deployment.manifests import render_agent_manifests
+    from mcs.deployment.rbac import SOURCE_AND_TARGET
+    from mcs.names import parse_cluster_name
 
-    cluster_name(options["cluster"])
-    chosen = tuple(role for role in ROLES if options[role])
+    parse_cluster_name(options["cluster"])
+    chosen = tuple(role for role in SOURCE_AND_TARGET if options[role])
     click.echo(
-        agent_manifests(
+        render_agent_manifests(
             _settings(options, "agent"),
             cluster=options["cluster"],
             own_certificate=not options["foreign_certificate"],
             api_servers=options["api_server"],
             refuse_while_away=options["refuse_while_away"],
-            roles=chosen or ROLES,
+            roles=chosen or SOURCE_AND_TARGET,
         ),
         nl=False,
     )
@@ -117,9 +117,9 @@ def agent(**options: Any) -> None:
 )
 def argo(namespaces: tuple[str, ...], installed: bool) -> None:
     """Print what a target needs to run steps of Argo Workflows of other clusters."""
-    from mcs.deployment.manifests import result_manifests
+    from mcs.deployment.manifests import render_result_manifests
 
-    click.echo(result_manifests(namespaces, definitions=not installed), nl=False)
+    click.echo(render_result_manifests(namespaces, definitions=not installed), nl=False)
 
 
 @manifests.command(
@@ -149,14 +149,14 @@ def kueue(
     """Print a queue of Kueue with a share of what all clusters have now, by the log."""
     from mcs.commands.cli_support.queries import run_query
     from mcs.deployment.manifests import to_yaml
-    from mcs.deployment.queues import QueueSettings, queue_objects
+    from mcs.deployment.queues import QueueSettings, build_queue_objects
     from mcs.query.status.model import sum_target_capacity
 
     settings = QueueSettings(
         name=queue, namespace=namespace, share=share, agent=agent_namespace, domain=domain
     )
     state = run_query(log_source(options), lambda history: history.at())
-    click.echo(to_yaml(queue_objects(settings, sum_target_capacity(state))), nl=False)
+    click.echo(to_yaml(build_queue_objects(settings, sum_target_capacity(state))), nl=False)
 
 
 @manifests.command(
@@ -169,9 +169,9 @@ def kueue(
 def nats() -> None:
     """Print one nats-server, which uses the Secret that `mcs nats init` wrote."""
     from mcs.deployment.manifests import to_yaml
-    from mcs.deployment.nats_objects import nats_objects
+    from mcs.deployment.nats_objects import build_nats_objects
 
-    click.echo(to_yaml(nats_objects()), nl=False)
+    click.echo(to_yaml(build_nats_objects()), nl=False)
 
 
 @manifests.command(
@@ -183,9 +183,9 @@ def nats() -> None:
 @_shared
 def scheduler(**options: Any) -> None:
     """Print the scheduler's Deployment, for any cluster that reaches NATS."""
-    from mcs.deployment.manifests import scheduler_manifests
+    from mcs.deployment.manifests import render_scheduler_manifests
 
-    click.echo(scheduler_manifests(_settings(options, "scheduler")), nl=False)
+    click.echo(render_scheduler_manifests(_settings(options, "scheduler")), nl=False)
 
 
 @manifests.command(
@@ -198,13 +198,13 @@ def scheduler(**options: Any) -> None:
 @_place
 def ui(**options: Any) -> None:
     """Print the page of `mcs ui`, for any cluster that reaches NATS."""
-    from mcs.deployment.manifests import to_yaml, ui_objects
+    from mcs.deployment.manifests import to_yaml, build_ui_objects
 
-    click.echo(to_yaml(ui_objects(_settings(options, "ui"))), nl=False)
+    click.echo(to_yaml(build_ui_objects(_settings(options, "ui"))), nl=False)
 
 
 def _settings(options: dict[str, Any], process: str) -> Any:
-    from mcs.deployment.nats_server import secret_name
+    from mcs.deployment.nats_server import get_default_secret_name
     from mcs.deployment.workloads import DeploymentSettings
     from mcs.errors import BadSettings
 
@@ -214,5 +214,5 @@ def _settings(options: dict[str, Any], process: str) -> Any:
             "certificates that `mcs nats` writes, with --nats-secret"
         )
     if options["nats_secret"] is None:
-        options["nats_secret"] = secret_name(process)
+        options["nats_secret"] = get_default_secret_name(process)
     return msgspec.convert(options, DeploymentSettings)

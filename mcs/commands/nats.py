@@ -16,7 +16,7 @@ from mcs.commands.cli_support.nats_members import (
     utc_now,
 )
 from mcs.commands.cli_support.options import epilog, option, together
-from mcs.deployment.nats_server import first_members
+from mcs.deployment.nats_server import list_initial_members
 
 _member = together(
     nats_dir_option,
@@ -57,7 +57,7 @@ def init(*, nats_dir: str, hosts: tuple[str, ...], clusters: tuple[str, ...]) ->
     """
     folder = folder_of(nats_dir)
     exists = folder.exists()
-    update_folder(folder, runs=exists, add=first_members(clusters), server_hosts=hosts)
+    update_folder(folder, runs=exists, add=list_initial_members(clusters), server_hosts=hosts)
     if not exists:
         click.echo(f"Start nats-server in {folder.server}: nats-server --config nats.conf")
 
@@ -100,7 +100,7 @@ def renew(*, nats_dir: str) -> None:
 def list_members(*, nats_dir: str) -> None:
     """List all members, with the dates on which their certificates expire."""
     folder = open_existing_folder(nats_dir)
-    for member, certificate in folder.members().items():
+    for member, certificate in folder.list_members().items():
         end = certificate.not_valid_after_utc
         colour = None if end - utc_now() > dt.timedelta(days=30) else "red"
         click.echo(

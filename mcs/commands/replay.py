@@ -74,8 +74,8 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import run_query
     from mcs.query.status.replay_view import ReplayView, format_step
-    from mcs.text.amounts import lasting
-    from mcs.text.styles import paint
+    from mcs.text.amounts import format_duration
+    from mcs.text.styles import to_rich_text
 
     console, progress = Output(highlight=False), QueryProgressDisplay()
     is_live = console.is_terminal and not plain
@@ -93,13 +93,13 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
                     view.add_step(step)
                     continue
                 for line in format_step(step):
-                    console.print(paint(line), soft_wrap=True)
+                    console.print(to_rich_text(line), soft_wrap=True)
                     sys.stdout.flush()
         return player, events, time.monotonic() - began_s
 
     player, events, took_s = run_query(source, play, progress=progress)
     click.echo(
-        f"Played {events} events in {lasting(took_s)}, "
+        f"Played {events} events in {format_duration(took_s)}, "
         f"to decision {player.state.decided.sequence}, "
         f"observation {player.state.observed.sequence}.",
         err=not is_live,

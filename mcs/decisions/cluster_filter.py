@@ -14,7 +14,7 @@ from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
 from mcs.events.object_values import ReportedPriorityClass, find_default_class_name
 from mcs.projections.backoff import TargetKey
 from mcs.projections.equivalence import EquivalenceKey
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 
 
@@ -40,7 +40,7 @@ class ClusterFilter:
         self._objects = state.objects
         self._default_classes: dict[str, tuple[str, ReportedPriorityClass] | None] = {}
         self._exclusions = [_find_exclusion(member) for member in self.members]
-        self._backoffs = state.rests.current(state.elapsed_ms)
+        self._backoffs = state.rests.get_active(state.elapsed_ms)
         self.key = (
             self.clusters,
             self._exclusions,
@@ -67,13 +67,13 @@ class ClusterFilter:
         passing = self.passing.get(key)
         if passing is None:
             flags = [
-                not self.filter_reason(pods, number) and not member.removing
+                not self.find_exclusion(pods, number) and not member.removing
                 for number, member in enumerate(self.members)
             ]
             passing = self.passing[key] = np.array(flags, np.bool_)
         return passing
 
-    def filter_reason(self, pods: EquivalenceKey, number: int) -> Excluded | None:
+    def find_exclusion(self, pods: EquivalenceKey, number: int) -> Excluded | None:
         """Return the reason why the target at an index is excluded for a class of pods, or None."""
         name = self.clusters[number]
         if pods.problem:
@@ -91,7 +91,7 @@ class ClusterFilter:
         if unmet:
             return unmet
         for cluster, backoff_reason, known_objects in pods.blocked:
-            if cluster == name and self._objects.changed(name, pods.namespace) <= known_objects:
+            if cluster == name and self._objects.get_last_change(name, pods.namespace) <= known_objects:
                 return Excluded(reason=Exclusion.BACKOFF, detail=backoff_reason)
         backoff = (
             self._backoffs.get(TargetKey(name, pods.source, pods.namespace))
@@ -112,7 +112,7 @@ class ClusterFilter:
         default = self._default_classes[target]
         return check_default_class(pods, *default) if default and target != pods.source else None
 
-    def beyond(self, pods: EquivalenceKey) -> dict[str, Excluded]:
+    def get_non_target_verdicts(self, pods: EquivalenceKey) -> dict[str, Excluded]:
         """Return verdicts for clusters that a class of pods requires, but that are not targets."""
         verdicts = {}
         if requires_source_cluster(pods) and pods.source not in self.clusters:
@@ -130,13 +130,13 @@ class ClusterFilter:
         return capacity_verdict
 
 
-def _find_exclusion(member: Member) -> Excluded | None:
+def _find_exclusion(member: ClusterMember) -> Excluded | None:
     """Return the reason why a cluster is excluded for every pod, or None."""
     for excluded, reason in (
         (member.lost, Exclusion.CLUSTER_LOST),
         (member.left, Exclusion.AGENT_STOPPED),
         (member.cordoned, Exclusion.CLUSTER_CORDONED),
-        (not member.current, Exclusion.CAPACITY_UNKNOWN),
+        (not member.is_capacity_known, Exclusion.CAPACITY_UNKNOWN),
     ):
         if excluded:
             return Excluded(reason=reason)

@@ -16,8 +16,8 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final
 
-from mcs.decisions.cycle_budget import Budget
-from mcs.decisions.withdrawals import released
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.withdrawals import build_release
 from mcs.events.decisions import (
     Cause,
     CompactionCompleted,
@@ -26,8 +26,8 @@ from mcs.events.decisions import (
     PlacementRestated,
     ProxyReleased,
 )
-from mcs.names import is_virtual_name
-from mcs.projections.membership import Member
+from mcs.names import is_virtual_node_name
+from mcs.projections.membership import ClusterMember
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
 
@@ -38,7 +38,7 @@ MAX_RELEASES: Final = 1000
 _NS_PER_S: Final = 1_000_000_000
 
 
-def compact(state: State, budget: Budget) -> bool:
+def compact(state: State, budget: CycleBudget) -> bool:
     """Start or continue a compaction if one is due, and return False if work remains."""
     compaction = state.compaction
     if not compaction.started:
@@ -48,7 +48,7 @@ def compact(state: State, budget: Budget) -> bool:
             )
             return False
         return True
-    ids = state.ledger.decided_before(
+    ids = state.ledger.list_decided_before(
         compaction.started, after=compaction.cursor, limit=MAX_PLACEMENTS
     )
     events = (_restate(state.ledger.placements[id]) for id in ids)
@@ -72,7 +72,7 @@ def _build_start_event(state: State) -> CompactionStarted:
     )
 
 
-def _describe_cluster(member: Member) -> KnownCluster:
+def _describe_cluster(member: ClusterMember) -> KnownCluster:
     return KnownCluster(
         name=member.name,
         uid=member.uid,
@@ -89,9 +89,9 @@ def _list_pending_releases(state: State) -> list[ProxyReleased]:
     proxies = state.backlog.proxies
     uids = sorted(uid for uid, proxy in proxies.items() if proxy.released)
     return [
-        released(proxies[uid], None, Cause.PROXY_DELETED)
+        build_release(proxies[uid], None, Cause.PROXY_DELETED)
         for uid in uids
-        if state.ledger.latest(uid) is None
+        if state.ledger.get_latest(uid) is None
     ]
 
 
@@ -112,7 +112,7 @@ def _restate(placement: Placement) -> PlacementRestated:
         reason=placement.reason,
         message=placement.message,
         grace_s=placement.grace_s,
-        node=placement.node if is_virtual_name(placement.node) else "",
+        node=placement.node if is_virtual_node_name(placement.node) else "",
         seen=placement.seen,
         started=placement.started,
         deleting=placement.deleting,

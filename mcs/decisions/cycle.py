@@ -17,18 +17,18 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from mcs.decisions.capacity.selection import Selection
+from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.compaction import compact
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.delegate_updates import update_delegates
-from mcs.decisions.placement import place
+from mcs.decisions.placement import place_pods
 from mcs.decisions.withdrawals import decide_withdrawals
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved, Decision
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 
 
-class Decided(NamedTuple):
+class CycleResult(NamedTuple):
     """The result of a cycle.
 
     Attributes:
@@ -37,23 +37,23 @@ class Decided(NamedTuple):
     """
 
     events: tuple[Decision, ...]
-    whole: bool
+    is_complete: bool
 
 
-def decide(state: State) -> Decided:
+def decide(state: State) -> CycleResult:
     """Return all decisions that are due, up to the budget that the policy sets."""
-    budget = Budget(state.policy)
+    budget = CycleBudget(state.policy)
     for name in sorted(state.membership.members):
-        event = _cluster(state, state.membership.members[name])
+        event = _decide_cluster(state, state.membership.members[name])
         if event is not None and not budget.take(event):
-            return Decided(budget.taken, whole=False)
+            return CycleResult(budget.taken, is_complete=False)
     finished = (
         decide_withdrawals(state, budget)
         and update_delegates(state, budget)
-        and place(state, budget)
+        and place_pods(state, budget)
     )
     finished = finished and compact(state, budget)
-    return Decided(budget.taken, finished)
+    return CycleResult(budget.taken, finished)
 
 
 def schedule(state: State) -> tuple[Decision, ...]:
@@ -61,13 +61,13 @@ def schedule(state: State) -> tuple[Decision, ...]:
     return decide(state).events
 
 
-def prepare(state: State) -> None:
+def warm_up_caches(state: State) -> None:
     """Build the caches that the first cycle needs, without deciding anything."""
-    Selection(state)
+    ClusterSelector(state)
 
 
-def _cluster(
-    state: State, member: Member
+def _decide_cluster(
+    state: State, member: ClusterMember
 ) -> ClusterLost | ClusterRecovered | ClusterRemoved | None:
     if member.removed:
         return None

@@ -19,7 +19,7 @@ from mcs.events.frames import FRAME_BYTES
 _encoder = msgspec.json.Encoder()
 
 
-def subject_of(event: Decision) -> str:
+def get_decision_subject(event: Decision) -> str:
     """Return the subject on which a decision is stored."""
     match event:
         case PlacementDecision() | ProxyReleased():
@@ -30,7 +30,7 @@ def subject_of(event: Decision) -> str:
             return subjects.GLOBAL_DECISIONS
 
 
-class Budget:
+class CycleBudget:
     """A collector that accepts decisions until a cycle's limit of bytes or frames is reached.
 
     Attributes:
@@ -64,13 +64,13 @@ class Budget:
         del self._events[count:]
         return False
 
-    def holds(self, events: Sequence[Decision]) -> bool:
+    def fits_empty_cycle(self, events: Sequence[Decision]) -> bool:
         """Return whether the decisions would fit into an empty cycle."""
-        return Budget(self._policy).take_all(events)
+        return CycleBudget(self._policy).take_all(events)
 
     def _add(self, event: Decision, *, first: bool = False) -> bool:
         """Add a decision if it fits or `first` is true, and return whether it was added."""
-        subject, size = subject_of(event), len(_encoder.encode(event)) + 1
+        subject, size = get_decision_subject(event), len(_encoder.encode(event)) + 1
         before = self._by_subject.get(subject, 0)
         frames = self._frames + _estimate_frames(before + size) - _estimate_frames(before)
         total = self.bytes + size

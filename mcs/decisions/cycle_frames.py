@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.decisions.cycle_budget import subject_of
+from mcs.decisions.cycle_budget import get_decision_subject
 from mcs.events import codec
 from mcs.events.decisions import Decision
 from mcs.events.event import LogPosition
@@ -19,7 +19,7 @@ from mcs.projections.state import State
 _encoder = msgspec.json.Encoder()
 
 
-class Cycle(msgspec.Struct, frozen=True):
+class FramedCycle(msgspec.Struct, frozen=True):
     """The frames of one cycle, which are appended to the log together.
 
     Attributes:
@@ -35,11 +35,11 @@ class Cycle(msgspec.Struct, frozen=True):
 
 def frame_cycle(
     state: State, term: int, events: tuple[Decision, ...], *, schema: int = SCHEMA
-) -> Cycle:
+) -> FramedCycle:
     """Return the frames that record the events of a cycle, given the state before that cycle."""
     by_subject: dict[str, list[Decision]] = {}
     for event in events:
-        by_subject.setdefault(subject_of(event), []).append(event)
+        by_subject.setdefault(get_decision_subject(event), []).append(event)
     parts = [
         (subject, part) for subject in sorted(by_subject) for part in _split(by_subject[subject])
     ]
@@ -68,7 +68,7 @@ def frame_cycle(
         lasts[subject] = LogPosition(sequence=sequence, digest=previous)
         frames.append(frame)
         messages.append((subject, data))
-    return Cycle(state.decided.sequence, tuple(frames), tuple(messages))
+    return FramedCycle(state.decided.sequence, tuple(frames), tuple(messages))
 
 
 def _split(events: list[Decision]) -> list[list[Decision]]:

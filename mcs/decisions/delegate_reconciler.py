@@ -37,11 +37,11 @@ from mcs.events.observations import DelegateGone, End
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_started
-from mcs.names import is_virtual_name
-from mcs.projections.placement import Intent, Placement, Stage
+from mcs.names import is_virtual_node_name
+from mcs.projections.placement import Intent, Placement, PlacementStage
 
 
-class Creation(Enum):
+class CreationState(Enum):
     """The state of this process's create request for a delegate.
 
     Attributes:
@@ -68,16 +68,16 @@ class DelegateView(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     pod: Pod | None = None
-    creation: Creation = Creation.NONE
+    creation: CreationState = CreationState.NONE
     left: bool = False
     reported: bool = False
 
 
-class Create(msgspec.Struct, frozen=True, kw_only=True):
+class CreateDelegatePod(msgspec.Struct, frozen=True, kw_only=True):
     """The step that creates the delegate."""
 
 
-class Delete(msgspec.Struct, frozen=True, kw_only=True):
+class DeleteDelegatePod(msgspec.Struct, frozen=True, kw_only=True):
     """The step that deletes the delegate.
 
     Attributes:
@@ -93,29 +93,29 @@ class Delete(msgspec.Struct, frozen=True, kw_only=True):
     grace_s: int | None = None
 
 
-class Leave(msgspec.Struct, frozen=True):
+class BindToVirtualNode(msgspec.Struct, frozen=True):
     """The step that binds a local pod to a virtual node, so that it can run in another cluster."""
 
     node: str
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
+class ReportDelegateGone(msgspec.Struct, frozen=True, kw_only=True):
     """The step that reports the end of the delegate to the log."""
 
     event: DelegateGone
 
 
-class Wait(msgspec.Struct, frozen=True):
+class WaitForChange(msgspec.Struct, frozen=True):
     """The step that waits for another change, which will trigger a new reconciliation."""
 
     reason: str
 
 
-class Nothing(msgspec.Struct, frozen=True):
+class NoStep(msgspec.Struct, frozen=True):
     """The result when the cluster already matches the decisions."""
 
 
-DelegateStep = Create | Delete | Leave | Report | Wait | Nothing
+DelegateStep = CreateDelegatePod | DeleteDelegatePod | BindToVirtualNode | ReportDelegateGone | WaitForChange | NoStep
 
 
 def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> DelegateStep:
@@ -128,7 +128,7 @@ def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> 
             are void, and will be released.
     """
     if view.pod is None:
-        return _absent(placement, view, removed)
+        return _reconcile_absent(placement, view, removed)
     return _reconcile_present(placement, view.pod)
 
 
@@ -137,11 +137,11 @@ def _reconcile_present(placement: Placement, pod: Pod) -> DelegateStep:
         return _reconcile_local_pod(placement, pod)
     match placement.intent:
         case Intent.WANTED if not placement.decided:
-            return Wait("the delegate is kept, although its placement is not in the log")
+            return WaitForChange("the delegate is kept, although its placement is not in the log")
         case Intent.WANTED if placement.stage.over:
-            return Wait("the delegate exists after its logged end, and will be deleted on release")
+            return WaitForChange("the delegate exists after its logged end, and will be deleted on release")
         case Intent.WANTED:
-            return Nothing()
+            return NoStep()
         case Intent.WITHDRAWN_IF_UNSTARTED if placement.wanted or not placement.stage.over:
             return _delete_unstarted(placement, pod)
         case Intent.WITHDRAWN_IF_UNSTARTED | Intent.WITHDRAWN | Intent.RELEASED:
@@ -153,22 +153,22 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
     The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
-    leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_name(placement.node)
+    leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(placement.node)
     if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
-        return Leave(placement.node)
-    return Nothing()
+        return BindToVirtualNode(placement.node)
+    return NoStep()
 
 
 def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
     if placement.wanted:
         # The delegate has started, so the withdrawal has no effect and the placement stays live.
-        return Nothing()
+        return NoStep()
     if pod.metadata.deletion_timestamp:
-        return Wait("the delegate is being deleted")
-    if has_started(delegate_status.shown(pod), deleting=False):
-        return Wait("the delegate has started and is kept, but its start is not in the log yet")
+        return WaitForChange("the delegate is being deleted")
+    if has_started(delegate_status.extract_status(pod), deleting=False):
+        return WaitForChange("the delegate has started and is kept, but its start is not in the log yet")
     meta = pod.metadata
-    return Delete(
+    return DeleteDelegatePod(
         placement=placement.id,
         namespace=meta.namespace,
         name=meta.name,
@@ -184,8 +184,8 @@ def _delete(placement: Placement, pod: Pod) -> DelegateStep:
         # A second deletion may only shorten the grace period, as in Kubernetes.
         given = meta.deletion_grace_period_seconds
         if placement.grace_s is None or given is None or placement.grace_s >= given:
-            return Wait("the delegate is being deleted")
-    return Delete(
+            return WaitForChange("the delegate is being deleted")
+    return DeleteDelegatePod(
         placement=placement.id,
         namespace=meta.namespace,
         name=meta.name,
@@ -194,18 +194,18 @@ def _delete(placement: Placement, pod: Pod) -> DelegateStep:
     )
 
 
-def _absent(placement: Placement, view: DelegateView, removed: int) -> DelegateStep:
+def _reconcile_absent(placement: Placement, view: DelegateView, removed: int) -> DelegateStep:
     if placement.stage.over:
-        return Nothing()
-    if view.creation is Creation.OPEN:
-        return Wait("the outcome of the create request is not known yet")
-    if placement.stage is not Stage.DECIDED or view.left or view.reported:
+        return NoStep()
+    if view.creation is CreationState.OPEN:
+        return WaitForChange("the outcome of the create request is not known yet")
+    if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:
         # The executor uses the same text after it has sent its own report.
-        return Wait("its end is not in the log yet")
-    if view.creation is Creation.LOST:
+        return WaitForChange("its end is not in the log yet")
+    if view.creation is CreationState.LOST:
         return _report_gone(placement, End.UNKNOWN)
-    if view.creation is Creation.MADE:
-        return Wait("the delegate was created, but the watch has not shown it yet")
+    if view.creation is CreationState.MADE:
+        return WaitForChange("the delegate was created, but the watch has not shown it yet")
     return _reconcile_unseen(placement, removed)
 
 
@@ -215,16 +215,16 @@ def _reconcile_unseen(placement: Placement, removed: int) -> DelegateStep:
         return _report_gone(placement, End.NEVER_CREATED if placement.decided else End.UNKNOWN)
     if not placement.decided:
         # Only a decision in the log can justify creating a delegate.
-        return Nothing()
+        return NoStep()
     if placement.decided < removed:
-        return Wait("this cluster was removed after the placement, which will be released")
-    return Create()
+        return WaitForChange("this cluster was removed after the placement, which will be released")
+    return CreateDelegatePod()
 
 
 def _report_gone(placement: Placement, end: End) -> DelegateStep:
     if not placement.source:
-        return Wait("the source cluster of the placement is not in the log")
-    return Report(
+        return WaitForChange("the source cluster of the placement is not in the log")
+    return ReportDelegateGone(
         event=DelegateGone(
             placement=placement.id,
             namespace=placement.namespace,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.events.decisions import DelegateUpdated
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
 
-def update_delegates(state: State, budget: Budget) -> bool:
+def update_delegates(state: State, budget: CycleBudget) -> bool:
     """Add all due delegate updates to the budget, and return False if the budget runs out."""
     updates = (
         _build_update(state, state.backlog.proxies[uid]) for uid in sorted(state.backlog.changed)
@@ -18,7 +18,7 @@ def update_delegates(state: State, budget: Budget) -> bool:
 
 def _build_update(state: State, proxy: Proxy) -> DelegateUpdated | None:
     """Return the update for a proxy's delegate, or None if that delegate is about to end."""
-    live = state.ledger.live(proxy.uid)
+    live = state.ledger.get_live(proxy.uid)
     if live is None or not live.wanted or proxy.leaving:
         return None
     return DelegateUpdated(

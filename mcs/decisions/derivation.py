@@ -15,7 +15,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from mcs.decisions.cycle import schedule
-from mcs.decisions.cycle_frames import Cycle, frame_cycle
+from mcs.decisions.cycle_frames import FramedCycle, frame_cycle
 from mcs.decisions.policies.registry import known
 from mcs.events.decisions import (
     Decision,
@@ -28,7 +28,7 @@ from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.projections.state import RULES, State
 
 
-class Derivation(StrEnum):
+class Reproducibility(StrEnum):
     """The extent to which a recorded cycle can be recomputed.
 
     Attributes:
@@ -43,19 +43,19 @@ class Derivation(StrEnum):
     FOREIGN_RULES = "foreign rules"
 
 
-def derivation(state: State, first: DecisionFrame) -> Derivation:
+def get_reproducibility(state: State, first: DecisionFrame) -> Reproducibility:
     """Return how much of a cycle can be recomputed, given its first frame and the prior state."""
-    rules, schema = rules_of(state, first)
-    if state.outdates(schema):
-        return Derivation.FOREIGN_RULES
+    rules, schema = get_cycle_versions(state, first)
+    if state.is_schema_outdated(schema):
+        return Reproducibility.FOREIGN_RULES
     if rules != RULES or schema > SCHEMA or not known(_get_policy(state, first).score):
-        return Derivation.FOREIGN_RULES
+        return Reproducibility.FOREIGN_RULES
     if any(isinstance(event, SchedulerClaimed) for event in first.events):
-        return Derivation.CLAIMED
-    return Derivation.DECIDED
+        return Reproducibility.CLAIMED
+    return Reproducibility.DECIDED
 
 
-def rules_of(state: State, first: DecisionFrame) -> tuple[int, int]:
+def get_cycle_versions(state: State, first: DecisionFrame) -> tuple[int, int]:
     """Return the rules and schema versions of a cycle, which a claim may itself activate."""
     for event in first.events:
         if isinstance(event, PolicyActivated):
@@ -70,17 +70,17 @@ def _get_policy(state: State, first: DecisionFrame) -> Policy:
     return state.policy
 
 
-def derive(state: State, first: DecisionFrame) -> Cycle:
+def recompute_cycle(state: State, first: DecisionFrame) -> FramedCycle:
     """Return the frames that the scheduler must have appended for a cycle in this state."""
     events: tuple[Decision, ...] = first.events
-    claimed = derivation(state, first) is Derivation.CLAIMED
+    claimed = get_reproducibility(state, first) is Reproducibility.CLAIMED
     if not claimed:
         events = schedule(state) or (SchedulerHeartbeat(),)
-    _, schema = rules_of(state, first)
+    _, schema = get_cycle_versions(state, first)
     return frame_cycle(state, state.term + claimed, events, schema=schema)
 
 
-def claim_problem(state: State, first: DecisionFrame) -> str:
+def find_claim_problem(state: State, first: DecisionFrame) -> str:
     """Return the reason why a scheduler's claim is invalid, or an empty string if it is valid."""
     claim, *rest = first.events
     if not isinstance(claim, SchedulerClaimed):

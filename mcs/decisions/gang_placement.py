@@ -20,29 +20,29 @@ S = TypeVar("S", bound=Hashable)
 S_contra = TypeVar("S_contra", bound=Hashable, contravariant=True)
 
 
-class Room(Protocol[S_contra]):
+class GangCapacity(Protocol[S_contra]):
     """The interface through which a pod group queries and reserves the capacity of clusters.
 
     A `shape` holds the properties of a pod that determine where it fits. A reservation takes effect
     immediately.
     """
 
-    def replicas(self, shape: S_contra, cluster: str) -> int:
+    def count_replicas(self, shape: S_contra, cluster: str) -> int:
         """Return the number of additional pods of this shape that fit in a cluster.
 
         A result of 0 or less means that none fits. Each reservation there lowers the result by one.
         """
         ...
 
-    def best(self, shape: S_contra, clusters: Sequence[str]) -> str:
+    def choose_cluster(self, shape: S_contra, clusters: Sequence[str]) -> str:
         """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
         ...
 
-    def book(self, shape: S_contra, cluster: str) -> str:
+    def reserve(self, shape: S_contra, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
         ...
 
-    def unbook(self, shape: S_contra, cluster: str, node: str) -> None:
+    def cancel_reservation(self, shape: S_contra, cluster: str, node: str) -> None:
         """Cancel the reservation for one pod on a node."""
         ...
 
@@ -61,7 +61,7 @@ class MemberPlacement(msgspec.Struct, frozen=True):
     node: str
 
 
-def needed(size: int, *, placed: int, waiting: int) -> int | None:
+def count_needed_members(size: int, *, placed: int, waiting: int) -> int | None:
     """Return the number of waiting members that must be placed together.
 
     The result is 0 if `size` members are already placed, so that further members are placed one by
@@ -72,13 +72,13 @@ def needed(size: int, *, placed: int, waiting: int) -> int | None:
     return short if short <= waiting else None
 
 
-def anchor(placed: Mapping[str, int]) -> str:
+def choose_group_cluster(placed: Mapping[str, int]) -> str:
     """Return the cluster that runs the most members, which later members follow, or "" if none."""
     return min(placed, key=lambda name: (-placed[name], name), default="")
 
 
 def place_gang(
-    members: Sequence[GangMember[S]], capacity: Room[S], *, spread: bool
+    members: Sequence[GangMember[S]], capacity: GangCapacity[S], *, spread: bool
 ) -> tuple[MemberPlacement, ...] | None:
     """Reserve a node for each member, and return the nodes in the order of the members.
 
@@ -94,14 +94,14 @@ def place_gang(
 
 
 def _place_in_one_cluster(
-    members: Sequence[GangMember[S]], capacity: Room[S]
+    members: Sequence[GangMember[S]], capacity: GangCapacity[S]
 ) -> tuple[MemberPlacement, ...] | None:
     """Place all members in one cluster, trying clusters in the policy's order for the first one."""
     shapes = Counter(member.shape for member in members)
     clusters = _list_common_clusters(members)
-    while cluster := capacity.best(members[0].shape, clusters):
+    while cluster := capacity.choose_cluster(members[0].shape, clusters):
         clusters.remove(cluster)
-        replicas = {shape: capacity.replicas(shape, cluster) for shape in shapes}
+        replicas = {shape: capacity.count_replicas(shape, cluster) for shape in shapes}
         if any(replicas[shape] < count for shape, count in shapes.items()):
             continue
         order = sorted(range(len(members)), key=lambda index: replicas[members[index].shape])
@@ -112,7 +112,7 @@ def _place_in_one_cluster(
         def choose(member: GangMember[S], cluster: str = cluster, left: dict[S, int] = left) -> str:
             if member.shape not in left:
                 left.clear()
-                left[member.shape] = capacity.replicas(member.shape, cluster)
+                left[member.shape] = capacity.count_replicas(member.shape, cluster)
             left[member.shape] -= 1
             return cluster if left[member.shape] >= 0 else ""
 
@@ -122,18 +122,18 @@ def _place_in_one_cluster(
 
 
 def _place_across_clusters(
-    members: Sequence[GangMember[S]], capacity: Room[S]
+    members: Sequence[GangMember[S]], capacity: GangCapacity[S]
 ) -> tuple[MemberPlacement, ...] | None:
     distinct = dict.fromkeys(members)
     replicas = {
         candidate: sum(
-            max(capacity.replicas(candidate.shape, name), 0) for name in candidate.clusters
+            max(capacity.count_replicas(candidate.shape, name), 0) for name in candidate.clusters
         )
         for candidate in distinct
     }
     order = sorted(range(len(members)), key=lambda index: replicas[members[index]])
     return _reserve_all(
-        members, order, capacity, lambda member: capacity.best(member.shape, member.clusters)
+        members, order, capacity, lambda member: capacity.choose_cluster(member.shape, member.clusters)
     )
 
 
@@ -146,7 +146,7 @@ def _list_common_clusters(members: Sequence[GangMember[S]]) -> list[str]:
 def _reserve_all(
     members: Sequence[GangMember[S]],
     order: Sequence[int],
-    capacity: Room[S],
+    capacity: GangCapacity[S],
     choose: Callable[[GangMember[S]], str],
 ) -> tuple[MemberPlacement, ...] | None:
     """Reserve a node for each member in `order`, in the cluster that `choose` returns.
@@ -159,7 +159,7 @@ def _reserve_all(
         cluster = choose(member)
         if not cluster:
             for earlier, place in reversed(reserved.items()):
-                capacity.unbook(members[earlier].shape, place.cluster, place.node)
+                capacity.cancel_reservation(members[earlier].shape, place.cluster, place.node)
             return None
-        reserved[index] = MemberPlacement(cluster, capacity.book(member.shape, cluster))
+        reserved[index] = MemberPlacement(cluster, capacity.reserve(member.shape, cluster))
     return tuple(reserved[index] for index in range(len(members)))

@@ -12,17 +12,17 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from mcs.decisions.capacity.selection import Choice, Selection
-from mcs.decisions.gang_placement import GangMember, Room, anchor, needed, place_gang
+from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.gang_placement import GangMember, GangCapacity, choose_group_cluster, count_needed_members, place_gang
 from mcs.decisions.growth import may_scale_up
-from mcs.decisions.preemption import Preemption
+from mcs.decisions.preemption import PreemptionPlanner
 from mcs.events.decisions import Fits, GroupTooLarge, Incomplete
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
 from mcs.projections.state import State
 
 
-class Outcome(NamedTuple):
+class GangOutcome(NamedTuple):
     """The result of evaluating a pod group in one cycle.
 
     If neither `places` nor `waiting_for` is set and the group fits, its members are placed one by
@@ -35,86 +35,86 @@ class Outcome(NamedTuple):
         group_cluster: The cluster that members must follow, if any.
     """
 
-    places: dict[str, Choice] = {}
+    places: dict[str, NodeChoice] = {}
     waiting_for: WaitingReasons | None = None
     fits: bool = True
     group_cluster: str = ""
 
 
-class FreeRoom:
+class FreeGangCapacity:
     """The free capacity of clusters, as a `GangCapacity` for equivalence classes.
 
     Real nodes come first. If `grows` is true, prospective nodes are used as well.
     """
 
-    def __init__(self, selection: Selection, *, grows: bool) -> None:
+    def __init__(self, selection: ClusterSelector, *, grows: bool) -> None:
         self._selection = selection
-        growth = selection.growth if grows else None
+        growth = selection.scale_up_selector if grows else None
         self._selectors = [selection] if growth is None else [selection, growth]
 
-    def replicas(self, shape: EquivalenceClass, cluster: str) -> int:
+    def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
         """Return the number of additional pods of this class that fit in a cluster."""
-        return sum(each.replicas(shape, cluster) for each in self._selectors)
+        return sum(each.count_replicas(shape, cluster) for each in self._selectors)
 
-    def best(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
+    def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
         """Return the cluster that the policy chooses for one pod, or "" if the pod fits in none."""
         choices = (each.choose(shape, tuple(clusters)) for each in self._selectors)
         return next((choice.target for choice in choices if choice is not None), "")
 
-    def book(self, shape: EquivalenceClass, cluster: str) -> str:
+    def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
         fits = (e.scores.fit(shape.requests, shape.constraints, cluster) for e in self._selectors)
         node = next(fit.node for fit in fits if fit.node)
-        self._selection.book(Choice(cluster, node), shape.requests)
+        self._selection.reserve(NodeChoice(cluster, node), shape.requests)
         return node
 
-    def unbook(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
+    def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
         """Cancel the reservation for one pod on a node."""
-        self._selection.unbook(Choice(cluster, node), shape.requests)
+        self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
 
 
 def place_group(
-    state: State, selection: Selection, preemption: Preemption, gang: GroupKey
-) -> Outcome:
+    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, gang: GroupKey
+) -> GangOutcome:
     """Evaluate a pod group, and reserve nodes for its members if it fits.
 
     Free capacity is tried first, then preemption, and then scaling up.
     """
     members = state.backlog.queue.groups[gang]
     waiting = [uid for *_, uid in members.waiting]
-    count = needed(members.size, placed=len(members.served), waiting=len(waiting))
+    count = count_needed_members(members.size, placed=len(members.served), waiting=len(waiting))
     if count is None:
-        return Outcome(waiting_for=WaitingReasons({}, Incomplete(size=members.size)))
+        return GangOutcome(waiting_for=WaitingReasons({}, Incomplete(size=members.size)))
     group_cluster = "" if members.spread else _find_group_cluster(state, members)
     if not count:
-        return Outcome(group_cluster=group_cluster)
+        return GangOutcome(group_cluster=group_cluster)
     classes = [
-        pods for uid in waiting[:count] if (pods := state.backlog.queue.line_of(uid)) is not None
+        pods for uid in waiting[:count] if (pods := state.backlog.queue.get_class(uid)) is not None
     ]
     candidates = [
         GangMember(shape=pods, clusters=_list_allowed_clusters(selection, pods, group_cluster))
         for pods in classes
     ]
-    places = place_gang(candidates, FreeRoom(selection, grows=False), spread=members.spread)
+    places = place_gang(candidates, FreeGangCapacity(selection, grows=False), spread=members.spread)
     if places is None and preemption.may_preempt(classes[0]):
         places = place_gang(candidates, preemption, spread=members.spread)
     if (
         places is None
-        and selection.growth
+        and selection.scale_up_selector
         and may_scale_up(state, state.backlog.proxies[waiting[0]])
     ):
-        places = place_gang(candidates, FreeRoom(selection, grows=True), spread=members.spread)
+        places = place_gang(candidates, FreeGangCapacity(selection, grows=True), spread=members.spread)
     if places is None:
-        return Outcome(fits=False, group_cluster=group_cluster)
-    chosen = [Choice(place.cluster, place.node) for place in places]
-    return Outcome(places=dict(zip(waiting[:count], chosen, strict=True)))
+        return GangOutcome(fits=False, group_cluster=group_cluster)
+    chosen = [NodeChoice(place.cluster, place.node) for place in places]
+    return GangOutcome(places=dict(zip(waiting[:count], chosen, strict=True)))
 
 
 def reserve_in_other_cluster(
-    selection: Selection,
+    selection: ClusterSelector,
     pods: Sequence[EquivalenceClass],
     target: str,
-    capacity: Room[EquivalenceClass],
+    capacity: GangCapacity[EquivalenceClass],
 ) -> str:
     """Reserve nodes for all pods in one cluster other than `target`.
 
@@ -122,7 +122,7 @@ def reserve_in_other_cluster(
         The name of that cluster, or an empty string if the pods fit in no other cluster.
     """
     candidates = [
-        GangMember(shape=pod, clusters=tuple(n for n in selection.open_to(pod) if n != target))
+        GangMember(shape=pod, clusters=tuple(n for n in selection.list_allowed_clusters(pod) if n != target))
         for pod in pods
     ]
     places = place_gang(candidates, capacity, spread=False)
@@ -144,14 +144,14 @@ def mark_group_too_large(reasons: VerdictsByCluster) -> VerdictsByCluster:
 
 
 def _list_allowed_clusters(
-    selection: Selection, pods: EquivalenceClass, group_cluster: str
+    selection: ClusterSelector, pods: EquivalenceClass, group_cluster: str
 ) -> tuple[str, ...]:
     return tuple(
-        name for name in selection.open_to(pods) if not group_cluster or name == group_cluster
+        name for name in selection.list_allowed_clusters(pods) if not group_cluster or name == group_cluster
     )
 
 
 def _find_group_cluster(state: State, members: GroupMembers) -> str:
     """Return the target with the most live placements of a group, or "" if there is none."""
-    placements = (state.ledger.live(uid) for uid in members.declared)
-    return anchor(Counter(placement.target for placement in placements if placement is not None))
+    placements = (state.ledger.get_live(uid) for uid in members.declared)
+    return choose_group_cluster(Counter(placement.target for placement in placements if placement is not None))

@@ -14,7 +14,7 @@ _NS_PER_S: Final = 1_000_000_000
 _TIMESTAMP_LENGTH: Final = len("2026-01-01T00:00:00")
 
 
-def seconds(state: State) -> int:
+def get_unix_seconds(state: State) -> int:
     """Return the time of the last observation, in Unix seconds."""
     return state.now_ns // _NS_PER_S
 
@@ -31,11 +31,11 @@ def may_scale_up(state: State, proxy: Proxy) -> bool:
     except ValueError:
         # The source's agent can report any text, and an invalid time must not block the pod.
         return True
-    return seconds(state) - int(created.astype(np.int64)) >= after_s
+    return get_unix_seconds(state) - int(created.astype(np.int64)) >= after_s
 
 
 def waits_for_node(state: State, placement: Placement) -> bool:
     """Return whether a delegate waits for a new node that the autoscaler has not refused."""
     if placement.seen is None or placement.seen.refused:
         return False
-    return bool(state.inventory.pool_for(placement.id))
+    return bool(state.inventory.get_pool_to_scale_up(placement.id))

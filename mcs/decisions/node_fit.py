@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from mcs.decisions.taints import tolerated
+from mcs.decisions.taints import is_tolerated
 from mcs.events.constraints import Constraints, Term
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.projections.nodes import NodeState
@@ -23,14 +23,14 @@ MAX_REPLICAS: Final = 1 << 40
 """The cap on the replicas counted for one node, which matters for pods with tiny requests."""
 
 
-def filter_reason(constraints: Constraints, node: NodeState) -> Excluded | None:
+def find_node_exclusion(constraints: Constraints, node: NodeState) -> Excluded | None:
     """Return the reason why a node is excluded regardless of its free capacity, or None."""
     if not node.ready:
         return Excluded(reason=Exclusion.NODE_NOT_READY)
     if node.cordoned:
         return Excluded(reason=Exclusion.NODE_CORDONED)
     for taint in node.taints:
-        if taint.effect in _BLOCKING_EFFECTS and not tolerated(taint, constraints.tolerations):
+        if taint.effect in _BLOCKING_EFFECTS and not is_tolerated(taint, constraints.tolerations):
             return Excluded(reason=Exclusion.TAINT, detail=taint.key)
     for key in sorted(constraints.selector):
         if node.labels.get(key) != constraints.selector[key]:
@@ -42,7 +42,7 @@ def filter_reason(constraints: Constraints, node: NodeState) -> Excluded | None:
     return None
 
 
-def replicas(requests: Resources, node: NodeState, used: Mapping[str, int]) -> tuple[int, str]:
+def count_replicas(requests: Resources, node: NodeState, used: Mapping[str, int]) -> tuple[int, str]:
     """Return the number of such pods that fit on a node, and the resource that limits it.
 
     A node that does not list an extended resource has none of it. A request of 0 imposes no limit.
@@ -58,9 +58,9 @@ def replicas(requests: Resources, node: NodeState, used: Mapping[str, int]) -> t
     return min(max(count, 0), MAX_REPLICAS), limit
 
 
-def fits_empty(requests: Resources, constraints: Constraints, node: NodeState) -> bool:
+def fits_empty_node(requests: Resources, constraints: Constraints, node: NodeState) -> bool:
     """Return whether the pod would fit on the node if nothing else ran there."""
-    return replicas(requests, node, {})[0] > 0 and not filter_reason(constraints, node)
+    return count_replicas(requests, node, {})[0] > 0 and not find_node_exclusion(constraints, node)
 
 
 def _matches_term(term: Term, node: NodeState) -> bool:

@@ -21,20 +21,20 @@ from collections import Counter
 from typing import Final, NamedTuple
 
 from mcs.decisions.active_queue import ActiveQueue
-from mcs.decisions.capacity.selection import Choice, Selection
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_scheduling import (
-    Outcome,
+    GangOutcome,
     mark_group_too_large,
     pin_to_group_cluster,
     place_group,
 )
 from mcs.decisions.growth import may_scale_up
 from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
-from mcs.decisions.preemption import Preemption
+from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.relocation import relocate
 from mcs.events.decisions import BeyondBudget, PodPlaced
-from mcs.names import PodKey, delegate_name
+from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
 from mcs.projections.groups import GroupKey
 from mcs.projections.proxy import Proxy
@@ -51,7 +51,7 @@ a cycle, so with many pairs, halving this value would raise the cost per pod by 
 """
 
 
-def place(state: State, budget: Budget) -> bool:
+def place_pods(state: State, budget: CycleBudget) -> bool:
     """Place or defer every waiting pod, and then move the pods that cannot start.
 
     Even without waiting pods, this updates the capacity caches, so that the next pod is placed
@@ -65,10 +65,10 @@ def place(state: State, budget: Budget) -> bool:
         return False
     # Relocation gets its own preemption search. `run` returns early if nothing changed, so sharing
     # its search limits would make the result depend on cached state.
-    return relocate(state, cycle.selection, Preemption(state, cycle.selection), budget)
+    return relocate(state, cycle.selection, PreemptionPlanner(state, cycle.selection), budget)
 
 
-class Unplaced(NamedTuple):
+class UnplacedClass(NamedTuple):
     """An equivalence class whose next pod could not be placed.
 
     Attributes:
@@ -85,16 +85,16 @@ class Unplaced(NamedTuple):
 class PlacementCycle:
     """The placement step of one cycle."""
 
-    def __init__(self, state: State, budget: Budget) -> None:
+    def __init__(self, state: State, budget: CycleBudget) -> None:
         self._state = state
         self._budget = budget
         self._end = budget.bytes + PLACING_BYTES
-        self.selection = Selection(state)
-        self.preemption = Preemption(state, self.selection)
+        self.selection = ClusterSelector(state)
+        self.preemption = PreemptionPlanner(state, self.selection)
         self._names: set[tuple[str, str, str]] = set()
         self._placed_uids: set[str] = set()
-        self._unplaced: list[Unplaced] = []
-        self._groups: dict[GroupKey, Outcome] = {}
+        self._unplaced: list[UnplacedClass] = []
+        self._groups: dict[GroupKey, GangOutcome] = {}
 
     def run(self) -> bool:
         """Place the pods that fit and defer the others. Return False if the budget runs out."""
@@ -133,7 +133,7 @@ class PlacementCycle:
     def _select_classes(self) -> tuple[list[EquivalenceClass], bool]:
         """Return the equivalence classes for this cycle, and whether none was left out."""
         by_namespace: dict[tuple[str, str], list[EquivalenceClass]] = {}
-        for key, pods in self._state.backlog.queue.lines.items():
+        for key, pods in self._state.backlog.queue.classes.items():
             if self.selection.filter.is_reachable(key.source):
                 by_namespace.setdefault((key.source, key.namespace), []).append(pods)
         share = max(1, MAX_CLASSES // max(1, len(by_namespace)))
@@ -191,20 +191,20 @@ class PlacementCycle:
                 return True
             followed = pin_to_group_cluster(pods, outcome.group_cluster)
             if outcome.waiting_for is not None or not outcome.fits:
-                self._unplaced.append(Unplaced(pods, followed, outcome.waiting_for))
+                self._unplaced.append(UnplacedClass(pods, followed, outcome.waiting_for))
                 return True
         choice = self.selection.choose(followed) or self.preemption.choose(followed)
-        growth = self.selection.growth if choice is None else None
+        growth = self.selection.scale_up_selector if choice is None else None
         if growth is not None and may_scale_up(self._state, self._state.backlog.proxies[uid]):
             choice = growth.choose(followed)
         if choice is None:
-            self._unplaced.append(Unplaced(pods, followed, None))
+            self._unplaced.append(UnplacedClass(pods, followed, None))
             return True
         proxy = self._state.backlog.proxies[uid]
         event = self._build_decision(proxy, choice)
         if not self._budget.take(event):
             return False
-        self.selection.book(choice, event.requests)
+        self.selection.reserve(choice, event.requests)
         if proxy.group is not None:
             self._pin_group(proxy, choice.target)
         self._placed_uids.add(uid)
@@ -215,9 +215,9 @@ class PlacementCycle:
         """Make the group follow this member to its target, if no other member is running."""
         members = self._state.backlog.queue.groups[proxy.gang]
         if not self._groups[proxy.gang].group_cluster and not members.spread:
-            self._groups[proxy.gang] = Outcome(group_cluster=target)
+            self._groups[proxy.gang] = GangOutcome(group_cluster=target)
 
-    def _evaluate_group(self, gang: GroupKey) -> Outcome | None:
+    def _evaluate_group(self, gang: GroupKey) -> GangOutcome | None:
         """Return a group's result in this cycle, or None if it must wait for the next budget."""
         cached = self._groups.get(gang)
         if cached is not None:
@@ -229,21 +229,21 @@ class PlacementCycle:
         ]
         if events and not self._budget.take_all(events):
             for uid, choice in outcome.places.items():
-                self.selection.unbook(choice, proxies[uid].requests)
-            if self._budget.holds(events):
+                self.selection.cancel_reservation(choice, proxies[uid].requests)
+            if self._budget.fits_empty_cycle(events):
                 return None
-            outcome = Outcome(waiting_for=WaitingReasons({}, BeyondBudget()))
+            outcome = GangOutcome(waiting_for=WaitingReasons({}, BeyondBudget()))
         self._groups[gang] = outcome
         self._placed_uids.update(outcome.places)
         return outcome
 
-    def _build_decision(self, proxy: Proxy, choice: Choice) -> PodPlaced:
+    def _build_decision(self, proxy: Proxy, choice: NodeChoice) -> PodPlaced:
         """Build the placement event for a pod, and claim its delegate name for this cycle."""
         name = self._choose_delegate_name(proxy, choice.target)
         self._names.add((choice.target, proxy.namespace, name))
-        return build_pod_placed(proxy, choice, name, self.preemption.victims(choice))
+        return build_pod_placed(proxy, choice, name, self.preemption.pop_victims(choice))
 
-    def _defer(self, unplaced: Unplaced) -> bool:
+    def _defer(self, unplaced: UnplacedClass) -> bool:
         """Record changed waiting reasons for a class. Return False if the budget runs out."""
         reasons, proxies = unplaced.reasons, self._state.backlog.proxies
         if reasons is None:
@@ -252,7 +252,7 @@ class PlacementCycle:
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (
-            proxies[uid] for uid in unplaced.pods.outdated(reasons) if uid not in self._placed_uids
+            proxies[uid] for uid in unplaced.pods.list_outdated(reasons) if uid not in self._placed_uids
         )
         return all(self._budget.take(build_pod_deferred(proxy, reasons)) for proxy in changed)
 
@@ -262,8 +262,8 @@ class PlacementCycle:
         if target == proxy.source and proxy.may_stay:
             return proxy.name
         key = PodKey(proxy.namespace, proxy.name)
-        name = delegate_name(proxy.source, key)
+        name = format_delegate_name(proxy.source, key)
         full_name = (target, proxy.namespace, name)
         if full_name in self._state.ledger.names or full_name in self._names:
-            return delegate_name(proxy.source, key, salt=proxy.uid)
+            return format_delegate_name(proxy.source, key, salt=proxy.uid)
         return name

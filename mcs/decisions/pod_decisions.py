@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from mcs.decisions.capacity.selection import Choice
+from mcs.decisions.capacity.selection import NodeChoice
 from mcs.events.decisions import PodDeferred, PodPlaced
-from mcs.names import placement_id
+from mcs.names import format_placement_id
 from mcs.projections.equivalence import WaitingReasons
 from mcs.projections.proxy import Proxy
 
 
 def build_pod_placed(
-    proxy: Proxy, choice: Choice, name: str, victims: tuple[str, ...] = ()
+    proxy: Proxy, choice: NodeChoice, name: str, victims: tuple[str, ...] = ()
 ) -> PodPlaced:
     """Build the decision to run a pod as the delegate `name`, preempting any `victims`."""
     return PodPlaced(
-        placement=placement_id(proxy.uid, proxy.attempts + 1),
+        placement=format_placement_id(proxy.uid, proxy.attempts + 1),
         uid=proxy.uid,
         source=proxy.source,
         target=choice.target,

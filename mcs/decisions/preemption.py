@@ -17,8 +17,8 @@ from heapq import heappop, heappush, heapreplace
 from itertools import chain
 from typing import Final, NamedTuple
 
-from mcs.decisions.capacity.selection import Choice, Selection
-from mcs.decisions.node_fit import DEFAULT_PODS, filter_reason
+from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.node_fit import DEFAULT_PODS, find_node_exclusion
 from mcs.events.constraints import Dependency
 from mcs.events.object_values import ReportedPriorityClass
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
@@ -72,17 +72,17 @@ class PreemptionOption(NamedTuple):
 
     highest: int
     number: int
-    choice: Choice
+    choice: NodeChoice
     victims: tuple[str, ...]
 
 
-class Preemption:
+class PreemptionPlanner:
     """The capacity that preemption can free during one cycle, as a `GangCapacity`.
 
     Reservations are kept in the cluster selector that is passed to the constructor.
     """
 
-    def __init__(self, state: State, selection: Selection) -> None:
+    def __init__(self, state: State, selection: ClusterSelector) -> None:
         self._state = state
         self._selection = selection
         self._priority_classes: dict[str, dict[str, ReportedPriorityClass]] = {}
@@ -97,7 +97,7 @@ class Preemption:
         # The nodes whose options changed because of a reservation, by cluster.
         self._reserved_nodes: dict[str, list[str]] = defaultdict(list)
         self._options: dict[tuple[EquivalenceClass, str], tuple[list[PreemptionOption], int]] = {}
-        self._victims: dict[Choice, list[tuple[str, ...]]] = {}
+        self._victims: dict[NodeChoice, list[tuple[str, ...]]] = {}
 
     @property
     def is_complete(self) -> bool:
@@ -119,22 +119,22 @@ class Preemption:
         self._postponed |= later
         return not later
 
-    def choose(self, pods: EquivalenceClass) -> Choice | None:
+    def choose(self, pods: EquivalenceClass) -> NodeChoice | None:
         """Return the cluster and node for the next pod of a class, or None if it cannot preempt."""
         if not self.may_preempt(pods):
             return None
-        option = self._find_option(pods, self._selection.open_to(pods))
+        option = self._find_option(pods, self._selection.list_allowed_clusters(pods))
         if option is None:
             return None
         self._accept(option)
         return option.choice
 
-    def victims(self, choice: Choice) -> tuple[str, ...]:
+    def pop_victims(self, choice: NodeChoice) -> tuple[str, ...]:
         """Return and clear the ids of the victims for the pods that were assigned to a node."""
         victim_lists = self._victims.pop(choice, None)
         return tuple(dict.fromkeys(chain.from_iterable(victim_lists))) if victim_lists else ()
 
-    def replicas(self, shape: EquivalenceClass, cluster: str) -> int:
+    def count_replicas(self, shape: EquivalenceClass, cluster: str) -> int:
         """Return the number of such pods that fit if all lower-priority pods are preempted."""
         if cluster not in self._get_priorities(shape) or not self._has_lower(shape, cluster):
             return 0
@@ -156,23 +156,23 @@ class Preemption:
             if node_capacity is not None
         )
 
-    def best(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
+    def choose_cluster(self, shape: EquivalenceClass, clusters: Sequence[str]) -> str:
         """Return the cluster with the best preemption option, or "" if there is none."""
         option = self._find_option(shape, clusters)
         return option.choice.target if option is not None else ""
 
-    def book(self, shape: EquivalenceClass, cluster: str) -> str:
+    def reserve(self, shape: EquivalenceClass, cluster: str) -> str:
         """Reserve capacity for one pod in a cluster where it fits, and return the node's name."""
         option = self._find_option(shape, (cluster,))
         assert option is not None, "the caller must choose a cluster in which the pod fits"
         self._accept(option)
-        self._selection.book(option.choice, shape.requests)
+        self._selection.reserve(option.choice, shape.requests)
         return option.choice.node
 
-    def unbook(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
+    def cancel_reservation(self, shape: EquivalenceClass, cluster: str, node: str) -> None:
         """Cancel the reservation for one pod on a node, and drop its victims."""
-        self._victims[Choice(cluster, node)].pop()
-        self._selection.unbook(Choice(cluster, node), shape.requests)
+        self._victims[NodeChoice(cluster, node)].pop()
+        self._selection.cancel_reservation(NodeChoice(cluster, node), shape.requests)
         self._reserved_nodes[cluster].append(node)
 
     def _accept(self, option: PreemptionOption) -> None:
@@ -242,7 +242,7 @@ class Preemption:
             return None
         highest = max((each.priority for each in more), default=_NO_VICTIM_PRIORITY)
         ids = tuple(each.id for each in earlier + more)
-        return PreemptionOption(highest, len(more), Choice(cluster, node), ids)
+        return PreemptionOption(highest, len(more), NodeChoice(cluster, node), ids)
 
     def _inspect_node(
         self, pods: EquivalenceClass, cluster: str, name: str
@@ -255,10 +255,10 @@ class Preemption:
         offered = {PODS: DEFAULT_PODS} | node.allocatable
         if any(offered.get(each, 0) < amount for each, amount in required.items()):
             return None
-        if filter_reason(pods.constraints, node):
+        if find_node_exclusion(pods.constraints, node):
             return None
         used, priority = (
-            self._selection.scores.used(cluster, name),
+            self._selection.scores.get_used(cluster, name),
             self._get_priorities(pods)[cluster],
         )
         free = {each: offered.get(each, 0) - used.get(each, 0) for each in required}
@@ -327,9 +327,9 @@ class Preemption:
         nodes = sum(
             len(self._state.inventory.nodes.get(name, ())) for name in self._examined_clusters
         )
-        if len(backlog.queue.lines) * nodes <= MAX_NODES:
+        if len(backlog.queue.classes) * nodes <= MAX_NODES:
             return ()
-        firsts = sorted((pods.orders[0], pods) for pods in backlog.queue.lines.values())
+        firsts = sorted((pods.orders[0], pods) for pods in backlog.queue.classes.values())
         deferred = [
             pods
             for (*_, uid), pods in firsts
@@ -344,7 +344,7 @@ class Preemption:
     @cached_property
     def _priority_floors(self) -> dict[str, int]:
         """A lower bound on the priorities of the pods in each cluster."""
-        lowest = self._state.inventory.pods.least
+        lowest = self._state.inventory.pods.lowest_priority
         # `lowest` is at most 0, so a class without a priority can count as 0.
         return {
             name: min(
@@ -387,7 +387,7 @@ class Preemption:
             elif resolved is not None:
                 by_node[charge.node].append(VictimCandidate(resolved.priority, id, charge.requests))
         if cluster in inventory.usage:
-            for uid, node, requests, _, priority in inventory.pods.each(inventory.usage[cluster]):
+            for uid, node, requests, _, priority in inventory.pods.iterate(inventory.usage[cluster]):
                 by_node[node].append(VictimCandidate(priority, uid, requests))
         return by_node
 

@@ -31,21 +31,21 @@ from collections.abc import Set as AbstractSet
 import msgspec
 
 from mcs.decisions import user_messages
-from mcs.decisions.reason_text import format_deferral, reason_text
+from mcs.decisions.reason_text import format_deferral, format_reason
 from mcs.events.decisions import PodDeferred, ProxyReleased
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.constraints import gates
+from mcs.kubernetes.pods.constraints import list_foreign_gates
 from mcs.kubernetes.status import scheduled_condition
-from mcs.names import Keys, pool_to_grow, virtual_node
-from mcs.projections.placement import Intent, Placement, Stage
+from mcs.names import Keys, get_prospective_pool, format_virtual_node_name
+from mcs.projections.placement import Intent, Placement, PlacementStage
 
 BOUND_ELSEWHERE = "BoundElsewhere"
 DELEGATE_VANISHED = "DelegateVanished"
 RESULTS_LOST = "ResultsLost"
 
 
-class Results(msgspec.Struct, frozen=True):
+class ResultsState(msgspec.Struct, frozen=True):
     """The state of the workflow results that a delegate wrote in its target.
 
     Attributes:
@@ -57,7 +57,7 @@ class Results(msgspec.Struct, frozen=True):
     lost: str = ""
 
 
-class View(msgspec.Struct, frozen=True, kw_only=True):
+class ProxyView(msgspec.Struct, frozen=True, kw_only=True):
     """All facts about a proxy that its reconciliation needs.
 
     Attributes:
@@ -78,18 +78,18 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     released: ProxyReleased | None = None
     evicted: bool = False
     lost: AbstractSet[str] = frozenset()
-    results: Results = Results()
+    results: ResultsState = ResultsState()
     expected: str = ""
     ignored: bool = False
 
 
-class Bind(msgspec.Struct, frozen=True):
+class BindProxy(msgspec.Struct, frozen=True):
     """The step that binds the proxy to a virtual node."""
 
     node: str
 
 
-class Show(msgspec.Struct, frozen=True):
+class ShowDelegateStatus(msgspec.Struct, frozen=True):
     """The step that copies the delegate's status to the proxy, where the two differ.
 
     Attributes:
@@ -103,14 +103,14 @@ class Show(msgspec.Struct, frozen=True):
     waits: str = ""
 
 
-class Explain(msgspec.Struct, frozen=True):
+class ExplainWaiting(msgspec.Struct, frozen=True):
     """The step that shows in the `PodScheduled` condition why the proxy waits."""
 
     reason: str
     message: str
 
 
-class Finish(msgspec.Struct, frozen=True):
+class FinishProxy(msgspec.Struct, frozen=True):
     """The step that sets a terminal phase which no status of the delegate shows."""
 
     phase: Phase
@@ -118,7 +118,7 @@ class Finish(msgspec.Struct, frozen=True):
     message: str
 
 
-class Collect(msgspec.Struct, frozen=True):
+class CollectResults(msgspec.Struct, frozen=True):
     """The step that fetches the delegate's workflow results before the proxy may end."""
 
 
@@ -126,7 +126,7 @@ class DeleteProxy(msgspec.Struct, frozen=True):
     """The step that deletes the proxy with its own grace period."""
 
 
-class Release(msgspec.Struct, frozen=True):
+class ReleaseProxy(msgspec.Struct, frozen=True):
     """The step that removes the finalizer and sets a terminal phase, in one patch.
 
     The phase is taken from `delegate` or from `end`, and is Failed otherwise. If `delete` is true,
@@ -140,10 +140,10 @@ class Release(msgspec.Struct, frozen=True):
     delete: bool
 
 
-Step = Bind | Show | Explain | Finish | Collect | DeleteProxy | Release
+ProxyStep = BindProxy | ShowDelegateStatus | ExplainWaiting | FinishProxy | CollectResults | DeleteProxy | ReleaseProxy
 
 
-def reflect(view: View, keys: Keys) -> tuple[Step, ...]:
+def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
     """Return the next steps for a proxy, in order."""
     proxy, latest = view.proxy, view.latest
     if view.released is not None:
@@ -156,27 +156,27 @@ def reflect(view: View, keys: Keys) -> tuple[Step, ...]:
         return (DeleteProxy(),)
     if _has_ended(proxy):
         return _show(view, latest)
-    if gates(proxy.spec):
+    if list_foreign_gates(proxy.spec):
         return ()
     if latest is None or not latest.decided:
         return _explain(view)
     return _follow(view, latest)
 
 
-def _follow(view: View, latest: Placement) -> tuple[Step, ...]:
+def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     """Return the steps for a proxy that has a placement and is not being deleted."""
-    if latest.live and view.proxy.spec.node_name not in {None, "", virtual_node(latest.target)}:
+    if latest.live and view.proxy.spec.node_name not in {None, "", format_virtual_node_name(latest.target)}:
         return (_fail_bound_elsewhere(view.proxy, latest),)
     succeeded = latest.phase is Phase.SUCCEEDED or latest.end is End.SUCCEEDED
     failed = latest.phase is Phase.FAILED or latest.end is End.FAILED
     if view.results.due and (succeeded or failed):
-        return (*_bind(view, latest), Collect())
+        return (*_bind(view, latest), CollectResults())
     if view.results.lost and succeeded:
         return (_fail_results_lost(latest, view.results.lost),)
     if finish := _finish(latest):
         return (finish,)
-    if latest.stage is Stage.DECIDED and latest.problem:
-        why = Explain(scheduled_condition.TRYING, user_messages.delay(latest))
+    if latest.stage is PlacementStage.DECIDED and latest.problem:
+        why = ExplainWaiting(scheduled_condition.WAITING_FOR_DELEGATE, user_messages.format_delayed_creation(latest))
         return (*_bind(view, latest), why)
     shown = _show(view, latest)
     if shown or not latest.stage.over:
@@ -184,7 +184,7 @@ def _follow(view: View, latest: Placement) -> tuple[Step, ...]:
     return _explain(view)
 
 
-def _release(view: View, released: ProxyReleased, keys: Keys) -> tuple[Step, ...]:
+def _release(view: ProxyView, released: ProxyReleased, keys: Keys) -> tuple[ProxyStep, ...]:
     proxy, latest = view.proxy, view.latest
     meta = proxy.metadata
     finalizers = meta.finalizers or ()
@@ -202,51 +202,51 @@ def _release(view: View, released: ProxyReleased, keys: Keys) -> tuple[Step, ...
         # The proxy must not be reported as succeeded without its results.
         latest = None
     return (
-        Release(
+        ReleaseProxy(
             delegate=latest.seen if latest else None,
             end=(latest.end if latest else None) or End.UNKNOWN,
-            why=reason_text(released.reason),
+            why=format_reason(released.reason),
             delete=delete,
         ),
     )
 
 
-def _fail_bound_elsewhere(proxy: Pod, latest: Placement) -> Finish:
-    node, wanted = proxy.spec.node_name, virtual_node(latest.target)
+def _fail_bound_elsewhere(proxy: Pod, latest: Placement) -> FinishProxy:
+    node, wanted = proxy.spec.node_name, format_virtual_node_name(latest.target)
     message = f"bound to node {node}, while its delegate is placed in {latest.target} ({wanted})"
-    return Finish(phase=Phase.FAILED, reason=BOUND_ELSEWHERE, message=message)
+    return FinishProxy(phase=Phase.FAILED, reason=BOUND_ELSEWHERE, message=message)
 
 
-def _fail_results_lost(latest: Placement, why: str) -> Finish:
+def _fail_results_lost(latest: Placement, why: str) -> FinishProxy:
     message = f"it succeeded in cluster {latest.target}, but its results are lost: {why}"
-    return Finish(phase=Phase.FAILED, reason=RESULTS_LOST, message=message)
+    return FinishProxy(phase=Phase.FAILED, reason=RESULTS_LOST, message=message)
 
 
-def _finish(latest: Placement) -> Finish | None:
+def _finish(latest: Placement) -> FinishProxy | None:
     """Return the step that sets a terminal phase if the delegate's end was never observed."""
-    if latest.stage is not Stage.GONE or latest.phase.ended:
+    if latest.stage is not PlacementStage.GONE or latest.phase.ended:
         return None
     where = f"{latest.target}: {latest.namespace}/{latest.delegate}"
     match latest.end:
         case End.SUCCEEDED:
-            return Finish(phase=Phase.SUCCEEDED, reason="", message=f"its delegate ended: {where}")
+            return FinishProxy(phase=Phase.SUCCEEDED, reason="", message=f"its delegate ended: {where}")
         case End.FAILED:
-            return Finish(phase=Phase.FAILED, reason="", message=f"its delegate ended: {where}")
+            return FinishProxy(phase=Phase.FAILED, reason="", message=f"its delegate ended: {where}")
         case End.UNKNOWN if latest.wanted and not latest.deleting:
             message = f"its delegate ({where}) vanished, and its end was not seen"
-            return Finish(phase=Phase.FAILED, reason=DELEGATE_VANISHED, message=message)
+            return FinishProxy(phase=Phase.FAILED, reason=DELEGATE_VANISHED, message=message)
         case _:
             return None
 
 
-def _bind(view: View, latest: Placement) -> tuple[Step, ...]:
+def _bind(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     if view.proxy.spec.node_name or latest.intent >= Intent.WITHDRAWN:
         return ()
     unseen = latest.target in view.lost and latest.live
-    return (Bind(virtual_node(latest.target)),) if latest.started or unseen else ()
+    return (BindProxy(format_virtual_node_name(latest.target)),) if latest.started or unseen else ()
 
 
-def _show(view: View, latest: Placement | None) -> tuple[Step, ...]:
+def _show(view: ProxyView, latest: Placement | None) -> tuple[ProxyStep, ...]:
     """Return the step that shows the delegate's status, if the proxy should show it.
 
     This includes the last status from a lost target, which the feedback controller shows as not
@@ -255,7 +255,7 @@ def _show(view: View, latest: Placement | None) -> tuple[Step, ...]:
     if latest is None or latest.seen is None:
         return ()
     seen = latest.seen
-    if latest.stage is Stage.GONE and not seen.phase.ended:
+    if latest.stage is PlacementStage.GONE and not seen.phase.ended:
         return ()
     phase = view.proxy.status.phase
     # A terminal phase never changes.
@@ -264,34 +264,34 @@ def _show(view: View, latest: Placement | None) -> tuple[Step, ...]:
     leaving = view.proxy.metadata.deletion_timestamp is not None
     if not latest.started:
         return () if leaving or latest.target in view.lost else _show_unstarted(latest, seen)
-    return (Show(seen, urgent=seen.phase is not Phase.PENDING and not leaving),)
+    return (ShowDelegateStatus(seen, urgent=seen.phase is not Phase.PENDING and not leaving),)
 
 
-def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[Step, ...]:
+def _show_unstarted(latest: Placement, seen: DelegateObserved) -> tuple[ProxyStep, ...]:
     """Return the step that shows an unstarted delegate, unless that delegate is about to go."""
-    if seen.phase.ended or seen.deleting or latest.stage is not Stage.PENDING:
+    if seen.phase.ended or seen.deleting or latest.stage is not PlacementStage.PENDING:
         return ()
     where = f"{latest.target} as pod {latest.namespace}/{latest.delegate}"
     waits = f"cannot start in cluster {where}: {seen.problem}" if seen.problem else ""
-    if pool_to_grow(latest.node) and seen.problem and not (seen.node or seen.refused):
+    if get_prospective_pool(latest.node) and seen.problem and not (seen.node or seen.refused):
         waits = f"{seen.problem} in cluster {where}"
-    return (Show(seen, urgent=False, waits=waits or f"starts in cluster {where}"),)
+    return (ShowDelegateStatus(seen, urgent=False, waits=waits or f"starts in cluster {where}"),)
 
 
-def _explain(view: View) -> tuple[Step, ...]:
+def _explain(view: ProxyView) -> tuple[ProxyStep, ...]:
     """Return the step that shows why the proxy waits, such as a rejection or a deferral."""
-    reason, parts = scheduled_condition.WAITING, []
-    if view.latest is not None and view.latest.stage is Stage.REJECTED:
+    reason, parts = scheduled_condition.WAITING_FOR_CLUSTER, []
+    if view.latest is not None and view.latest.stage is PlacementStage.REJECTED:
         latest = view.latest
-        reason = scheduled_condition.REJECTED
-        parts.append(user_messages.rejection(latest.reason, latest.message, latest))
+        reason = scheduled_condition.DELEGATE_REJECTED
+        parts.append(user_messages.format_rejection(latest.reason, latest.message, latest))
     if view.deferred is not None:
         # The forecast comes before the verdicts, because long messages are truncated.
         parts += [view.expected] if view.expected else []
         parts.append(format_deferral(view.deferred))
     if view.ignored:
-        parts.append(user_messages.IGNORED)
-    return (Explain(reason, "; ".join(parts)),) if parts else ()
+        parts.append(user_messages.NO_DECISION_MESSAGE)
+    return (ExplainWaiting(reason, "; ".join(parts)),) if parts else ()
 
 
 def _has_ended(proxy: Pod) -> bool:

@@ -43,18 +43,18 @@ _REMEDIES: Final = {
 }
 
 
-def reason_text(reason: Exclusion | Cause) -> str:
+def format_reason(reason: Exclusion | Cause) -> str:
     """Return a reason code as words."""
     return reason.replace("-", " ")
 
 
-def pool_text(pool: NodePoolObserved) -> str:
+def format_pool(pool: NodePoolObserved) -> str:
     """Describe a node pool and its size, as in `pool a100, 2 of 8 nodes`."""
     of = f" of {pool.limit}" if pool.limit else ""
     return f"pool {pool.name}, {pool.nodes}{of} nodes"
 
 
-def forecast_text(forecast: Forecast) -> str:
+def format_forecast(forecast: Forecast) -> str:
     """Describe when a pod is expected to start, or return "" if that is not known."""
     if forecast.likely_s is None:
         return ""
@@ -75,7 +75,7 @@ def _format_rounded_up(seconds: int) -> str:
     return f"{hours} h" if hours <= 48 else f"{-(-hours // 24)} days"
 
 
-def verdict_text(verdict: Verdict) -> str:
+def format_verdict(verdict: Verdict) -> str:
     """Describe a cluster's verdict on a pod, with the remedy if there is one."""
     match verdict:
         case Fits():
@@ -83,7 +83,7 @@ def verdict_text(verdict: Verdict) -> str:
         case Insufficient(resource=resource):
             return f"not enough {resource} on any one node"
         case Excluded(reason=reason, detail=detail):
-            words = f"{reason_text(reason)} ({detail})" if detail else reason_text(reason)
+            words = f"{format_reason(reason)} ({detail})" if detail else format_reason(reason)
             return f"{words}: {_REMEDIES[reason].format(detail)}" if reason in _REMEDIES else words
         case GroupTooLarge():
             return "not enough capacity for the whole group"
@@ -91,7 +91,7 @@ def verdict_text(verdict: Verdict) -> str:
             assert_never(verdict)
 
 
-def group_text(verdict: GroupVerdict) -> str:
+def format_group_verdict(verdict: GroupVerdict) -> str:
     """Describe why a pod group was not tried in any cluster."""
     match verdict:
         case Incomplete(size=size):
@@ -102,7 +102,7 @@ def group_text(verdict: GroupVerdict) -> str:
             assert_never(verdict)
 
 
-def by_interest(reasons: Mapping[str, Verdict]) -> list[str]:
+def sort_by_relevance(reasons: Mapping[str, Verdict]) -> list[str]:
     """Return the cluster names sorted, with the clusters that the pod's pin excludes last."""
 
     def is_excluded_by_pin(name: str) -> bool:
@@ -118,8 +118,8 @@ def format_deferral(event: PodDeferred) -> str:
     Clusters that the pod's pin excludes come last, because long messages are truncated.
     """
     if event.group is not None:
-        return group_text(event.group)
+        return format_group_verdict(event.group)
     if not event.reasons:
         return NO_CLUSTER
-    lines = (f"{name}: {verdict_text(event.reasons[name])}" for name in by_interest(event.reasons))
+    lines = (f"{name}: {format_verdict(event.reasons[name])}" for name in sort_by_relevance(event.reasons))
     return "no cluster takes the pod: " + "; ".join(lines)

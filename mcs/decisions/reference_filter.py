@@ -16,13 +16,13 @@ from mcs.events.constraints import Dependency
 from mcs.events.decisions import Excluded, Exclusion
 from mcs.events.object_values import AllowedSources, ReportedPriorityClass
 from mcs.kubernetes.kinds import ROLES
-from mcs.kubernetes.objects.dependencies import CLAIM, CLASSES, PRIORITY_CLASS, SERVICE_ACCOUNT
-from mcs.kubernetes.objects.referenced_objects import opening
+from mcs.kubernetes.objects.dependencies import CLAIM, CLASS_KINDS, PRIORITY_CLASS, SERVICE_ACCOUNT
+from mcs.kubernetes.objects.referenced_objects import format_label_command
 from mcs.projections.equivalence import EquivalenceKey
-from mcs.projections.objects import NAMESPACE, Objects
+from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
 
-def find_unmet_reference(objects: Objects, pods: EquivalenceKey, target: str) -> Excluded | None:
+def find_unmet_reference(objects: ReferencedObjects, pods: EquivalenceKey, target: str) -> Excluded | None:
     """Return the reason why a target cannot provide the objects for a class of pods, or None."""
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
@@ -65,7 +65,7 @@ def requires_source_cluster(pods: EquivalenceKey) -> bool:
 
 
 def _check_reference(
-    objects: Objects, needed: Dependency, pods: EquivalenceKey, target: str, *, is_local: bool
+    objects: ReferencedObjects, needed: Dependency, pods: EquivalenceKey, target: str, *, is_local: bool
 ) -> Exclusion | None:
     # The Role for workflow results is needed only remotely. A local pod writes its results
     # directly.
@@ -85,7 +85,7 @@ def _check_reference(
 
 
 def _check_portable_object(
-    objects: Objects, needed: Dependency, pods: EquivalenceKey, target: str
+    objects: ReferencedObjects, needed: Dependency, pods: EquivalenceKey, target: str
 ) -> Exclusion | None:
     """Return why the pods cannot use a ServiceAccount or a class in the target, or None."""
     if needed.kind == PRIORITY_CLASS:
@@ -104,11 +104,11 @@ def _check_portable_object(
 
 
 def _is_portable(needed: Dependency) -> bool:
-    return needed.kind in {SERVICE_ACCOUNT, ROLES.name} or needed.kind in CLASSES
+    return needed.kind in {SERVICE_ACCOUNT, ROLES.name} or needed.kind in CLASS_KINDS
 
 
 def _exclude_as_closed(kind: str, name: str, pods: EquivalenceKey) -> Excluded:
-    command = opening(kind, name, pods.namespace, pods.source)
+    command = format_label_command(kind, name, pods.namespace, pods.source)
     return Excluded(reason=Exclusion.SOURCE_NOT_ACCEPTED, detail=command)
 
 
@@ -116,7 +116,7 @@ def _build_exclusion(reason: Exclusion, dependency: Dependency, pods: Equivalenc
     """Build an exclusion whose detail gives the object's kind, namespace (if any) and name."""
     if reason is Exclusion.NO_RESULTS:
         return Excluded(reason=reason, detail=pods.namespace)
-    prefix = "" if dependency.kind in CLASSES else f"{pods.namespace}/"
+    prefix = "" if dependency.kind in CLASS_KINDS else f"{pods.namespace}/"
     suffix = f" of {pods.source}" if reason in _REASONS_ABOUT_SOURCE else ""
     # The detail is stored in decisions, so its format must not change.
     return Excluded(reason=reason, detail=f"{dependency.kind} {prefix}{dependency.name}{suffix}")

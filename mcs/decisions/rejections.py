@@ -13,7 +13,7 @@ from mcs.errors import BadManifest, ClusterError, Forbidden, Invalid, NotFound, 
 from mcs.events.object_values import AllowedSources
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import NAMESPACES, Namespace, Object
-from mcs.kubernetes.objects.referenced_objects import opening, sources
+from mcs.kubernetes.objects.referenced_objects import format_label_command, list_allowed_sources
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.projections.placement import Placement
 
@@ -37,26 +37,26 @@ _FORBIDDEN_REASONS: Final = (
 )
 
 
-def of_namespace(placement: Placement, namespace: Namespace | None) -> DelegateRejected | None:
+def check_namespace(placement: Placement, namespace: Namespace | None) -> DelegateRejected | None:
     """Return a rejection if the namespace is missing, not enabled or closed to the source."""
     if namespace is None:
         return _build_rejection(
             placement, NAMESPACE_MISSING, f'namespaces "{placement.namespace}" not found'
         )
-    if not takes_delegates(namespace):
+    if not accepts_delegates(namespace):
         text = f'namespace "{placement.namespace}" is not labelled'
         return _build_rejection(
             placement, NAMESPACE_NOT_OPTED_IN, f"{text} {NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
         )
-    return of_closed(placement, NAMESPACES.name, placement.namespace, namespace)
+    return check_object_access(placement, NAMESPACES.name, placement.namespace, namespace)
 
 
-def of_closed(
+def check_object_access(
     placement: Placement, kind: str, name: str, item: Object | None
 ) -> DelegateRejected | None:
     """Return a rejection if an object of the target is missing or closed to a remote source."""
     labels = item.metadata.labels or {} if item is not None else {}
-    allowed = AllowedSources(frozenset(sources(labels)))
+    allowed = AllowedSources(frozenset(list_allowed_sources(labels)))
     if placement.source == placement.target or allowed.is_open_to(placement.source):
         return None
     return reject_source(placement, kind, name)
@@ -68,16 +68,16 @@ def reject_source(placement: Placement, kind: str, name: str) -> DelegateRejecte
         placement,
         SOURCE_NOT_ACCEPTED,
         f"{kind} {name} is not open to pods of cluster {placement.source}: "
-        f"{opening(kind, name, placement.namespace, placement.source)}",
+        f"{format_label_command(kind, name, placement.namespace, placement.source)}",
     )
 
 
-def takes_delegates(namespace: Namespace) -> bool:
+def accepts_delegates(namespace: Namespace) -> bool:
     """Return whether a namespace has the label that allows mcs to create delegates in it."""
     return (namespace.metadata.labels or {}).get(NAMESPACE_LABEL) == NAMESPACE_ENABLED
 
 
-def of_error(placement: Placement, error: ClusterError) -> DelegateRejected | None:
+def reject_for_error(placement: Placement, error: ClusterError) -> DelegateRejected | None:
     """Return the rejection for a failed create request, or None if a retry may succeed."""
     match error:
         case NotFound():
@@ -92,14 +92,14 @@ def of_error(placement: Placement, error: ClusterError) -> DelegateRejected | No
             return None
 
 
-def delay_text(error: ClusterError) -> str:
+def format_delay(error: ClusterError) -> str:
     """Describe why a delegate cannot be created yet, with the API server's message if any."""
     if isinstance(error, Unreachable) and not error.code:
         return f"its API server does not answer: {error.message}"
     return error.message
 
 
-def is_refusal(error: ClusterError) -> bool:
+def is_definite_failure(error: ClusterError) -> bool:
     """Return whether a failed create request certainly stored nothing.
 
     That is not certain if the response is missing or unreadable, or for most 5xx responses. For
@@ -112,28 +112,28 @@ def is_refusal(error: ClusterError) -> bool:
     return True
 
 
-def bad_manifest(placement: Placement, error: BadManifest) -> DelegateRejected:
+def reject_bad_manifest(placement: Placement, error: BadManifest) -> DelegateRejected:
     """Return the rejection for a manifest from the source that is not a valid pod."""
     return _build_rejection(placement, INVALID, str(error))
 
 
-def not_sent(placement: Placement, why: str) -> DelegateRejected:
+def reject_not_sent(placement: Placement, why: str) -> DelegateRejected:
     """Return the rejection for a delegate whose source did not send the pod's manifest."""
     return _build_rejection(placement, NOT_SENT, why)
 
 
-def name_taken(placement: Placement) -> DelegateRejected:
+def reject_name_taken(placement: Placement) -> DelegateRejected:
     """Return the rejection for a delegate whose name is used by a pod that mcs did not create."""
     text = f'pods "{placement.delegate}" already exists, and is not a delegate of mcs'
     return _build_rejection(placement, NAME_TAKEN, text)
 
 
-def of_dependency(placement: Placement, problem: str) -> DelegateRejected:
+def reject_missing_dependency(placement: Placement, problem: str) -> DelegateRejected:
     """Return the rejection for a delegate that lacks a required ConfigMap or Secret."""
     return _build_rejection(placement, DEPENDENCY_MISSING, problem)
 
 
-def only_elsewhere(placement: Placement) -> DelegateRejected:
+def reject_local_run(placement: Placement) -> DelegateRejected:
     """Return the rejection for a pod that can no longer run locally.
 
     Its scheduling gate was removed for a remote placement, and Kubernetes does not allow adding a

@@ -21,15 +21,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.decisions.capacity.selection import Selection
-from mcs.decisions.cycle_budget import Budget
-from mcs.decisions.gang_placement import Room
-from mcs.decisions.gang_scheduling import FreeRoom, reserve_in_other_cluster
+from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.gang_placement import GangCapacity
+from mcs.decisions.gang_scheduling import FreeGangCapacity, reserve_in_other_cluster
 from mcs.decisions.growth import waits_for_node
-from mcs.decisions.preemption import Preemption
-from mcs.decisions.withdrawals import withdrawn
+from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import Cause
-from mcs.names import is_virtual_name, virtual_node
+from mcs.names import is_virtual_node_name, format_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Intent, Placement
 from mcs.projections.proxy import Proxy
@@ -40,26 +40,26 @@ MAX_PODS: Final = 256
 _MAX_DOUBLINGS: Final = 20
 
 
-def relocate(state: State, selection: Selection, preemption: Preemption, budget: Budget) -> bool:
+def relocate(state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget) -> bool:
     """Withdraw stuck delegates that fit in another cluster. Return False if the budget runs out."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
     # The classes of pods that were found to fit in no other cluster.
     unmovable: set[object] = set()
     for placement in _find_candidates(state):
-        grows = bool(state.inventory.pool_for(placement.id))
+        grows = bool(state.inventory.get_pool_to_scale_up(placement.id))
         lacks_node = placement.seen is not None and not placement.seen.node
-        key = (queue.class_of(proxies[placement.uid]).key, placement.target, grows, lacks_node)
+        key = (queue.classify(proxies[placement.uid]).key, placement.target, grows, lacks_node)
         if placement.uid in done or key in unmovable:
             continue
         moving = _list_moving_together(state, placement)
         done.update(each.uid for each in moving)
-        classes = [queue.class_of(proxies[each.uid]) for each in moving]
-        capacities: list[Room[EquivalenceClass]] = [FreeRoom(selection, grows=False)]
+        classes = [queue.classify(proxies[each.uid]) for each in moving]
+        capacities: list[GangCapacity[EquivalenceClass]] = [FreeGangCapacity(selection, grows=False)]
         if lacks_node and not preemption.is_exhausted:
             capacities.append(preemption)
         if grows:
-            capacities.append(FreeRoom(selection, grows=True))
+            capacities.append(FreeGangCapacity(selection, grows=True))
         destinations = (
             reserve_in_other_cluster(selection, classes, placement.target, each)
             for each in capacities
@@ -71,13 +71,13 @@ def relocate(state: State, selection: Selection, preemption: Preemption, budget:
         # An older scheduler withdraws a local pod without naming a virtual node. Such a pod is
         # withdrawn again, this time with the node.
         events = [
-            withdrawn(
+            build_withdrawal(
                 *(each, Cause.CANNOT_START),
                 unstarted_only=True,
-                node=virtual_node(destination) if each.in_place else "",
+                node=format_virtual_node_name(destination) if each.in_place else "",
             )
             for each in moving
-            if each.intent is Intent.WANTED or (each.in_place and not is_virtual_name(each.node))
+            if each.intent is Intent.WANTED or (each.in_place and not is_virtual_node_name(each.node))
         ]
         if events and not budget.take_all(events):
             return False
@@ -134,5 +134,5 @@ def _list_moving_together(state: State, placement: Placement) -> list[Placement]
     if proxy.group is None or state.backlog.queue.groups[proxy.gang].spread:
         return [placement]
     members = sorted(state.backlog.queue.groups[proxy.gang].declared)
-    placements = [live for uid in members if (live := state.ledger.live(uid)) is not None]
+    placements = [live for uid in members if (live := state.ledger.get_live(uid)) is not None]
     return [] if any(each.started or _is_bound_locally(each) for each in placements) else placements

@@ -8,7 +8,7 @@ from __future__ import annotations
 from mcs.events.constraints import Taint, Toleration
 
 
-def tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
+def is_tolerated(taint: Taint, tolerations: tuple[Toleration, ...]) -> bool:
     """Return whether any toleration matches the taint, like `ToleratesTaint` in Kubernetes."""
     return any(_tolerates(toleration, taint) for toleration in tolerations)
 

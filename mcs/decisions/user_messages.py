@@ -6,18 +6,18 @@ from typing import Final, Literal, assert_never
 
 import msgspec
 
-from mcs.decisions.reason_text import format_deferral, reason_text
+from mcs.decisions.reason_text import format_deferral, format_reason
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, KubernetesEvent
 from mcs.names import PROVIDER
 from mcs.projections.placement import Placement
 
-WHEREABOUTS: Final = frozenset({"Placed", "Scheduled"})
+PLACEMENT_EVENT_REASONS: Final = frozenset({"Placed", "Scheduled"})
 """The reasons of the Events that name the cluster or node of a pod."""
 MAX_MESSAGE: Final = 1024
 """The longest message that the API server accepts in an Event (see `ValidateEvent`)."""
 
-IGNORED: Final = (
+NO_DECISION_MESSAGE: Final = (
     "no scheduler has decided about this pod yet: run `mcs check` to see whether this cluster "
     "reaches NATS and a scheduler is active"
 )
@@ -28,7 +28,7 @@ AnnouncedEvent = (
 """The decisions and observations that cause an Event on the proxy."""
 
 
-class Notice(msgspec.Struct, frozen=True, kw_only=True):
+class ProxyNotice(msgspec.Struct, frozen=True, kw_only=True):
     """A Kubernetes Event to record on a proxy.
 
     Attributes:
@@ -45,9 +45,9 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 1
 
 
-def relayed(event: KubernetesEvent, placement: Placement) -> Notice:
+def relay_event(event: KubernetesEvent, placement: Placement) -> ProxyNotice:
     """Convert an Event about a delegate to the corresponding Event on its proxy."""
-    return Notice(
+    return ProxyNotice(
         type="Warning" if event.warning else "Normal",
         reason=event.reason,
         message=event.message[:MAX_MESSAGE],
@@ -57,7 +57,7 @@ def relayed(event: KubernetesEvent, placement: Placement) -> Notice:
     )
 
 
-def announce(event: AnnouncedEvent, placement: Placement | None = None) -> Notice:
+def build_announcement(event: AnnouncedEvent, placement: Placement | None = None) -> ProxyNotice:
     """Return the Event for a decision or observation, with details from its placement if known."""
     match event:
         case PodPlaced():
@@ -66,29 +66,29 @@ def announce(event: AnnouncedEvent, placement: Placement | None = None) -> Notic
         case PodDeferred():
             return _build_notice("Warning", "Deferred", format_deferral(event))
         case PlacementWithdrawn():
-            why = (placement.problem if placement else "") or reason_text(event.reason)
+            why = (placement.problem if placement else "") or format_reason(event.reason)
             text = f"leaves cluster {event.target}: {why}"
             return _build_notice("Normal", "Withdrawn", text, event.placement)
         case ProxyEvicted():
-            text = f"deleted with its delegate: {reason_text(event.reason)}"
+            text = f"deleted with its delegate: {format_reason(event.reason)}"
             return _build_notice("Warning", "Evicted", text, event.placement)
         case DelegateDelayed():
-            text = delay(placement) if placement else event.message
+            text = format_delayed_creation(placement) if placement else event.message
             return _build_notice("Warning", "DelegateDelayed", text, event.placement)
         case DelegateRejected():
-            text = rejection(event.reason, event.message, placement)
+            text = format_rejection(event.reason, event.message, placement)
             return _build_notice("Warning", "DelegateRejected", text, event.placement)
         case _:
             assert_never(event)
 
 
-def delay(placement: Placement) -> str:
+def format_delayed_creation(placement: Placement) -> str:
     """Describe why a delegate could not be created yet."""
     where = f"{placement.target} as pod {placement.namespace}/{placement.delegate}"
     return f"cannot be created yet in cluster {where}: {placement.problem}"
 
 
-def rejection(reason: str, message: str, placement: Placement | None) -> str:
+def format_rejection(reason: str, message: str, placement: Placement | None) -> str:
     """Describe why a cluster rejected a delegate, with the API server's message."""
     where = placement.target if placement and placement.target else "the target"
     return f"cluster {where} rejected it: {reason}: {message}"
@@ -96,7 +96,7 @@ def rejection(reason: str, message: str, placement: Placement | None) -> str:
 
 def _build_notice(
     type: Literal["Normal", "Warning"], reason: str, message: str, about: str = ""
-) -> Notice:
+) -> ProxyNotice:
     if len(message) > MAX_MESSAGE:
         message = message[: MAX_MESSAGE - 1] + "…"
-    return Notice(type=type, reason=reason, message=message, about=about)
+    return ProxyNotice(type=type, reason=reason, message=message, about=about)

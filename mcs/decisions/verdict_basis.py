@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.decisions.capacity.selection import Selection
-from mcs.decisions.node_fit import filter_reason
+from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.node_fit import find_node_exclusion
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
-from mcs.names import placement_id
+from mcs.names import format_placement_id
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 
@@ -20,7 +20,7 @@ _MAX_NODES = 5
 """The most nodes that are listed when a filter excludes many."""
 
 
-class Booking(msgspec.Struct, frozen=True, kw_only=True):
+class Reservation(msgspec.Struct, frozen=True, kw_only=True):
     """The capacity that is reserved for a delegate which is not bound yet.
 
     Attributes:
@@ -41,11 +41,11 @@ class VerdictBasis(msgspec.Struct, frozen=True):
     """The facts and reservations on which one cluster's verdict is based."""
 
     facts: tuple[Fact, ...]
-    bookings: tuple[Booking, ...]
+    bookings: tuple[Reservation, ...]
 
 
-def basis_of(
-    state: State, selection: Selection, proxy: Proxy, cluster: str, verdict: Verdict
+def find_verdict_basis(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, verdict: Verdict
 ) -> VerdictBasis:
     """Return the basis of a cluster's verdict on a proxy, without this cycle's reservations."""
     match verdict:
@@ -54,7 +54,7 @@ def basis_of(
         case Fits() | GroupTooLarge():
             node = selection.fit(proxy, cluster).node
         case Insufficient(resource=resource):
-            node = freest(state, selection, proxy, cluster, resource)
+            node = find_freest_node(state, selection, proxy, cluster, resource)
     used = [
         ("charge", key)
         for key, charge in state.inventory.charges.items()
@@ -63,10 +63,10 @@ def basis_of(
     return VerdictBasis((("node", cluster, node), *used), _list_reservations(state, cluster))
 
 
-def ahead(proxy: Proxy, node: str) -> Booking:
+def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
     """Return the reservation that a pod further ahead in the queue will make on a node."""
-    return Booking(
-        placement=placement_id(proxy.uid, proxy.attempts + 1),
+    return Reservation(
+        placement=format_placement_id(proxy.uid, proxy.attempts + 1),
         namespace=proxy.namespace,
         name=proxy.name,
         node=node,
@@ -75,34 +75,34 @@ def ahead(proxy: Proxy, node: str) -> Booking:
     )
 
 
-def freest(state: State, selection: Selection, proxy: Proxy, cluster: str, resource: str) -> str:
+def find_freest_node(state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str) -> str:
     """Return the eligible node with the most of a resource free, or "" if no node is eligible.
 
     Ties go to the first name.
     """
-    free = free_of(state, selection, proxy, cluster, resource)
+    free = get_free_by_node(state, selection, proxy, cluster, resource)
     return min(free, key=lambda name: (-free[name], name), default="")
 
 
-def free_of(
-    state: State, selection: Selection, proxy: Proxy, cluster: str, resource: str
+def get_free_by_node(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
 ) -> dict[str, int]:
     """Return the free amount of a resource on each eligible node."""
     return {
         name: node.allocatable.get(resource, 0)
-        - selection.scores.used(cluster, name).get(resource, 0)
+        - selection.scores.get_used(cluster, name).get(resource, 0)
         for name, node in state.inventory.nodes.get(cluster, {}).items()
-        if not filter_reason(proxy.constraints, node)
+        if not find_node_exclusion(proxy.constraints, node)
     }
 
 
-def _list_reservations(state: State, cluster: str) -> tuple[Booking, ...]:
+def _list_reservations(state: State, cluster: str) -> tuple[Reservation, ...]:
     """Return all reservations in a cluster, in the order of their decisions."""
     reservations = []
     for id, charge in state.inventory.charges.items():
         placement = state.ledger.placements.get(id)
         if charge.booking and charge.cluster == cluster and placement is not None:
-            reservation = Booking(
+            reservation = Reservation(
                 placement=id,
                 namespace=placement.namespace,
                 name=placement.name,
@@ -133,11 +133,11 @@ def _list_exclusion_facts(
     if excluded.reason in table:
         return table[excluded.reason]
     if excluded.reason is Exclusion.BACKOFF:
-        tried = [each for each in state.ledger.of(proxy.uid) if each.target == cluster]
+        tried = [each for each in state.ledger.list_attempts(proxy.uid) if each.target == cluster]
         return (("charge", tried[-1].id),) if tried else ()
     nodes = [
         ("node", cluster, name)
         for name, node in state.inventory.nodes.get(cluster, {}).items()
-        if filter_reason(proxy.constraints, node) == excluded
+        if find_node_exclusion(proxy.constraints, node) == excluded
     ]
     return (pod, *nodes[:_MAX_NODES])

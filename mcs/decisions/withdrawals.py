@@ -13,14 +13,14 @@ The module `relocation` withdraws stuck delegates that fit in another cluster.
 
 from __future__ import annotations
 
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.events.decisions import Cause, Decision, PlacementWithdrawn, ProxyEvicted, ProxyReleased
 from mcs.projections.placement import Intent, Placement
 from mcs.projections.proxy import Proxy, ReleaseState
 from mcs.projections.state import State
 
 
-def decide_withdrawals(state: State, budget: Budget) -> bool:
+def decide_withdrawals(state: State, budget: CycleBudget) -> bool:
     """Add all due withdrawals, evictions and releases. Return False if the budget runs out."""
     return all(budget.take(event) for event in _list_due_decisions(state))
 
@@ -28,32 +28,32 @@ def decide_withdrawals(state: State, budget: Budget) -> bool:
 def _list_due_decisions(state: State) -> list[Decision]:
     proxies, placements = state.backlog.proxies, state.ledger.placements
     events = [
-        *(_end_of_proxy(state, proxies[uid]) for uid in sorted(state.backlog.leaving)),
-        *(_end_of_placement(state, placements[id]) for id in sorted(state.ledger.attention)),
+        *(_decide_proxy_end(state, proxies[uid]) for uid in sorted(state.backlog.leaving)),
+        *(_decide_placement_end(state, placements[id]) for id in sorted(state.ledger.attention)),
     ]
     return [event for event in events if event is not None]
 
 
-def _end_of_proxy(state: State, proxy: Proxy) -> Decision | None:
+def _decide_proxy_end(state: State, proxy: Proxy) -> Decision | None:
     if proxy.released:
         return None
-    live = state.ledger.live(proxy.uid)
+    live = state.ledger.get_live(proxy.uid)
     if live is not None:
         if proxy.release is ReleaseState.REQUESTED and proxy.deleting:
-            return released(proxy, live, Cause.OPERATOR)
+            return build_release(proxy, live, Cause.OPERATOR)
         if not (proxy.deleting or proxy.gone):
             return None
         if live.intent is Intent.WITHDRAWN and not _is_grace_shortened(proxy, live):
             return None
-        return withdrawn(
+        return build_withdrawal(
             live,
             Cause.PROXY_DELETED if proxy.deleting else Cause.PROXY_GONE,
             grace_s=proxy.grace_s if proxy.deleting else None,
         )
     if proxy.orphaned:
-        return released(proxy, state.ledger.latest(proxy.uid), Cause.CLUSTER_REMOVED)
+        return build_release(proxy, state.ledger.get_latest(proxy.uid), Cause.CLUSTER_REMOVED)
     if proxy.deleting and not proxy.gone:
-        return released(proxy, state.ledger.latest(proxy.uid), Cause.PROXY_DELETED)
+        return build_release(proxy, state.ledger.get_latest(proxy.uid), Cause.PROXY_DELETED)
     return None
 
 
@@ -64,16 +64,16 @@ def _is_grace_shortened(proxy: Proxy, live: Placement) -> bool:
     return live.grace_s is None or proxy.grace_s < live.grace_s
 
 
-def _end_of_placement(state: State, placement: Placement) -> Decision | None:
+def _decide_placement_end(state: State, placement: Placement) -> Decision | None:
     if placement.releasable:
-        return released(placement, placement, Cause.CLUSTER_REMOVED)
+        return build_release(placement, placement, Cause.CLUSTER_REMOVED)
     proxy = state.backlog.proxies.get(placement.uid)
     if proxy is None or proxy.deleting or proxy.gone or not placement.wanted:
         return None
     if placement.evictable:
         return _build_eviction(placement)
     if placement.stuck and placement.refused and placement.intent is Intent.WANTED:
-        return withdrawn(placement, Cause.CANNOT_START, unstarted_only=True)
+        return build_withdrawal(placement, Cause.CANNOT_START, unstarted_only=True)
     return None
 
 
@@ -88,7 +88,7 @@ def _build_eviction(placement: Placement) -> ProxyEvicted:
     )
 
 
-def withdrawn(
+def build_withdrawal(
     placement: Placement,
     reason: Cause,
     *,
@@ -112,7 +112,7 @@ def withdrawn(
     )
 
 
-def released(named: Proxy | Placement, placement: Placement | None, reason: Cause) -> ProxyReleased:
+def build_release(named: Proxy | Placement, placement: Placement | None, reason: Cause) -> ProxyReleased:
     """Build the decision to release a proxy.
 
     Args:

@@ -12,8 +12,8 @@ from typing import Final
 import msgspec
 
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Pod
-from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.origin import decoded
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.origin import decode_pod
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.ports import Clock
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -65,8 +65,8 @@ class DemoCluster:
 
     def active(self) -> list[Pod]:
         """The pods that use its nodes."""
-        pods = [decoded(msgspec.json.encode(each)) for each in self.api.objects(PODS)]
-        return [pod for pod in pods if pod.spec.node_name in self.nodes and not phase_of(pod).ended]
+        pods = [decode_pod(msgspec.json.encode(each)) for each in self.api.objects(PODS)]
+        return [pod for pod in pods if pod.spec.node_name in self.nodes and not get_phase(pod).ended]
 
     async def run(self) -> None:
         """Schedule and run pods until cancelled."""

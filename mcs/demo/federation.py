@@ -24,7 +24,7 @@ from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.demo.folder import ADMIN, AUDITOR, CLUSTERS, SCHEDULER
 from mcs.demo.observer import DemoObserver
 from mcs.demo.scenarios import Capacity, Scenario, capacity
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import McsError, Unavailable
 from mcs.names import Keys
 from mcs.scheduler.scheduler import Scheduler
@@ -33,7 +33,7 @@ from mcs.testing.workflows import Outcome, run_steps
 
 T = TypeVar("T")
 
-LogIn = Callable[[Member], Awaitable[JetStream]]
+LogIn = Callable[[NatsMember], Awaitable[JetStream]]
 
 READY_S: Final = 30.0
 STALLED_S: Final = 15.0
@@ -70,7 +70,7 @@ class DemoFederation:
         """
         for cluster in self.clusters:
             if cluster.name in names and cluster.name not in self.joined:
-                log = await self._log_in(Member(Role.CLUSTER, cluster.name))
+                log = await self._log_in(NatsMember(NatsRole.CLUSTER, cluster.name))
                 agent = self.joined[cluster.name] = _agent(cluster, log)
                 self.leaving.append(asyncio.create_task(agent.run()))
                 self.parts.append(self.leaving[-1])
@@ -130,7 +130,7 @@ class DemoFederation:
         clusters = [cluster for cluster in self.clusters if cluster.name in self.joined]
         members = [state.membership.members.get(cluster.name) for cluster in clusters]
         known = all(
-            member is not None and member.current and member.heartbeat.nodes == 3
+            member is not None and member.is_capacity_known and member.heartbeat.nodes == 3
             for member in members
         )
         running = any(
@@ -150,9 +150,9 @@ async def running_federation(
 ) -> AsyncGenerator[DemoFederation, None]:
     """Start everything on the nats-server at ``url``; stop it gracefully at the end."""
 
-    async def log_in(member: Member) -> JetStream:
+    async def log_in(member: NatsMember) -> JetStream:
         name = f"mcs demo {member.role} {member.name}"
-        log = await connect(url, credentials=nats.login(member).credentials, name=name)
+        log = await connect(url, credentials=nats.get_login(member).credentials, name=name)
         stack.push_async_callback(log.close)
         return log
 

@@ -28,18 +28,18 @@ import msgspec
 
 import mcs
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_server import CONFIGURATION, DEFAULT
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_server import CONFIGURATION_FILE, DEFAULT_MEMBER_NAME
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import SERVER_LOG, embedded_server
 
 CLUSTERS: Final = ("cluster1", "cluster2")
-ADMIN: Final = Member(Role.ADMIN, DEFAULT)
-AUDITOR: Final = Member(Role.AUDITOR, DEFAULT)
-SCHEDULER: Final = Member(Role.SCHEDULER, DEFAULT)
+ADMIN: Final = NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME)
+AUDITOR: Final = NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME)
+SCHEDULER: Final = NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME)
 MEMBERS: Final = (
-    *(ADMIN, AUDITOR, SCHEDULER, Member(Role.OPERATOR, DEFAULT)),
-    *(Member(Role.CLUSTER, name) for name in CLUSTERS),
+    *(ADMIN, AUDITOR, SCHEDULER, NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)),
+    *(NatsMember(NatsRole.CLUSTER, name) for name in CLUSTERS),
 )
 _RUN: Final = "run-"
 _MARK: Final = "demo.json"
@@ -49,7 +49,7 @@ VERSION: Final = 1
 _STORE: Final = "nats"
 _OWN: Final = {
     "": {_MARK, _STORE, "mcs.log", "url", "lock"},
-    _STORE: {*("ca.crt", "ca.key", "url", "lock", "server", "data"), *(f"{r}s" for r in Role)},
+    _STORE: {*("ca.crt", "ca.key", "url", "lock", "server", "data"), *(f"{r}s" for r in NatsRole)},
 }
 _TAIL_LINES: Final = 3
 _SERVED_S: Final = 10.0
@@ -153,7 +153,7 @@ def _is_unmarked(run: Path) -> bool:
     is_log = (
         any(store.glob("data/jetstream/*/streams/DECISIONS")) and not (store / "ca.crt").exists()
     )
-    return is_log or credentials_of(run).place(MEMBERS[-1]).exists()
+    return is_log or credentials_of(run).get_member_path(MEMBERS[-1]).exists()
 
 
 def newest_run(folder: Path) -> Path:
@@ -188,7 +188,7 @@ async def serve_run(run: Path) -> AsyncGenerator[str, None]:
         try:
             nats = credentials_of(run)
             nats.update(dt.datetime.now(dt.UTC), add=MEMBERS)
-            config = nats.server / CONFIGURATION
+            config = nats.server / CONFIGURATION_FILE
             async with embedded_server(nats.server, config=config) as server:
                 with usable(run):
                     place.write_text(server.url)

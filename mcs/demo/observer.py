@@ -12,7 +12,7 @@ import msgspec
 
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.pods.origin import decoded
+from mcs.kubernetes.pods.origin import decode_pod
 from mcs.kubernetes.pods.ownership import is_proxy
 from mcs.log.reader import Ends, chronicle
 from mcs.names import Keys
@@ -59,7 +59,7 @@ class DemoObserver:
         formatter = LogFormatter()
         async with aclosing(chronicle(log, Ends(0, 0), follow=True)) as messages:
             async for stored in messages:
-                for line in formatter.lines(stored):
+                for line in formatter.format_message(stored):
                     self.appended += 1
                     if line.quiet:
                         continue
@@ -73,7 +73,7 @@ class DemoObserver:
         """Take what was written to an API server."""
         if resource != PODS.path() or change is Change.DELETED:
             return
-        pod = decoded(msgspec.json.encode(found))
+        pod = decode_pod(msgspec.json.encode(found))
         meta, now_s = pod.metadata, self._clock.monotonic()
         labels = meta.labels or {}
         if meta.namespace != NAMESPACE:

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.scores import Scores
+from mcs.decisions.capacity.scores import ClusterScores
 from mcs.events.constraints import Constraints
 from mcs.names import Keys
 from mcs.projections.inventory import Inventory
@@ -78,11 +78,11 @@ def capacity(inventory: Inventory, cluster: str) -> Capacity:
     """The capacity of a cluster for steps, now."""
     nodes = inventory.nodes.get(cluster, {})
     free = sum(
-        node.allocatable.get(CPU, 0) - inventory.used(cluster, name).get(CPU, 0)
+        node.allocatable.get(CPU, 0) - inventory.get_used(cluster, name).get(CPU, 0)
         for name, node in nodes.items()
     )
     asked = {CPU: parse(CPU, CPU_ASKED)}
-    slots = Scores(inventory).fit(asked, Constraints(), cluster).total
+    slots = ClusterScores(inventory).fit(asked, Constraints(), cluster).total
     return Capacity(free_milli=free, slots=slots)
 
 

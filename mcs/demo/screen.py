@@ -14,14 +14,14 @@ from mcs.demo.federation import DemoFederation
 from mcs.demo.observer import StepRun
 from mcs.demo.scenarios import Capacity, Scenario
 from mcs.demo.summary import ScenarioResult, chart
-from mcs.kubernetes.pods.resource_requests import effective_requests
+from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.quantities import CPU, parse
 from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.live_view import LiveView
 from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
-from mcs.text.log_lines import LogLine, sentence
-from mcs.text.phrases import good, phrase, quiet, verb
-from mcs.text.styles import paint
+from mcs.text.log_lines import LogLine, format_log_line
+from mcs.text.phrases import good, build_text, quiet, verb
+from mcs.text.styles import to_rich_text
 
 _TAIL: Final = 60
 
@@ -55,7 +55,7 @@ class PlainScreen:
         self._console.print(f"\n{took}", highlight=False)
 
     def _print(self, line: LogLine) -> None:
-        self._console.print(paint(sentence(line)), soft_wrap=True)
+        self._console.print(to_rich_text(format_log_line(line)), soft_wrap=True)
 
 
 class LiveScreen(LiveView):
@@ -100,13 +100,13 @@ class LiveScreen(LiveView):
         elected = any(work.elected for work in works)
         heads = ("proxy in cluster1", "delegate in") if elected else ("pod in cluster1", "runs in")
         return Scene(
-            title=phrase(
+            title=build_text(
                 verb(self._scenario.title), good(f"   {passed:.0f} s, {done} of {steps} done")
             ),
-            heading=phrase(quiet(self._heading)),
+            heading=build_text(quiet(self._heading)),
             places=tuple(_build_panel(cluster) for cluster in self._federation.clusters),
             pairs=tuple(_pair(work) for work in works),
-            tail=tuple(sentence(line) for line in list(watcher.tail)[-_TAIL:]),
+            tail=tuple(format_log_line(line) for line in list(watcher.tail)[-_TAIL:]),
             tail_title=f"events appended: {watcher.appended}",
             rows=steps,
             heads=heads,
@@ -129,7 +129,7 @@ def _build_panel(cluster: DemoCluster) -> ClusterPanel:
     used = np.zeros(len(names), np.int64)
     steps = []
     for pod in cluster.active():
-        node, millicores = str(pod.spec.node_name), effective_requests(pod.spec).get(CPU, 0)
+        node, millicores = str(pod.spec.node_name), compute_pod_requests(pod.spec).get(CPU, 0)
         used[names.index(node)] += millicores
         if pod.metadata.namespace == NAMESPACE:
             steps.append(ElectedPodUsage(node, cluster.name, millicores))

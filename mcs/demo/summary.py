@@ -14,9 +14,9 @@ from rich.text import Text
 from mcs.demo.observer import StepRun
 from mcs.demo.scenarios import Capacity, Scenario
 from mcs.testing.workflows import Outcome
-from mcs.text.phrases import cluster, command, good, node, phrase, quiet
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.phrases import cluster, command, good, node, build_text, quiet
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _CHART: Final = 44  # columns of the time line
 COLOURS: Final = {"cluster1": "cyan", "cluster2": "magenta"}
@@ -55,7 +55,7 @@ def summary(
 def interrupted(folder: Path, program: str = "mcs") -> RenderableType:
     """The message after an interruption; print it like ``what_next``."""
     typed = command(f"{program} log --demo-dir {folder}")
-    return paint(phrase("Interrupted. The log was kept: ", typed))
+    return to_rich_text(build_text("Interrupted. The log was kept: ", typed))
 
 
 def chart(played: ScenarioResult) -> Table:
@@ -74,7 +74,7 @@ def chart(played: ScenarioResult) -> Table:
         bar = Text(" " * before)
         bar.append("·" * waited, "bright_black")
         bar.append("━" * ran, COLOURS.get(name, "white"))
-        where = paint(phrase(cluster(name), " ", node(node_name))) if name else Text("nowhere")
+        where = to_rich_text(build_text(cluster(name), " ", node(node_name))) if name else Text("nowhere")
         where.stylize(COLOURS.get(name, "white"), 0, len(name))
         step = work.name.removeprefix(f"{work.run}-")
         table.add_row(Text(f"  {step}"), bar, where)
@@ -83,7 +83,7 @@ def chart(played: ScenarioResult) -> Table:
 
 def _durations(played: Sequence[ScenarioResult], speed: float) -> Table:
     right = ("at once", "took", "best", "over")
-    table = table_of("scenario", *right, right=right)
+    table = create_table("scenario", *right, right=right)
     table.columns[0].no_wrap = False  # on a narrow terminal titles wrap, not figures
     for each in played:
         slots = sum(each.capacities[name].slots for name in each.scenario.clusters)
@@ -123,11 +123,11 @@ def what_next(
     tries.append(("replay the log and compare every decision", f"verify {option}"))
     tries.append(("watch it again", f"replay {option} --follow"))
     lines = [
-        paint(phrase(*part))
+        to_rich_text(build_text(*part))
         for comment, typed in tries
         for part in ((quiet(f"  # {comment}"),), ("  ", command(f"{program} {typed}")))
     ]
     succeeded = all(each.succeeded for each in played)
-    head = phrase(good("All steps succeeded. ") if succeeded else "", "The log was kept. Try:")
-    tail = phrase(quiet("These commands start the demo's nats-server while they run."))
-    return Group(paint(head), *lines, paint(tail))
+    head = build_text(good("All steps succeeded. ") if succeeded else "", "The log was kept. Try:")
+    tail = build_text(quiet("These commands start the demo's nats-server while they run."))
+    return Group(to_rich_text(head), *lines, to_rich_text(tail))

@@ -6,13 +6,13 @@ from typing import Any
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind
-from mcs.kubernetes.pods.delegate_sets import delegate_sets
+from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
 from mcs.names import Keys
 
 
-def delegate_set_definition(keys: Keys) -> Json:
+def build_delegate_set_crd(keys: Keys) -> Json:
     """Build the DelegateSet CRD, with a scale subresource and columns for `kubectl get`."""
-    kind = delegate_sets(keys)
+    kind = get_delegate_set_kind(keys)
     text, number = {"type": "string"}, {"type": "integer", "format": "int32", "minimum": 0}
     spec = {"cluster": text, "workload": text, "replicas": number}
     columns = {

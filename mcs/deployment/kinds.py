@@ -8,7 +8,7 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind, Unread
 
 
-def kind_of(manifest: Json) -> Kind[Unread]:
+def derive_kind(manifest: Json) -> Kind[Unread]:
     """Return the kind of a manifest that mcs installs.
 
     The kind is namespaced if the manifest has a namespace. The plural follows the rule that

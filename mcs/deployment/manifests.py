@@ -8,11 +8,11 @@ from typing import Any, Final, cast
 import msgspec
 import yaml
 
-from mcs.deployment.delegate_sets import delegate_set_definition
+from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
-from mcs.deployment.rbac import CERT_CONTROLLER, ROLES, build_agent_rbac, build_cert_controller_rbac
-from mcs.deployment.results import result_objects
-from mcs.deployment.rights import AGENT, SECRET
+from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET, build_agent_rbac, build_cert_controller_rbac
+from mcs.deployment.results import build_result_objects
+from mcs.deployment.rights import AGENT_APP, WEBHOOK_SECRET
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -28,7 +28,7 @@ from mcs.kubernetes.admission.annotation_policies import (
     build_annotations_policy,
     build_bindings_policy,
 )
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, changes_policy
+from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_changes_policy
 from mcs.kubernetes.admission.fallback_policy import build_fallback_policy
 from mcs.kubernetes.admission.gate_policies import (
     GATE_POLICY,
@@ -42,30 +42,30 @@ from mcs.kubernetes.admission.policies import (
     PROXIES_POLICY,
     build_delegates_policy,
     build_nodes_policy,
-    policy_binding,
-    proxies_policy,
+    build_policy_binding,
+    build_proxies_policy,
 )
-from mcs.kubernetes.admission.registration import ANSWERS, Service, webhook_configuration
+from mcs.kubernetes.admission.registration import SECRET_PATHS_ANNOTATION, WebhookService, build_webhook_configuration
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.settings import SOURCE, TARGET
 
-SCHEDULER: Final = "mcs-scheduler"
-UI: Final = "mcs-ui"
+SCHEDULER_APP: Final = "mcs-scheduler"
+UI_APP: Final = "mcs-ui"
 WEBHOOK_PORT: Final = 9443
 
 
-def agent_manifests(settings: DeploymentSettings, *, cluster: str, **options: Any) -> str:
+def render_agent_manifests(settings: DeploymentSettings, *, cluster: str, **options: Any) -> str:
     """Return the objects of `build_agent_objects` as YAML."""
-    return to_yaml(agent_objects(settings, cluster=cluster, **options))
+    return to_yaml(build_agent_objects(settings, cluster=cluster, **options))
 
 
-def agent_objects(
+def build_agent_objects(
     settings: DeploymentSettings,
     *,
     cluster: str,
     own_certificate: bool = True,
-    roles: Sequence[str] = ROLES,
+    roles: Sequence[str] = SOURCE_AND_TARGET,
     api_servers: Sequence[str] = (),
     refuse_while_away: bool = False,
 ) -> list[Json]:
@@ -89,15 +89,15 @@ def agent_objects(
     if refuse_while_away:
         environment["MCS_REFUSE_WHILE_AWAY"] = "true"
     agent_environment = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
-    agent_deployment = build_deployment(AGENT, settings, "agent", agent_environment, WEBHOOK_PORT)
+    agent_deployment = build_deployment(AGENT_APP, settings, "agent", agent_environment, WEBHOOK_PORT)
     template = cast(Json, cast(Json, agent_deployment["spec"])["template"])
-    cast(Json, template["metadata"])["annotations"] = {**ANSWERS}
+    cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}
     keys = Keys(settings.domain)
     return [
-        *build_namespace_and_account(namespace, AGENT),
-        *([delegate_set_definition(keys)] if TARGET in roles else []),
+        *build_namespace_and_account(namespace, AGENT_APP),
+        *([build_delegate_set_crd(keys)] if TARGET in roles else []),
         *build_agent_rbac(namespace, keys, roles),
-        build_service(AGENT, namespace, {"webhook": (443, WEBHOOK_PORT)}),
+        build_service(AGENT_APP, namespace, {"webhook": (443, WEBHOOK_PORT)}),
         *_build_policies(namespace, keys),
         _build_webhooks(
             *(namespace, keys, roles),
@@ -106,29 +106,29 @@ def agent_objects(
         ),
         *(_build_cert_controller(settings, environment) if own_certificate else []),
         agent_deployment,
-        build_disruption_budget(AGENT, namespace),
-        build_network_policy(AGENT, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
-        *build_monitoring(AGENT, settings),
+        build_disruption_budget(AGENT_APP, namespace),
+        build_network_policy(AGENT_APP, namespace, WEBHOOK_PORT, api_servers, kubelets=True),
+        *build_monitoring(AGENT_APP, settings),
     ]
 
 
-def scheduler_manifests(settings: DeploymentSettings) -> str:
+def render_scheduler_manifests(settings: DeploymentSettings) -> str:
     """Return the objects of `build_scheduler_objects` as YAML."""
-    return to_yaml(scheduler_objects(settings))
+    return to_yaml(build_scheduler_objects(settings))
 
 
-def scheduler_objects(settings: DeploymentSettings) -> list[Json]:
+def build_scheduler_objects(settings: DeploymentSettings) -> list[Json]:
     """Build the objects that run the scheduler, which needs no RBAC permissions."""
     return [
-        *build_namespace_and_account(settings.namespace, SCHEDULER),
-        build_deployment(SCHEDULER, settings, "scheduler", {}, None),
-        build_disruption_budget(SCHEDULER, settings.namespace),
-        build_network_policy(SCHEDULER, settings.namespace),
-        *build_monitoring(SCHEDULER, settings),
+        *build_namespace_and_account(settings.namespace, SCHEDULER_APP),
+        build_deployment(SCHEDULER_APP, settings, "scheduler", {}, None),
+        build_disruption_budget(SCHEDULER_APP, settings.namespace),
+        build_network_policy(SCHEDULER_APP, settings.namespace),
+        *build_monitoring(SCHEDULER_APP, settings),
     ]
 
 
-def ui_objects(settings: DeploymentSettings) -> list[Json]:
+def build_ui_objects(settings: DeploymentSettings) -> list[Json]:
     """Build the objects that run the web UI.
 
     The web UI listens on the loopback interface, so only users who have permission to port-forward
@@ -136,16 +136,16 @@ def ui_objects(settings: DeploymentSettings) -> list[Json]:
     """
     settings = msgspec.structs.replace(settings, replicas=1)
     return [
-        *build_namespace_and_account(settings.namespace, UI),
-        build_deployment(UI, settings, "ui", {}, None),
-        build_network_policy(UI, settings.namespace),
-        *build_monitoring(UI, settings),
+        *build_namespace_and_account(settings.namespace, UI_APP),
+        build_deployment(UI_APP, settings, "ui", {}, None),
+        build_network_policy(UI_APP, settings.namespace),
+        *build_monitoring(UI_APP, settings),
     ]
 
 
-def result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
+def render_result_manifests(namespaces: Sequence[str], *, definitions: bool = True) -> str:
     """Return, as YAML, the objects that let Argo Workflows steps write results in a target."""
-    return to_yaml(result_objects(namespaces, definitions=definitions))
+    return to_yaml(build_result_objects(namespaces, definitions=definitions))
 
 
 def _build_cert_controller(settings: DeploymentSettings, environment: dict[str, str]) -> list[Json]:
@@ -170,9 +170,9 @@ def _build_webhooks(
     The cert-controller adds the CA bundle and the secret paths, and cert-manager adds only the CA
     bundle. These fields are omitted so that applying the manifests again does not overwrite them.
     """
-    address = Service(namespace=namespace, name=AGENT)
+    address = WebhookService(namespace=namespace, name=AGENT_APP)
     target = TARGET in roles
-    configuration = webhook_configuration(
+    configuration = build_webhook_configuration(
         *(address, b"", keys),
         source=SOURCE in roles,
         target=target,
@@ -184,7 +184,7 @@ def _build_webhooks(
         if own_certificate:
             cast(Json, client["service"]).pop("path")
     if not own_certificate:
-        injected = {"cert-manager.io/inject-ca-from": f"{namespace}/{SECRET}"}
+        injected = {"cert-manager.io/inject-ca-from": f"{namespace}/{WEBHOOK_SECRET}"}
         cast(Json, configuration["metadata"])["annotations"] = injected
     return configuration
 
@@ -194,24 +194,24 @@ def _build_policies(namespace: str, keys: Keys) -> list[Json]:
 
     The policies are the same for all cluster roles, because a cluster may gain a role later.
     """
-    user = f"system:serviceaccount:{namespace}:{AGENT}"
+    user = f"system:serviceaccount:{namespace}:{AGENT_APP}"
     return [
-        proxies_policy(),
-        policy_binding(PROXIES_POLICY),
+        build_proxies_policy(),
+        build_policy_binding(PROXIES_POLICY),
         build_delegates_policy(user, keys),
-        policy_binding(DELEGATES_POLICY),
+        build_policy_binding(DELEGATES_POLICY),
         build_nodes_policy(),
-        policy_binding(NODES_POLICY),
-        changes_policy(keys),
-        policy_binding(CHANGES_POLICY),
+        build_policy_binding(NODES_POLICY),
+        build_changes_policy(keys),
+        build_policy_binding(CHANGES_POLICY),
         build_annotations_policy(user, keys),
-        policy_binding(ANNOTATIONS_POLICY),
+        build_policy_binding(ANNOTATIONS_POLICY),
         build_bindings_policy(user, keys),
-        policy_binding(BINDINGS_POLICY),
+        build_policy_binding(BINDINGS_POLICY),
         build_gate_policy(user, keys),
-        policy_binding(GATE_POLICY),
+        build_policy_binding(GATE_POLICY),
         build_gate_warning_policy(keys),
-        policy_binding(GATE_WARNING_POLICY, "Warn"),
+        build_policy_binding(GATE_WARNING_POLICY, "Warn"),
         *build_fallback_policy(keys),
         *build_agent_policies(namespace, user, keys),
     ]

@@ -22,13 +22,13 @@ import msgspec
 
 from mcs.events import subjects
 from mcs.kubernetes.json_data import Json
-from mcs.names import cluster_name
+from mcs.names import parse_cluster_name
 
-LOG: Final = "LOG"
+LOG_ACCOUNT: Final = "LOG"
 REQUESTS_ACCOUNT: Final = "REQUESTS"
 SYSTEM_ACCOUNT: Final = "SYSTEM"
 RELOAD_SUBJECT: Final = "$SYS.REQ.SERVER.*.RELOAD"
-STATISTICS: Final = "$SYS.REQ.SERVER.PING.STATSZ"
+STATISTICS_SUBJECT: Final = "$SYS.REQ.SERVER.PING.STATSZ"
 """The subject on which operators request the storage use and load of each server."""
 
 _API: Final = "$JS.API"
@@ -81,7 +81,7 @@ _RESTORE_CONSUMER_NAME: Final[Json] = {
 """Subject mappings with which the account LOG restores the original JetStream API subject."""
 
 
-class Role(StrEnum):
+class NatsRole(StrEnum):
     """The role of a federation member, which determines its NATS permissions."""
 
     CLUSTER = "cluster"
@@ -91,7 +91,7 @@ class Role(StrEnum):
     ADMIN = "admin"
 
 
-class Member(msgspec.Struct, frozen=True, order=True):
+class NatsMember(msgspec.Struct, frozen=True, order=True):
     """A cluster, process or person that logs in to NATS.
 
     Attributes:
@@ -102,7 +102,7 @@ class Member(msgspec.Struct, frozen=True, order=True):
             being valid for a later member with the same name.
     """
 
-    role: Role
+    role: NatsRole
     name: str
     id: str = ""
 
@@ -115,37 +115,37 @@ class Member(msgspec.Struct, frozen=True, order=True):
     def account(self) -> str:
         """The nats-server account that the member logs in to."""
         match self.role:
-            case Role.CLUSTER:
+            case NatsRole.CLUSTER:
                 return self.name
-            case Role.SCHEDULER | Role.ADMIN:
-                return LOG
-            case Role.OPERATOR | Role.AUDITOR:
+            case NatsRole.SCHEDULER | NatsRole.ADMIN:
+                return LOG_ACCOUNT
+            case NatsRole.OPERATOR | NatsRole.AUDITOR:
                 return f"{self.role.upper()}S"
 
 
-def member_named(user: str) -> Member | None:
+def parse_member(user: str) -> NatsMember | None:
     """Return the member for a nats-server user name, or None if the name is not from mcs."""
     *id, name, role, domain = ["", "", "", *user.split(".")]
-    if domain != "mcs" or not name or role not in set(Role):
+    if domain != "mcs" or not name or role not in set(NatsRole):
         return None
-    return Member(Role(role), name, id[-1])
+    return NatsMember(NatsRole(role), name, id[-1])
 
 
-def suffices(member: Member, needed: Member) -> bool:
+def has_permissions_of(member: NatsMember, needed: NatsMember) -> bool:
     """Return whether `member` has the permissions of `needed`.
 
     The names of the members matter only if `needed` is a cluster.
     """
     match needed.role:
-        case Role.AUDITOR:
-            return member.role is not Role.CLUSTER
-        case Role.CLUSTER:
+        case NatsRole.AUDITOR:
+            return member.role is not NatsRole.CLUSTER
+        case NatsRole.CLUSTER:
             return (member.role, member.name) == (needed.role, needed.name)
         case role:
             return member.role is role
 
 
-def build_server_settings(members: Iterable[Member], certificates: str) -> Json:
+def build_server_settings(members: Iterable[NatsMember], certificates: str) -> Json:
     """Build the nats-server configuration, except for its port and its storage.
 
     Args:
@@ -170,7 +170,7 @@ def build_server_settings(members: Iterable[Member], certificates: str) -> Json:
     }
 
 
-def build_accounts(members: Iterable[Member]) -> Json:
+def build_accounts(members: Iterable[NatsMember]) -> Json:
     """Build the `accounts` section of the nats-server configuration.
 
     nats-server accepts JSON as configuration. The Helm chart takes the section under
@@ -180,10 +180,10 @@ def build_accounts(members: Iterable[Member]) -> Json:
         BadName: The name of a member is not an RFC 1123 label.
     """
     sorted_members = sorted(set(members))
-    clusters = [cluster_name(each.name) for each in sorted_members if each.role is Role.CLUSTER]
+    clusters = [parse_cluster_name(each.name) for each in sorted_members if each.role is NatsRole.CLUSTER]
     requests = subjects.control("*", "*", "*")
     by_name: dict[str, Json] = {
-        LOG: {
+        LOG_ACCOUNT: {
             "jetstream": "enabled",
             "users": [],
             "exports": _build_log_exports(),
@@ -198,26 +198,26 @@ def build_accounts(members: Iterable[Member]) -> Json:
             "exports": [{"service": requests}],
             "mappings": {requests: subjects.incoming(subjects.control("$1", "$2", "$3"))},
             "imports": [
-                _build_import(LOG, _build_incoming_subject(subjects.SCHEDULER)),
+                _build_import(LOG_ACCOUNT, _build_incoming_subject(subjects.SCHEDULER)),
                 *(_build_import(name, _build_incoming_subject(name)) for name in clusters),
             ],
         },
     }
-    for role in (Role.OPERATOR, Role.AUDITOR):
-        account = Member(role, "").account
+    for role in (NatsRole.OPERATOR, NatsRole.AUDITOR):
+        account = NatsMember(role, "").account
         limits = _LIMITS | {"max_connections": MAX_SHARED_ACCOUNT_CONNECTIONS}
-        imports = [_build_import(LOG, subject) for subject in list_publish_subjects(role)]
+        imports = [_build_import(LOG_ACCOUNT, subject) for subject in list_publish_subjects(role)]
         by_name[account] = {"users": [], "imports": imports, "limits": limits}
-    operators = cast(list[Json], by_name[Member(Role.OPERATOR, "").account]["imports"])
-    operators.append(_build_import(SYSTEM_ACCOUNT, STATISTICS))
+    operators = cast(list[Json], by_name[NatsMember(NatsRole.OPERATOR, "").account]["imports"])
+    operators.append(_build_import(SYSTEM_ACCOUNT, STATISTICS_SUBJECT))
     for name in clusters:
         by_name[name] = {
             "users": [],
             "exports": [{"service": _build_incoming_subject(name), "accounts": [REQUESTS_ACCOUNT]}],
             "imports": [
                 *(
-                    _build_import(LOG, _restrict_to_mcs_consumers(each))
-                    for each in list_publish_subjects(Role.CLUSTER, name)
+                    _build_import(LOG_ACCOUNT, _restrict_to_mcs_consumers(each))
+                    for each in list_publish_subjects(NatsRole.CLUSTER, name)
                 ),
                 _build_import(REQUESTS_ACCOUNT, subjects.control("*", name, "*")),
             ],
@@ -226,9 +226,9 @@ def build_accounts(members: Iterable[Member]) -> Json:
         }
     for member in sorted_members:
         # Every member name must be a DNS label, because it becomes part of a certificate.
-        cluster_name(member.name)
+        parse_cluster_name(member.name)
         user: Json = {"user": member.user}
-        if member.account == LOG:
+        if member.account == LOG_ACCOUNT:
             user["permissions"] = _build_log_user_permissions(member.role)
         users = by_name[member.account]["users"]
         assert isinstance(users, list)
@@ -236,14 +236,14 @@ def build_accounts(members: Iterable[Member]) -> Json:
     return dict(by_name)
 
 
-def list_publish_subjects(role: Role, cluster: str = "") -> list[str]:
+def list_publish_subjects(role: NatsRole, cluster: str = "") -> list[str]:
     """Return the subjects of the account LOG on which a member with this role may publish.
 
     Publishing under `$JS.API` is how a member reads. The end of such a subject names the subjects
     that the member may read, or the whole stream.
     """
     match role:
-        case Role.CLUSTER:
+        case NatsRole.CLUSTER:
             observed = ("cluster", "capacity", "proxy", "delegate.*")
             return [
                 *(subjects.observation(cluster, channel) for channel in observed),
@@ -257,9 +257,9 @@ def list_publish_subjects(role: Role, cluster: str = "") -> list[str]:
                 *_list_read_subjects("DECISIONS", [subjects.decision("*", cluster)]),
                 *_list_common_read_subjects(_STREAMS),
             ]
-        case Role.OPERATOR:
-            return [subjects.operator("*"), *list_publish_subjects(Role.AUDITOR)]
-        case Role.AUDITOR:
+        case NatsRole.OPERATOR:
+            return [subjects.operator("*"), *list_publish_subjects(NatsRole.AUDITOR)]
+        case NatsRole.AUDITOR:
             return [
                 *_list_read_subjects("OBSERVATIONS", [">"]),
                 *_list_read_subjects("DECISIONS", [">"]),
@@ -268,9 +268,9 @@ def list_publish_subjects(role: Role, cluster: str = "") -> list[str]:
                 *_list_common_read_subjects(_EVERY_STREAM),
             ]
         # An administrator creates, backs up and restores the streams, and reloads the server.
-        case Role.ADMIN:
+        case NatsRole.ADMIN:
             return [f"{_API}.>", "$JS.SNAPSHOT.>", RELOAD_SUBJECT]
-        case Role.SCHEDULER:
+        case NatsRole.SCHEDULER:
             return [
                 subjects.DECISIONS,
                 subjects.TICKS,
@@ -278,7 +278,7 @@ def list_publish_subjects(role: Role, cluster: str = "") -> list[str]:
                 subjects.control(subjects.SCHEDULER, "_standby", "*"),
                 "$O.mcs-snapshots.>",
                 *(f"{_API}.STREAM.PURGE.{stream}" for stream in _EVERY_STREAM),
-                *list_publish_subjects(Role.AUDITOR),
+                *list_publish_subjects(NatsRole.AUDITOR),
             ]
 
 
@@ -310,7 +310,7 @@ def _list_common_read_subjects(streams: Iterable[str]) -> list[str]:
     ]
 
 
-def _build_log_user_permissions(role: Role) -> Json:
+def _build_log_user_permissions(role: NatsRole) -> Json:
     """Build the permissions of a user that logs in to the account LOG itself.
 
     These users subscribe only to random inboxes and to wildcard subjects. Another member can choose
@@ -318,7 +318,7 @@ def _build_log_user_permissions(role: Role) -> Json:
     only if a client subscribes to exactly that subject.
     """
     requests = subjects.control(subjects.SCHEDULER, "*", "*")
-    request_subjects = [requests, subjects.incoming(requests)] if role is Role.SCHEDULER else []
+    request_subjects = [requests, subjects.incoming(requests)] if role is NatsRole.SCHEDULER else []
     return {
         "publish": {"allow": [*list_publish_subjects(role), "_INBOX.>"]},
         "subscribe": {"allow": ["_INBOX.>", *request_subjects]},
@@ -347,11 +347,11 @@ def _build_log_exports() -> list[Json]:
 
 
 def _build_system_exports() -> list[Json]:
-    operators = Member(Role.OPERATOR, "").account
+    operators = NatsMember(NatsRole.OPERATOR, "").account
     return [
-        {"service": RELOAD_SUBJECT, "accounts": [LOG]},
+        {"service": RELOAD_SUBJECT, "accounts": [LOG_ACCOUNT]},
         # Every server of a NATS cluster responds to this request.
-        {"service": STATISTICS, "accounts": [operators], "response_type": "stream"},
+        {"service": STATISTICS_SUBJECT, "accounts": [operators], "response_type": "stream"},
     ]
 
 

@@ -11,13 +11,13 @@ from typing import Final, cast
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.yaml_loading import load_documents
 
-SERVICE: Final = "nats"
+NATS_SERVICE: Final = "nats"
 SERVER_POD: Final = "nats-0"
 CHECKSUM_ANNOTATION: Final = "checksum/config"
 """The pod annotation that Helm charts conventionally use for a checksum of the configuration."""
 
 
-def nats_objects(*, exposed: bool = False, checksum: str = "") -> list[Json]:
+def build_nats_objects(*, exposed: bool = False, checksum: str = "") -> list[Json]:
     """Build the Namespace, Service, NetworkPolicy and StatefulSet of nats-server.
 
     Args:

@@ -12,18 +12,18 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from mcs.deployment.nats_accounts import Member, Role, build_server_settings
+from mcs.deployment.nats_accounts import NatsMember, NatsRole, build_server_settings
 from mcs.kubernetes.json_data import Json
 
-CONFIGURATION: Final = "nats.conf"
+CONFIGURATION_FILE: Final = "nats.conf"
 SERVER_SECRET: Final = "nats-server"  # noqa: S105 (a Secret's name)
-MAX_SECRET: Final = 2**20
+MAX_SECRET_BYTES: Final = 2**20
 """The limit that Kubernetes sets for the total size of the files in a Secret."""
 SERVER_NAMESPACE: Final = "mcs-nats"
 MEMBER_NAMESPACE: Final = "mcs-system"
-DEFAULT: Final = "default"
+DEFAULT_MEMBER_NAME: Final = "default"
 """The name of the first scheduler, operator, auditor and administrator of a federation."""
-PROCESS_OF: Final = {Role.CLUSTER: "agent", Role.SCHEDULER: "scheduler", Role.AUDITOR: "ui"}
+PROCESS_BY_ROLE: Final = {NatsRole.CLUSTER: "agent", NatsRole.SCHEDULER: "scheduler", NatsRole.AUDITOR: "ui"}
 """The mcs process that mounts the credentials of a member, by the member's role."""
 SERVER_HOSTS: Final = (
     # Clients also use these names through `kubectl port-forward`.
@@ -35,13 +35,13 @@ SERVER_HOSTS: Final = (
 """The host names in the server certificate, which cover the setups in `deploy/nats`."""
 
 
-def first_members(clusters: Iterable[str]) -> list[Member]:
+def list_initial_members(clusters: Iterable[str]) -> list[NatsMember]:
     """Return the members of a new federation: the clusters, and one member for each other role."""
-    others = [Member(role, DEFAULT) for role in Role if role is not Role.CLUSTER]
-    return [*others, *(Member(Role.CLUSTER, name) for name in clusters)]
+    others = [NatsMember(role, DEFAULT_MEMBER_NAME) for role in NatsRole if role is not NatsRole.CLUSTER]
+    return [*others, *(NatsMember(NatsRole.CLUSTER, name) for name in clusters)]
 
 
-def server_configuration(members: Iterable[Member]) -> str:
+def render_server_configuration(members: Iterable[NatsMember]) -> str:
     """Return the content of `nats.conf`.
 
     The server must run in the directory that contains this file and the server certificate. It
@@ -56,7 +56,7 @@ def server_configuration(members: Iterable[Member]) -> str:
     )
 
 
-def chart_values(members: Iterable[Member]) -> str:
+def render_chart_values(members: Iterable[NatsMember]) -> str:
     """Return values for the official NATS Helm chart that configure TLS and the accounts."""
     settings = build_server_settings(members, "")
     del settings["tls"]
@@ -75,17 +75,17 @@ def chart_values(members: Iterable[Member]) -> str:
     )
 
 
-def server_secret(files: Mapping[str, bytes]) -> str:
+def render_server_secret(files: Mapping[str, bytes]) -> str:
     """Return the manifest of the Secret with the server's certificate and configuration."""
     return _render_secret(SERVER_SECRET, SERVER_NAMESPACE, files)
 
 
-def member_secret(member: Member, files: Mapping[str, bytes]) -> str:
+def render_member_secret(member: NatsMember, files: Mapping[str, bytes]) -> str:
     """Return the manifest of the Secret with the NATS credentials of an mcs process."""
-    return _render_secret(secret_name(PROCESS_OF[member.role]), MEMBER_NAMESPACE, files)
+    return _render_secret(get_default_secret_name(PROCESS_BY_ROLE[member.role]), MEMBER_NAMESPACE, files)
 
 
-def secret_name(process: str) -> str:
+def get_default_secret_name(process: str) -> str:
     """Return the name of the Secret from which a process reads NATS credentials by default."""
     return f"mcs-{process}-nats"
 

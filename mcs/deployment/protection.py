@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from mcs.deployment.workloads import METRICS_PORT, labels_of
+from mcs.deployment.workloads import METRICS_PORT, build_app_labels
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORTS
+from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT, KUBELET_PORT_COUNT
 
 
 def build_disruption_budget(name: str, namespace: str) -> Json:
@@ -17,11 +17,11 @@ def build_disruption_budget(name: str, namespace: str) -> Json:
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
-        "metadata": {"name": name, "namespace": namespace, "labels": labels_of(name)},
+        "metadata": {"name": name, "namespace": namespace, "labels": build_app_labels(name)},
         "spec": {
             "maxUnavailable": 1,
             "unhealthyPodEvictionPolicy": "AlwaysAllow",
-            "selector": {"matchLabels": labels_of(name)},
+            "selector": {"matchLabels": build_app_labels(name)},
         },
     }
 
@@ -53,14 +53,14 @@ def build_network_policy(
         allowed = [{"ipBlock": {"cidr": cidr}} for cidr in clients]
         ingress.append({"ports": [{"port": port}]} | ({"from": allowed} if allowed else {}))
     if kubelets:
-        last = KUBELET_PORT + KUBELET_PORTS - 1
+        last = KUBELET_PORT + KUBELET_PORT_COUNT - 1
         ingress.append({"ports": [{"port": KUBELET_PORT, "endPort": last}]})
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": {"name": name, "namespace": namespace, "labels": labels_of(name)},
+        "metadata": {"name": name, "namespace": namespace, "labels": build_app_labels(name)},
         "spec": {
-            "podSelector": {"matchLabels": labels_of(name)},
+            "podSelector": {"matchLabels": build_app_labels(name)},
             "policyTypes": ["Ingress"],
             "ingress": ingress,
         },

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from mcs.deployment.rbac import build_role_with_binding
-from mcs.deployment.rights import AGENT
+from mcs.deployment.rights import AGENT_APP
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, KUEUE_GROUP
 from mcs.names import Keys
@@ -36,7 +36,7 @@ class QueueSettings(msgspec.Struct, frozen=True, kw_only=True):
     domain: str = Keys().domain
 
 
-def queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[Json]:
+def build_queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[Json]:
     """Build the Kueue and RBAC objects of a queue whose quota is its share of `capacity`.
 
     The quota lists all resources, because Kueue does not admit a pod that requests a resource that
@@ -56,7 +56,7 @@ def queue_objects(settings: QueueSettings, capacity: Mapping[str, int]) -> list[
             "verbs": ["get", "list", "patch"],
         }
     ]
-    account: Json = {"kind": "ServiceAccount", "name": AGENT, "namespace": settings.agent}
+    account: Json = {"kind": "ServiceAccount", "name": AGENT_APP, "namespace": settings.agent}
     api = CLUSTER_QUEUES.api
     return [
         *build_role_with_binding(_ROLE, rules, account),

@@ -10,9 +10,9 @@ from typing import Final
 
 from mcs.deployment.rights import (
     ADMISSION_GROUP,
-    AGENT,
+    AGENT_APP,
     RBAC_GROUP,
-    SECRET,
+    WEBHOOK_SECRET,
     Permission,
     PermissionScope,
     list_agent_permissions,
@@ -25,17 +25,17 @@ from mcs.names import EXEC_ROLE, Keys
 from mcs.settings import SOURCE, TARGET
 
 CERT_CONTROLLER: Final = "mcs-cert-controller"
-ROLES: Final = (SOURCE, TARGET)
+SOURCE_AND_TARGET: Final = (SOURCE, TARGET)
 
 
-def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = ROLES) -> list[Json]:
+def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = SOURCE_AND_TARGET) -> list[Json]:
     """Build the RBAC roles and bindings of the agent for a cluster with the given `roles`.
 
     The ClusterRole for opted-in namespaces has no binding here, because the agent binds it in each
     such namespace.
     """
     objects: list[Json] = []
-    account = _build_account_subject(AGENT, namespace)
+    account = _build_account_subject(AGENT_APP, namespace)
     needed = [
         permission for permission in list_agent_permissions(keys) if {*permission.roles} <= {*roles}
     ]
@@ -47,11 +47,11 @@ def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = ROLES) -
             case PermissionScope.ADMIN_BOUND if rules:
                 objects.append(_build_role("ClusterRole", {"name": EXEC_ROLE}, rules))
             case PermissionScope.CLUSTER:
-                objects += build_role_with_binding(AGENT, rules, account)
+                objects += build_role_with_binding(AGENT_APP, rules, account)
             case PermissionScope.OWN_NAMESPACE:
-                objects += build_role_with_binding(AGENT, rules, account, within=namespace)
+                objects += build_role_with_binding(AGENT_APP, rules, account, within=namespace)
             case PermissionScope.NODE_LEASES if rules:
-                objects += build_role_with_binding(AGENT, rules, account, within=LEASE_NAMESPACE)
+                objects += build_role_with_binding(AGENT_APP, rules, account, within=LEASE_NAMESPACE)
             case _:
                 pass
     return objects
@@ -73,11 +73,11 @@ def build_cert_controller_rbac(namespace: str) -> list[Json]:
         names=[WEBHOOK],
     )
     update_secret = Permission(
-        PermissionScope.OWN_NAMESPACE, ["secrets"], ["get", "patch"], "", names=[SECRET]
+        PermissionScope.OWN_NAMESPACE, ["secrets"], ["get", "patch"], "", names=[WEBHOOK_SECRET]
     )
     create_secret = Permission(PermissionScope.OWN_NAMESPACE, ["secrets"], ["create"], "")
     read_deployment = Permission(
-        PermissionScope.OWN_NAMESPACE, ["deployments"], ["get"], "", group="apps", names=[AGENT]
+        PermissionScope.OWN_NAMESPACE, ["deployments"], ["get"], "", group="apps", names=[AGENT_APP]
     )
     namespaced_rules = map(_build_rule, (update_secret, create_secret, read_deployment))
     account = _build_account_subject(CERT_CONTROLLER, namespace)

@@ -15,20 +15,20 @@ from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.admission.registration import WEBHOOK
 from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS
-from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION
+from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
-from mcs.kubernetes.objects.cluster_profiles import PROFILES
+from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
 from mcs.kubernetes.objects.devices import DEVICE_KINDS
-from mcs.kubernetes.objects.gateway_slices import SLICES
-from mcs.kubernetes.objects.referenced_objects import REPORTED
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
+from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
 from mcs.kubernetes.objects.results import RESULTS_ROLE, TASK_RESULTS
-from mcs.kubernetes.pods.cluster_labels import PROPERTIES
-from mcs.kubernetes.pods.delegate_sets import delegate_sets
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_PROPERTY_KINDS
+from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
 from mcs.names import Keys
 from mcs.settings import SOURCE, TARGET
 
-AGENT: Final = "mcs-agent"
-SECRET: Final = "mcs-webhook"  # noqa: S105 (a Secret's name)
+AGENT_APP: Final = "mcs-agent"
+WEBHOOK_SECRET: Final = "mcs-webhook"  # noqa: S105 (a Secret's name)
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
 ADMISSION_GROUP: Final = "admissionregistration.k8s.io"
 COORDINATION_GROUP: Final = "coordination.k8s.io"
@@ -71,7 +71,7 @@ class Permission(NamedTuple):
 
 
 # Namespaces, which come first in the list, and Roles have their own entries in the table.
-_REPORTED: Final = [kind for kind in REPORTED[1:] if kind is not ROLES]
+_REPORTED: Final = [kind for kind in REPORTED_KINDS[1:] if kind is not ROLES]
 
 PERMISSIONS: Final = (
     Permission(
@@ -148,10 +148,10 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.CLUSTER,
-        [PROPERTIES[0].plural],
+        [CLUSTER_PROPERTY_KINDS[0].plural],
         ["list"],
         "read the cluster labels that pods can select",
-        group=PROPERTIES[0].group,
+        group=CLUSTER_PROPERTY_KINDS[0].group,
     ),
     Permission(
         PermissionScope.CLUSTER,
@@ -226,10 +226,10 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.CLUSTER,
-        [SLICES.plural],
+        [ENDPOINT_SLICES.plural],
         _WATCH,
         "find the EndpointSlices that the agent wrote",
-        group=SLICES.group,
+        group=ENDPOINT_SLICES.group,
         roles=[SOURCE],
     ),
     Permission(
@@ -285,19 +285,19 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.OPTED_IN,
-        [SLICES.plural],
+        [ENDPOINT_SLICES.plural],
         ["create", "patch", "delete"],
         "let Services reach remote pods through the agent",
         "mcs-agent-endpoints",
-        group=SLICES.group,
+        group=ENDPOINT_SLICES.group,
         roles=[SOURCE],
     ),
     Permission(
         PermissionScope.OPTED_IN,
-        [f"{SLICES.plural}/restricted"],
+        [f"{ENDPOINT_SLICES.plural}/restricted"],
         ["create"],
         "create EndpointSlices that contain a pod's address on OpenShift",
-        group=SLICES.group,
+        group=ENDPOINT_SLICES.group,
         roles=[SOURCE],
     ),
     Permission(
@@ -350,7 +350,7 @@ PERMISSIONS: Final = (
         ["configmaps"],
         ["get"],
         "read the CA that signs the client certificates of API servers",
-        names=[AUTHENTICATION],
+        names=[AUTHENTICATION_CONFIG_MAP],
         roles=[SOURCE],
     ),
     *(
@@ -372,7 +372,7 @@ PERMISSIONS: Final = (
         ["secrets"],
         ["get"],
         "serve the webhook with this certificate",
-        names=[SECRET],
+        names=[WEBHOOK_SECRET],
     ),
     Permission(
         PermissionScope.OWN_NAMESPACE,
@@ -380,7 +380,7 @@ PERMISSIONS: Final = (
         ["get", "patch"],
         "elect a leader among the agents",
         group=COORDINATION_GROUP,
-        names=[AGENT],
+        names=[AGENT_APP],
     ),
     Permission(
         PermissionScope.OWN_NAMESPACE,
@@ -391,18 +391,18 @@ PERMISSIONS: Final = (
     ),
     Permission(
         PermissionScope.OWN_NAMESPACE,
-        [PROFILES.plural],
+        [CLUSTER_PROFILES.plural],
         ["list", "create", "delete"],
         "publish the members of the federation",
-        group=PROFILES.group,
+        group=CLUSTER_PROFILES.group,
         roles=[SOURCE],
     ),
     Permission(
         PermissionScope.OWN_NAMESPACE,
-        [f"{PROFILES.plural}/status"],
+        [f"{CLUSTER_PROFILES.plural}/status"],
         ["patch"],
         "publish the free capacity of each member",
-        group=PROFILES.group,
+        group=CLUSTER_PROFILES.group,
         roles=[SOURCE],
     ),
     Permission(
@@ -422,7 +422,7 @@ def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
 
     The API group of DelegateSets depends on the domain of `keys`.
     """
-    kind = delegate_sets(keys)
+    kind = get_delegate_set_kind(keys)
     verbs = ["get", "list", "create", "patch", "delete"]
     reason = "give delegates a controller, so that PodDisruptionBudgets count them"
     for_delegate_sets = Permission(

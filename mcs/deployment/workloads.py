@@ -14,13 +14,13 @@ METRICS_PORT: Final = 9090
 _CREDENTIALS_DIR: Final = "/etc/mcs/nats"
 # These commands connect only to NATS, so their pods need no service account token.
 _NATS_ONLY_COMMANDS: Final = {"scheduler", "ui"}
-RESTRICTED_POD: Final[Json] = {
+RESTRICTED_POD_CONTEXT: Final[Json] = {
     "runAsNonRoot": True,
     "runAsUser": 65532,
     "seccompProfile": {"type": "RuntimeDefault"},
 }
 """The pod security context that the Pod Security level `restricted` requires."""
-RESTRICTED_CONTAINER: Final[Json] = {
+RESTRICTED_CONTAINER_CONTEXT: Final[Json] = {
     "allowPrivilegeEscalation": False,
     "capabilities": {"drop": ["ALL"]},
 }
@@ -85,7 +85,7 @@ def build_deployment(
     spec: Json = {
         "serviceAccountName": name,
         "automountServiceAccountToken": command not in _NATS_ONLY_COMMANDS,
-        "securityContext": RESTRICTED_POD,
+        "securityContext": RESTRICTED_POD_CONTEXT,
         "terminationGracePeriodSeconds": 30,
         "containers": [
             _build_container(settings, command, environment, webhook_port)
@@ -99,12 +99,12 @@ def build_deployment(
         "metadata": {
             "name": name,
             "namespace": settings.namespace,
-            "labels": labels_of(name),
+            "labels": build_app_labels(name),
         },
         "spec": {
             "replicas": settings.replicas,
-            "selector": {"matchLabels": labels_of(name)},
-            "template": {"metadata": {"labels": labels_of(name)}, "spec": spec},
+            "selector": {"matchLabels": build_app_labels(name)},
+            "template": {"metadata": {"labels": build_app_labels(name)}, "spec": spec},
         },
     }
 
@@ -151,7 +151,7 @@ def _build_container(
             # The web UI needs more memory, because it also keeps past states.
             "limits": {"memory": "1Gi" if command == "ui" else "512Mi"},
         },
-        "securityContext": RESTRICTED_CONTAINER | {"readOnlyRootFilesystem": True},
+        "securityContext": RESTRICTED_CONTAINER_CONTEXT | {"readOnlyRootFilesystem": True},
     }
 
 
@@ -184,9 +184,9 @@ def build_service(name: str, namespace: str, ports: dict[str, tuple[int, int]]) 
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"name": name, "namespace": namespace, "labels": labels_of(name)},
+        "metadata": {"name": name, "namespace": namespace, "labels": build_app_labels(name)},
         "spec": {
-            "selector": labels_of(name),
+            "selector": build_app_labels(name),
             "ports": [
                 {"name": port, "port": service_port, "targetPort": container_port}
                 for port, (service_port, container_port) in ports.items()
@@ -203,19 +203,19 @@ def build_monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
     metrics_service = build_service(
         metrics, settings.namespace, {"metrics": (METRICS_PORT, METRICS_PORT)}
     )
-    cast(Json, metrics_service["spec"])["selector"] = labels_of(name)
+    cast(Json, metrics_service["spec"])["selector"] = build_app_labels(name)
     monitor: Json = {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "ServiceMonitor",
-        "metadata": {"name": name, "namespace": settings.namespace, "labels": labels_of(name)},
+        "metadata": {"name": name, "namespace": settings.namespace, "labels": build_app_labels(name)},
         "spec": {
-            "selector": {"matchLabels": labels_of(metrics)},
+            "selector": {"matchLabels": build_app_labels(metrics)},
             "endpoints": [{"port": "metrics", "interval": "15s"}],
         },
     }
     return [metrics_service, monitor]
 
 
-def labels_of(name: str) -> dict[str, str]:
+def build_app_labels(name: str) -> dict[str, str]:
     """Return the standard labels for the objects of the mcs process `name`."""
     return {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "mcs"}

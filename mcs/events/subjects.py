@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Final
 
 from mcs.errors import BadName, BadSubject
-from mcs.names import CLOCK, NO_CLUSTER, OPERATOR, cluster_name
+from mcs.names import CLOCK, NO_CLUSTER, OPERATOR, parse_cluster_name
 
 OBSERVATIONS: Final = "mcs.obs.>"
 DECISIONS: Final = "mcs.dec.>"
@@ -109,9 +109,9 @@ def parse_observation(subject: str) -> tuple[str, str]:
     if writer == OPERATOR and channel and "." not in channel:
         return writer, channel
     try:
-        cluster_name(writer)
+        parse_cluster_name(writer)
         if channel not in _CHANNELS:
-            cluster_name(delegate_source(channel) or "")
+            parse_cluster_name(delegate_source(channel) or "")
     except BadName as error:
         raise BadSubject(f"{subject!r} does not name a valid cluster and channel") from error
     return writer, channel

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
-from mcs.agent.membership import cluster_uid
+from mcs.agent.membership import fetch_cluster_uid
 from mcs.errors import BadSettings, ClusterError
 
 CONNECTIONS: Final = 4  # each costs a TLS handshake
@@ -43,6 +43,6 @@ async def _open(stack: contextlib.AsyncExitStack, kubeconfig: str | None, name: 
     try:
         cluster = await connect(kubeconfig, name, connections=CONNECTIONS)
         stack.push_async_callback(cluster.close)
-        return Context(name=name, cluster=cluster, uid=await cluster_uid(cluster))
+        return Context(name=name, cluster=cluster, uid=await fetch_cluster_uid(cluster))
     except (BadSettings, ClusterError) as error:
         return Context(name=name, error=str(error))

@@ -12,13 +12,13 @@ from urllib.parse import unquote, urlsplit
 import msgspec
 from msgspec.structs import replace
 
-from mcs.adapters.certificates import days_left
-from mcs.adapters.kubernetes.configuration import context_names
+from mcs.adapters.certificates import get_days_until_expiry
+from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.process.clock import SystemClock
 from mcs.app.history import create_history
 from mcs.app.log_source import LogSource, find_login, open_nats
-from mcs.deployment.manifests import SCHEDULER
+from mcs.deployment.manifests import SCHEDULER_APP
 from mcs.errors import BadSettings, Unavailable
 from mcs.events.frames import SCHEMA
 from mcs.install.checks.agent import IN_LOG, INSTALLED, REACHED
@@ -56,7 +56,7 @@ async def check(
     Raises:
         BadSettings: the kubeconfig cannot be read.
     """
-    names = contexts or context_names(kubeconfig)
+    names = contexts or list_context_names(kubeconfig)
     async with contextlib.AsyncExitStack() as stack:
         found, opened = await asyncio.gather(
             _read_nats(source), open_contexts(stack, kubeconfig, names)
@@ -97,7 +97,7 @@ def _scheduler_context(clusters: Sequence[ClusterFacts]) -> str:
     found = (
         each.context
         for each in clusters
-        if any(workload.name == SCHEDULER for workload in each.workloads)
+        if any(workload.name == SCHEDULER_APP for workload in each.workloads)
     )
     return next(found, "")
 
@@ -161,7 +161,7 @@ async def _read_clusters(
         known = replace(known, context=context.name, error=context.error)
         if context.cluster is None:
             return known, frozenset()
-        facts = await read_cluster(context.cluster, SystemClock(), days_left, known)
+        facts = await read_cluster(context.cluster, SystemClock(), get_days_until_expiry, known)
         if found.ahead_s is not None:
             facts = replace(facts, ahead_s=facts.ahead_s - found.ahead_s, reference="NATS")
         return facts, await workflow_namespaces(context.cluster)

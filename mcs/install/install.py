@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.manifests import UI, to_yaml
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_objects import nats_objects
-from mcs.deployment.nats_server import DEFAULT
+from mcs.deployment.manifests import UI_APP, to_yaml
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_objects import build_nats_objects
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NotReady
 from mcs.install.checks.check import Level
 from mcs.install.checks.collectors.preflight import preflight
@@ -67,19 +67,19 @@ async def install(options: InstallOptions, folder: CredentialsFolder, steps: Ste
         planned = _objects(sites, layout, options, folder)
         async with asyncio.TaskGroup() as tasks:
             for site in sites:
-                members = [Member(Role.CLUSTER, site.name)]
+                members = [NatsMember(NatsRole.CLUSTER, site.name)]
                 if site is layout.scheduler:
-                    members.append(Member(Role.SCHEDULER, DEFAULT))
+                    members.append(NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME))
                 if site in layout.pages:
-                    members.append(Member(Role.AUDITOR, DEFAULT))
-                secrets = [folder.secret(member) for member in members]
+                    members.append(NatsMember(NatsRole.AUDITOR, DEFAULT_MEMBER_NAME))
+                secrets = [folder.read_member_secret(member) for member in members]
                 objects = with_image(planned[site.name], images[site.name])
                 tasks.create_task(_install(site, options, objects, secrets, steps))
         await wait_for_members(sites, folder, steps)
         await run_pods(sites, options.image, steps)
         for site in layout.pages:
             place = ("--context", site.context, "--namespace", NAMESPACE)
-            shown = shlex.join(["kubectl", *place, "port-forward", f"deployment/{UI}", "8440"])
+            shown = shlex.join(["kubectl", *place, "port-forward", f"deployment/{UI_APP}", "8440"])
             steps.done(f"{site.name} has the page, at http://127.0.0.1:8440 during: {shown}")
 
 
@@ -93,7 +93,7 @@ async def dry_run(options: InstallOptions, folder: CredentialsFolder) -> str:
         layout = await _layout(sites, folder, options)
         objects = _objects(sites, layout, options, folder)
         if layout.server:
-            objects[layout.server.name][:0] = nats_objects(exposed=True)
+            objects[layout.server.name][:0] = build_nats_objects(exposed=True)
         return "".join(
             f"# For {site.context}, which is called {site.name}\n{to_yaml(objects[site.name])}"
             for site in sites
@@ -122,8 +122,8 @@ def _objects(
     sites: Sequence[Site], layout: _Layout, options: InstallOptions, folder: CredentialsFolder
 ) -> dict[str, list[Json]]:
     """The objects of each cluster, by its name."""
-    members = folder.members() if folder.exists() else {}
-    known = {member.name for member in members if member.role is Role.CLUSTER}
+    members = folder.list_members() if folder.exists() else {}
+    known = {member.name for member in members if member.role is NatsRole.CLUSTER}
     known |= {site.name for site in sites}
     url = folder.url if folder.exists() else _UNKNOWN
     return {

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.app.history import connect_history
-from mcs.deployment.nats_accounts import Role
-from mcs.deployment.rights import AGENT
+from mcs.deployment.nats_accounts import NatsRole
+from mcs.deployment.rights import AGENT_APP
 from mcs.install.nats import source
 from mcs.install.rollouts import last_line
 from mcs.install.sites import NAMESPACE, Site
@@ -25,7 +25,7 @@ async def wait_for_members(sites: Sequence[Site], folder: CredentialsFolder, ste
     Raises:
         NotReady: one has not joined; the message has the last line of its agent's log.
     """
-    async with connect_history(source(folder, Role.OPERATOR), name="mcs install") as history:
+    async with connect_history(source(folder, NatsRole.OPERATOR), name="mcs install") as history:
         state = await history.at()
 
         async def look() -> str:
@@ -48,7 +48,7 @@ def _lacks(state: State, name: str) -> str:
 
 
 async def _agents_log(site: Site) -> str:
-    labels = f"app.kubernetes.io/name={AGENT}"
+    labels = f"app.kubernetes.io/name={AGENT_APP}"
     pods = await site.api.list(PODS, namespace=NAMESPACE, labels=labels)
     lines = [await last_line(site, pod) for pod in pods.items]
     return next(filter(None, lines), "its agent has logged nothing yet")

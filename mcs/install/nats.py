@@ -12,13 +12,13 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from mcs.adapters.kubernetes.port_forward import forward_url
+from mcs.adapters.kubernetes.port_forward import build_port_forward_url
 from mcs.adapters.nats.credentials_folder import PORT, CredentialsFolder
 from mcs.adapters.nats.streams import apply_streams, compare_streams
 from mcs.app.log_source import LogSource, open_nats
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_objects import SERVER_POD, SERVICE, nats_objects
-from mcs.deployment.nats_server import DEFAULT, SERVER_NAMESPACE, first_members
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_objects import SERVER_POD, NATS_SERVICE, build_nats_objects
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
 from mcs.install.nats_reload import how_to_update, reload_nats
 from mcs.install.ownership import owner
@@ -27,10 +27,10 @@ from mcs.install.sites import Site, open_sites
 from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
-    Address,
-    awaits_load_balancer,
-    load_balancer,
-    node_port,
+    ServiceAddress,
+    is_load_balancer_coming,
+    find_load_balancer_address,
+    find_node_port_address,
 )
 
 _NOTICED_S: Final = 5.0  # for a controller of load balancers to notice a Service
@@ -49,7 +49,7 @@ async def find_server(sites: Iterable[Site]) -> Site | None:
 
 async def _service(site: Site) -> Service | None:
     try:
-        return await site.api.get(SERVICES, SERVICE, namespace=SERVER_NAMESPACE)
+        return await site.api.get(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
     except NotFound:
         return None
 
@@ -69,14 +69,14 @@ async def install_server(
             f"{home.name} has NATS in {SERVER_NAMESPACE} already, from {manager}: use it, with the "
             "credentials that `mcs nats init` made for it (--nats-dir)"
         )
-    objects = nats_objects(exposed=True)
+    objects = build_nats_objects(exposed=True)
     await home.apply(each for each in objects if each["kind"] in _OWN)
     host, port = await _address(home, folder, steps)
-    folder.update(_now(), add=first_members(clusters), server_hosts=[host], port=port)
+    folder.update(_now(), add=list_initial_members(clusters), server_hosts=[host], port=port)
     await _start_server(home, folder, steps)
     near = await _answers(folder.url)
-    pod = forward_url(home.context, SERVER_NAMESPACE, SERVER_POD, PORT)
-    folder.locate_server(home.context, "" if near else pod)
+    pod = build_port_forward_url(home.context, SERVER_NAMESPACE, SERVER_POD, PORT)
+    folder.save_server_location(home.context, "" if near else pod)
     await _confirm(folder, steps)
     steps.done(f"NATS runs in {home.name}, at {folder.url}")
 
@@ -91,9 +91,9 @@ async def update_server(folder: CredentialsFolder, steps: Steps) -> None:
 
 
 async def _start_server(home: Site, folder: CredentialsFolder, steps: Steps) -> None:
-    secret = folder.server_secret()
+    secret = folder.read_server_secret()
     digest = hashlib.sha256(msgspec.json.encode(secret, order="sorted")).hexdigest()
-    objects = nats_objects(exposed=True, checksum=digest)
+    objects = build_nats_objects(exposed=True, checksum=digest)
     await home.apply([secret, *objects])
     await wait_for_workloads(home, objects, steps)
 
@@ -123,7 +123,7 @@ async def use_server(folder: CredentialsFolder, clusters: Sequence[str], steps: 
             f"pods cannot reach NATS at {folder.url}, the address in {folder.path}: give the one "
             "that they use, with `mcs nats init --host`, or use another --nats-dir to install NATS"
         )
-    folder.update(_now(), add=first_members(clusters))
+    folder.update(_now(), add=list_initial_members(clusters))
     if folder.context:
         await update_server(folder, steps)
     else:
@@ -138,7 +138,7 @@ async def create_streams(folder: CredentialsFolder, steps: Steps) -> None:
     """Create the log's streams if they are missing. Raises NotReady, BadSettings."""
 
     async def look() -> str:
-        async with open_nats(source(folder, Role.ADMIN), name="mcs install") as log:
+        async with open_nats(source(folder, NatsRole.ADMIN), name="mcs install") as log:
             await apply_streams(log)
             different = any((await compare_streams(log)).values())  # whatever their replicas
         if different:
@@ -148,25 +148,25 @@ async def create_streams(folder: CredentialsFolder, steps: Steps) -> None:
     await wait(steps, "NATS", look, limit_s=60.0)
 
 
-def source(folder: CredentialsFolder, role: Role) -> LogSource:
+def source(folder: CredentialsFolder, role: NatsRole) -> LogSource:
     """The log, for the folder's member of this role."""
-    return LogSource(nats_dir=str(folder.path), member=Member(role, DEFAULT))
+    return LogSource(nats_dir=str(folder.path), member=NatsMember(role, DEFAULT_MEMBER_NAME))
 
 
-async def _address(home: Site, folder: CredentialsFolder, steps: Steps) -> Address:
+async def _address(home: Site, folder: CredentialsFolder, steps: Steps) -> ServiceAddress:
     """Where all clusters reach the Service: at its load balancer, else at a node."""
     current = urlsplit(folder.url).hostname or "" if folder.exists() else ""
     noticed = time.monotonic() + (0.0 if current else _NOTICED_S)
-    found: Address | None = None
+    found: ServiceAddress | None = None
 
     async def look() -> str:
         nonlocal found
-        service = await home.api.read(SERVICES, SERVICE, namespace=SERVER_NAMESPACE)
-        found = load_balancer(service)
-        if found is None and (awaits_load_balancer(service) or time.monotonic() < noticed):
+        service = await home.api.read(SERVICES, NATS_SERVICE, namespace=SERVER_NAMESPACE)
+        found = find_load_balancer_address(service)
+        if found is None and (is_load_balancer_coming(service) or time.monotonic() < noticed):
             return "NATS has no load balancer yet"
         if found is None:
-            found = node_port(service, (await home.api.list(NODES)).items, current)
+            found = find_node_port_address(service, (await home.api.list(NODES)).items, current)
         return "" if found else "no node has an address"
 
     await wait(steps, home.name, look)

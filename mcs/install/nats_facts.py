@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from mcs.adapters.certificates import days_left
-from mcs.adapters.nats.credentials_folder import CredentialsFolder, default_folder
-from mcs.adapters.nats.event_log import JetStream, is_open
-from mcs.adapters.nats.server_stats import account_space, served_certificate, server_stats
+from mcs.adapters.certificates import get_days_until_expiry
+from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
+from mcs.adapters.nats.event_log import JetStream, is_unauthenticated_remote
+from mcs.adapters.nats.server_stats import fetch_account_space, get_server_certificate, fetch_server_stats
 from mcs.adapters.nats.streams import check_server, compare_streams
 from mcs.app.log_source import LogSource, find_login
 from mcs.errors import BadSettings
@@ -24,17 +24,17 @@ async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, flo
     if this user may not ask them. Raises Unavailable.
     """
     certificates = known_certificates(source)
-    if served := served_certificate(log.connection):
-        certificates["nats-server"] = days_left(served)
-    facts = NatsFacts(is_open=is_open(log.connection.client), certificates=certificates)
+    if served := get_server_certificate(log.connection):
+        certificates["nats-server"] = get_days_until_expiry(served)
+    facts = NatsFacts(is_open=is_unauthenticated_remote(log.connection.client), certificates=certificates)
     try:
         await check_server(log.connection)
     except BadSettings as error:
         return msgspec.structs.replace(facts, unsuitable=str(error)), None
     before_s = time.time()
-    servers = await server_stats(log.connection)
+    servers = await fetch_server_stats(log.connection)
     here_s = (before_s + time.time()) / 2
-    account = await account_space(log.connection)
+    account = await fetch_account_space(log.connection)
     streams = await compare_streams(log)
     facts = msgspec.structs.replace(
         facts,
@@ -57,13 +57,13 @@ def known_certificates(source: LogSource) -> dict[str, float]:
     """The days until certificates expire: those of all members in the folder of `mcs nats init`,
     or else that of this user. Raises BadSettings.
     """
-    folder = CredentialsFolder(Path(source.nats_dir) if source.nats_dir else default_folder())
+    folder = CredentialsFolder(Path(source.nats_dir) if source.nats_dir else get_default_folder())
     if folder.exists() and (folder.server / CERTIFICATE).exists():
         return {
-            f"{member.role} {member.name}": days_left(
-                (folder.place(member) / CERTIFICATE).read_bytes()
+            f"{member.role} {member.name}": get_days_until_expiry(
+                (folder.get_member_path(member) / CERTIFICATE).read_bytes()
             )
-            for member in folder.members()
+            for member in folder.list_members()
         }
     own = find_login(source)[1].tls_cert
-    return {"this user": days_left(Path(own).read_bytes())} if own else {}
+    return {"this user": get_days_until_expiry(Path(own).read_bytes())} if own else {}

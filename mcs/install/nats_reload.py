@@ -10,9 +10,9 @@ from collections.abc import AsyncGenerator
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
-from mcs.adapters.nats.server_stats import ServerStats, server_stats
+from mcs.adapters.nats.server_stats import ServerStats, fetch_server_stats
 from mcs.app.log_source import reached
-from mcs.deployment.nats_accounts import Role
+from mcs.deployment.nats_accounts import NatsRole
 from mcs.errors import BadSettings, McsError, Uncertain
 
 
@@ -24,7 +24,7 @@ async def reload_nats(folder: CredentialsFolder) -> None:
         Unavailable, Uncertain: none answers.
         ClusterError: there is no way to it through the API server.
     """
-    async with reached(folder.near_url) as url:
+    async with reached(folder.local_url) as url:
         refused: McsError | None = None
         try:
             await _reload(folder, url)
@@ -41,7 +41,7 @@ def how_to_update(folder: CredentialsFolder) -> str:
     """What people do for a server that ``reload_nats`` cannot update."""
     apply = f"kubectl apply -f {folder.server}/secret.json --server-side"
     try:
-        folder.server_secret()
+        folder.read_server_secret()
     except BadSettings as error:
         apply = str(error)
     return (
@@ -54,7 +54,7 @@ def how_to_update(folder: CredentialsFolder) -> str:
 
 
 async def _reload(folder: CredentialsFolder, url: str) -> None:
-    async with _logged_in(folder, url, Role.ADMIN) as admin:
+    async with _logged_in(folder, url, NatsRole.ADMIN) as admin:
         await reload_server(admin.connection)
         for each in await _servers(folder, url):
             if folder.tag not in each.tags:
@@ -63,20 +63,20 @@ async def _reload(folder: CredentialsFolder, url: str) -> None:
 
 async def _servers(folder: CredentialsFolder, url: str) -> tuple[ServerStats, ...]:
     """All servers; none if they do not let an operator ask."""
-    async with _logged_in(folder, url, Role.OPERATOR) as operator:
-        return await server_stats(operator.connection)
+    async with _logged_in(folder, url, NatsRole.OPERATOR) as operator:
+        return await fetch_server_stats(operator.connection)
 
 
 @contextlib.asynccontextmanager
 async def _logged_in(
-    folder: CredentialsFolder, url: str, role: Role
+    folder: CredentialsFolder, url: str, role: NatsRole
 ) -> AsyncGenerator[JetStream, None]:
     """A connection of any member of this role."""
-    member = next((each for each in folder.members() if each.role is role), None)
+    member = next((each for each in folder.list_members() if each.role is role), None)
     if member is None:
         raise BadSettings(f"{folder.path} has no {role}: run `mcs nats add default --role {role}`")
     try:
-        log = await connect(url, credentials=folder.login(member).credentials, name="mcs nats")
+        log = await connect(url, credentials=folder.get_login(member).credentials, name="mcs nats")
     except BadSettings as error:
         if "does not know" in str(error):
             raise BadSettings(f"{folder.url} has another list of members") from error

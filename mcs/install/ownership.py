@@ -8,11 +8,11 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.deployment.kinds import kind_of
-from mcs.deployment.manifests import SCHEDULER, UI
-from mcs.deployment.nats_objects import SERVER_POD, SERVICE
+from mcs.deployment.kinds import derive_kind
+from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
+from mcs.deployment.nats_objects import SERVER_POD, NATS_SERVICE
 from mcs.deployment.rbac import CERT_CONTROLLER
-from mcs.deployment.rights import AGENT
+from mcs.deployment.rights import AGENT_APP
 from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.install.sites import Site, namespace
 from mcs.kubernetes.json_data import Json
@@ -21,7 +21,7 @@ from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
 
 CREATED: Final = "multicluster-scheduler/created-by"
 """Annotation of the namespaces that did not exist before `mcs install --open-namespace`."""
-_OURS: Final = {AGENT, SCHEDULER, UI, CERT_CONTROLLER, SERVICE, f"data-{SERVER_POD}"}
+_OURS: Final = {AGENT_APP, SCHEDULER_APP, UI_APP, CERT_CONTROLLER, NATS_SERVICE, f"data-{SERVER_POD}"}
 _INSTALLER: Final = "mcs-install"
 _MANAGED: Final = "app.kubernetes.io/managed-by"
 _DISCOVERY: Final = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
@@ -43,7 +43,7 @@ async def check_owners(site: Site, objects: Sequence[Json]) -> None:
         metadata = cast(Json, manifest["metadata"])
         name, namespace = str(metadata["name"]), str(metadata.get("namespace", ""))
         try:
-            there = await site.api.get(kind_of(manifest), name, namespace=namespace)
+            there = await site.api.get(derive_kind(manifest), name, namespace=namespace)
         except NotFound:
             return ""
         place = "/".join(filter(None, (namespace, name)))

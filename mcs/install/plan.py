@@ -7,8 +7,8 @@ from typing import cast
 
 import msgspec
 
-from mcs.deployment.manifests import agent_objects, scheduler_objects, ui_objects
-from mcs.deployment.nats_server import secret_name
+from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
+from mcs.deployment.nats_server import get_default_secret_name
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.sites import NAMESPACE, Site, namespace
 from mcs.kubernetes.json_data import Json
@@ -47,15 +47,15 @@ def objects_of(
             image=options.image,
             namespace=NAMESPACE,
             nats=url,
-            nats_secret=secret_name(process),
+            nats_secret=get_default_secret_name(process),
             replicas=options.replicas,
             domain=site.domain,
         )
 
     return [
-        *(scheduler_objects(settings("scheduler")) if scheduler else []),
-        *(ui_objects(settings("ui")) if ui else []),
-        *agent_objects(settings("agent"), cluster=site.name, roles=site.roles),
+        *(build_scheduler_objects(settings("scheduler")) if scheduler else []),
+        *(build_ui_objects(settings("ui")) if ui else []),
+        *build_agent_objects(settings("agent"), cluster=site.name, roles=site.roles),
         *(_open_namespace(name, site.name, known) for name in options.open),
     ]
 

@@ -15,7 +15,7 @@ from mcs.install.sites import Site
 from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS, current_pods, missing, trouble
+from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS, select_updated_pods, describe_pending_rollout, find_pod_problem
 
 _WORKLOADS: Final = {kind.name: kind for kind in (DEPLOYMENTS, STATEFUL_SETS)}
 _LABEL: Final = "app.kubernetes.io/name"
@@ -46,11 +46,11 @@ async def _wait_for_workload(site: Site, manifest: Json, steps: Steps) -> None:
 
     async def look() -> str:
         workload = await site.api.get(kind, name, namespace=namespace)
-        lacks = missing(workload)
+        lacks = describe_pending_rollout(workload)
         if not lacks:
             return ""
         pods = await site.api.list(PODS, namespace=namespace, labels=f"{_LABEL}={name}")
-        for pod in current_pods(workload, pods.items):
+        for pod in select_updated_pods(workload, pods.items):
             if found := await explain(site, pod):
                 return f"{name}: {lacks}: {found}"
         return f"{name}: {lacks}"
@@ -64,17 +64,17 @@ async def explain(site: Site, pod: Pod) -> str:
     Raises:
         NotReady: it will not run without help.
     """
-    found = trouble(pod)
+    found = find_pod_problem(pod)
     if found is None:
         return ""
     meta = pod.metadata
-    if found.image:
+    if found.is_image_error:
         image = next((each.image for each in pod.spec.containers), "")
         raise NotReady(
             f"{site.name} cannot get the image {image}: {found.text}\n"
             f"{_BUILD if image == mcs.IMAGE else _NAME}"
         )
-    if found.crashes:
+    if found.is_crash_loop:
         command = ("--context", site.context, "-n", meta.namespace, "logs", "-p", meta.name)
         last = await last_line(site, pod, previous=True)
         raise NotReady(

@@ -8,16 +8,16 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final, NamedTuple, cast
 
 from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
-from mcs.adapters.kubernetes.configuration import context_names
-from mcs.deployment.kinds import kind_of
-from mcs.deployment.manifests import UI
-from mcs.deployment.rbac import ROLES
-from mcs.deployment.rights import AGENT
+from mcs.adapters.kubernetes.configuration import list_context_names
+from mcs.deployment.kinds import derive_kind
+from mcs.deployment.manifests import UI_APP
+from mcs.deployment.rbac import SOURCE_AND_TARGET
+from mcs.deployment.rights import AGENT_APP
 from mcs.errors import BadName, BadSettings, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, environment
-from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, cluster_name
+from mcs.kubernetes.status.rollout import DEPLOYMENTS, get_environment
+from mcs.names import DEFAULT_DOMAIN, MAX_CLUSTER_NAME, parse_cluster_name
 from mcs.ports import Patch
 
 NAMESPACE: Final = "mcs-system"
@@ -32,7 +32,7 @@ class Site(NamedTuple):
     context: str
     api: KubernetesCluster
     domain: str = DEFAULT_DOMAIN
-    roles: Sequence[str] = ROLES
+    roles: Sequence[str] = SOURCE_AND_TARGET
     ui: bool = False
 
     async def apply(self, objects: Iterable[Json]) -> None:
@@ -41,7 +41,7 @@ class Site(NamedTuple):
             metadata = cast(Json, each["metadata"])
             namespace = str(metadata.get("namespace", ""))
             await self.api.patch(
-                kind_of(each), str(metadata["name"]), each, namespace=namespace, type=Patch.APPLY
+                derive_kind(each), str(metadata["name"]), each, namespace=namespace, type=Patch.APPLY
             )
 
 
@@ -65,7 +65,7 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
         seen: dict[str, str] = {}
         for argument in arguments:
             given, context = split(argument)
-            if (known := context_names(None)) and context not in known:
+            if (known := list_context_names(None)) and context not in known:
                 raise BadSettings(
                     f"your kubeconfig has no context {context!r}; it has: {', '.join(known)}"
                 )
@@ -75,13 +75,13 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
             if uid in seen:
                 raise BadSettings(f"{seen[uid]} and {context} lead to the same cluster")
             seen[uid] = context
-            installed = await _installed(api, AGENT)
+            installed = await _installed(api, AGENT_APP)
             name = agreed_name(given, installed.get("MCS_CLUSTER", ""), context)
             if name in {each.name for each in sites}:
                 raise BadSettings(f"two clusters would be called {name}: name one NAME={context}")
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
-            roles = [role for role in ROLES if f"MCS_{role.upper()}" in installed] or ROLES
-            ui = bool(await _installed(api, UI))
+            roles = [role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed] or SOURCE_AND_TARGET
+            ui = bool(await _installed(api, UI_APP))
             sites.append(Site(name, context, api, domain, roles, ui))
         yield sites
 
@@ -89,14 +89,14 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
 def split(argument: str) -> tuple[str, str]:
     """Name and context of an argument; the name is empty unless given. Raises BadName."""
     name, equals, context = argument.partition("=")
-    return (cluster_name(name), context) if equals else ("", argument)
+    return (parse_cluster_name(name), context) if equals else ("", argument)
 
 
 def name_of(context: str) -> str:
     """A cluster's name, made from that of its context. Raises BadName."""
     words = re.sub("[^a-z0-9]+", "-", context.lower()).strip("-")
     try:
-        return cluster_name(words[-MAX_CLUSTER_NAME:].strip("-"))
+        return parse_cluster_name(words[-MAX_CLUSTER_NAME:].strip("-"))
     except BadName:
         raise BadName(f"no cluster's name can be made of {context!r}: use NAME={context}") from None
 
@@ -116,6 +116,6 @@ def agreed_name(given: str, installed: str, context: str) -> str:
 async def _installed(api: KubernetesCluster, name: str) -> dict[str, str]:
     """The environment variables of a process in a cluster; none without it."""
     try:
-        return environment(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
+        return get_environment(await api.get(DEPLOYMENTS, name, namespace=NAMESPACE))
     except NotFound:
         return {}

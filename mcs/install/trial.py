@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from mcs.deployment.workloads import RESTRICTED_CONTAINER, RESTRICTED_POD
+from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import AlreadyExists, Forbidden, NotReady
 from mcs.install.removal import delete
 from mcs.install.rollouts import explain
@@ -16,7 +16,7 @@ from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
 from mcs.kubernetes.pods.ownership import is_proxy
-from mcs.names import OPEN_NAMESPACE, Keys, virtual_node
+from mcs.names import OPEN_NAMESPACE, Keys, format_virtual_node_name
 from mcs.settings import SOURCE, TARGET
 
 NAMESPACE: Final = "mcs-test"
@@ -76,7 +76,7 @@ async def _run_pod(source: Site, target: Site, image: str, steps: Steps) -> None
         pod = await source.api.get(PODS, _POD, namespace=NAMESPACE)
         phase, place = pod.status.phase, pod.spec.node_name or ""
         at_home = source is target and place  # there the pod itself runs, on any node
-        if phase == "Succeeded" and (at_home or place == virtual_node(target.name)):
+        if phase == "Succeeded" and (at_home or place == format_virtual_node_name(target.name)):
             return ""
         if phase in {"Succeeded", "Failed"}:
             raise NotReady(f"a pod of {source.name} ended as {phase} on {place or 'no node'}")
@@ -92,14 +92,14 @@ def _pod(source: Site, target: str, image: str) -> Json:
     """A pod that prints the version of mcs: each cluster has this image."""
     keys = Keys(source.domain)
     container: Json = {"name": "mcs", "image": image, "args": ["--version"]}
-    container["securityContext"] = RESTRICTED_CONTAINER
+    container["securityContext"] = RESTRICTED_CONTAINER_CONTEXT
     return {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": _POD, "annotations": {keys.elect: "", keys.clustername: target}},
         "spec": {
             "restartPolicy": "Never",
-            "securityContext": RESTRICTED_POD,
+            "securityContext": RESTRICTED_POD_CONTEXT,
             "containers": [container],
         },
     }

@@ -14,9 +14,9 @@ from typing import Any, Final
 import msgspec
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.agent.copies.namespace_access import BINDINGS
-from mcs.deployment.kinds import kind_of
-from mcs.deployment.nats_accounts import Role
+from mcs.agent.copies.namespace_access import ROLE_BINDINGS
+from mcs.deployment.kinds import derive_kind
+from mcs.deployment.nats_accounts import NatsRole
 from mcs.deployment.nats_server import SERVER_NAMESPACE
 from mcs.errors import BadSettings, NotFound
 from mcs.install.nats import find_server
@@ -27,7 +27,7 @@ from mcs.install.sites import NAMESPACE, Site, namespace, open_sites
 from mcs.install.trial import NAMESPACE as TRIAL
 from mcs.install.waiting import Steps
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
-from mcs.kubernetes.admission.policies import API
+from mcs.kubernetes.admission.policies import ADMISSION_API
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import (
     CONFIG_MAPS,
@@ -45,9 +45,9 @@ from mcs.kubernetes.kinds import (
     Object,
     Pod,
 )
-from mcs.kubernetes.objects.gateway_slices import GATEWAY, MANAGED_BY, SLICES
+from mcs.kubernetes.objects.gateway_slices import GATEWAY_MANAGER, MANAGED_BY_LABEL, ENDPOINT_SLICES
 from mcs.kubernetes.objects.results import RESULTS_ROLE
-from mcs.kubernetes.pods.ownership import PodRole, role
+from mcs.kubernetes.pods.ownership import PodRole, classify_pod
 from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
 
 _VIRTUAL: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
@@ -71,8 +71,8 @@ async def uninstall(
     async with open_sites(clusters) as sites:
         names = {site.name for site in sites}
         server = await find_server(sites)
-        members = folder.members() if folder.exists() else {}
-        others = sorted({each.name for each in members if each.role is Role.CLUSTER} - names)
+        members = folder.list_members() if folder.exists() else {}
+        others = sorted({each.name for each in members if each.role is NatsRole.CLUSTER} - names)
         if server is not None and others:
             raise BadSettings(
                 f"NATS runs in {server.name}, and {', '.join(others)} still use it: uninstall "
@@ -101,7 +101,7 @@ async def _pods(site: Site) -> dict[PodRole, list[Pod]]:
     nodes = {each.metadata.name for each in (await site.api.list(NODES, labels=_VIRTUAL)).items}
     found: dict[PodRole, list[Pod]] = {each: [] for each in PodRole}
     for pod in (await site.api.list(PODS)).items:
-        found[role(pod, Keys(site.domain), virtual_nodes=nodes)].append(pod)
+        found[classify_pod(pod, Keys(site.domain), virtual_nodes=nodes)].append(pod)
     return found
 
 
@@ -126,7 +126,7 @@ async def _remove(site: Site, steps: Steps) -> None:
     """Remove everything but NATS from a cluster."""
     nothing = InstallOptions(clusters=(), image="")
     objects = objects_of(site, nothing, url="", scheduler=True, known=())
-    admission = [each for each in objects if each["apiVersion"] == API]
+    admission = [each for each in objects if each["apiVersion"] == ADMISSION_API]
     await _delete_manifests(site, admission, steps)
     await _delete_namespaces(site, [NAMESPACE], steps)
     pods = await _pods(site)
@@ -134,7 +134,7 @@ async def _remove(site: Site, steps: Steps) -> None:
     for kind, label in _made(Keys(site.domain)):
         found = (await site.api.list(kind, labels=label)).items
         await delete(site, kind, found, steps, grace_s=0)  # see admission_policies.nodes_policy
-    for kind, name in ((BINDINGS, COPIES_ROLE), (BINDINGS, RESULTS_ROLE), (ROLES, RESULTS_ROLE)):
+    for kind, name in ((ROLE_BINDINGS, COPIES_ROLE), (ROLE_BINDINGS, RESULTS_ROLE), (ROLES, RESULTS_ROLE)):
         found = (await site.api.list(kind, fields=f"metadata.name={name}")).items
         await delete(site, kind, found, steps)
     await let_go(site)
@@ -157,7 +157,7 @@ def _made(keys: Keys) -> list[tuple[Kind[Any], str]]:
     copied = (CONFIG_MAPS, SECRETS, SERVICES, NETWORK_POLICIES)
     return [
         *((kind, keys.source) for kind in copied),
-        (SLICES, f"{MANAGED_BY}={GATEWAY}"),
+        (ENDPOINT_SLICES, f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}"),
         (LEASES, _VIRTUAL),
         (NODES, _VIRTUAL),
     ]
@@ -188,7 +188,7 @@ async def _delete_manifests(site: Site, manifests: Iterable[Json], steps: Steps)
     for each in manifests:
         metadata = msgspec.convert(each["metadata"], Metadata, strict=False)
         if each["kind"] != "Namespace" and metadata.namespace != NAMESPACE:
-            await delete(site, kind_of(each), [Object(metadata=metadata)], steps)
+            await delete(site, derive_kind(each), [Object(metadata=metadata)], steps)
 
 
 async def _delete_namespaces(site: Site, names: Iterable[str], steps: Steps) -> None:

@@ -15,6 +15,6 @@ def get_dict(parent: Mapping[str, object], key: str) -> Json:
     return value if isinstance(value, dict) else {}
 
 
-def items(parent: Mapping[str, object], key: str) -> Sequence[Json]:
+def get_list(parent: Mapping[str, object], key: str) -> Sequence[Json]:
     """Return the list of JSON objects under `key`, or an empty sequence if it is missing."""
     return cast(Sequence[Json], parent.get(key) or ())

@@ -22,24 +22,25 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_original_names
-from mcs.kubernetes.objects.dependencies import dependencies
+from mcs.kubernetes.objects.dependencies import list_dependencies
 from mcs.kubernetes.objects.results import list_result_dependencies
-from mcs.kubernetes.pods.constraints import extract_constraints, gates
+from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
-from mcs.kubernetes.pods.ownership import home_placement, is_virtual
+from mcs.kubernetes.pods.ownership import find_local_placement, is_virtual_node
 from mcs.kubernetes.pods.pod_groups import parse_group_leniently
-from mcs.kubernetes.pods.resource_requests import compute_bound_requests, effective_requests
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import (
     find_unschedulable_message,
     has_started,
-    start_problem,
+    describe_start_problem,
 )
-from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_name
+from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_node_name
 from mcs.quantities import Resources, parse_all
 
 POOL_LABELS: Final = (
@@ -62,13 +63,13 @@ MAX_USER_LENGTH: Final = 256
 _encoder: Final = msgspec.json.Encoder()
 
 
-def node_observed(node: Node, keys: Keys) -> NodeObserved | None:
+def observe_node(node: Node, keys: Keys) -> NodeObserved | None:
     """Return the observation of a real node, or None for a virtual node.
 
     Raises:
         BadQuantity: An allocatable amount is invalid.
     """
-    if is_virtual(node):
+    if is_virtual_node(node):
         return None
     labels = node.metadata.labels or {}
     return NodeObserved(
@@ -96,15 +97,15 @@ def find_node_pool(labels: dict[str, str], keys: Keys) -> str:
     return DEFAULT_POOL
 
 
-def virtual_node_observed(node: Node, keys: Keys) -> VirtualNodeObserved | None:
+def observe_virtual_node(node: Node, keys: Keys) -> VirtualNodeObserved | None:
     """Return the observation of a virtual node, or None for any other node."""
     target = (node.metadata.labels or {}).get(keys.target, "")
-    if not is_virtual(node) or not target:
+    if not is_virtual_node(node) or not target:
         return None
     return VirtualNodeObserved(target=target, cordoned=bool(node.spec.unschedulable))
 
 
-def pod_observed(pod: Pod) -> PodObserved | None:
+def observe_pod(pod: Pod) -> PodObserved | None:
     """Return the resources that a pod uses or needs, for a pod that mcs does not manage.
 
     Returns:
@@ -114,7 +115,7 @@ def pod_observed(pod: Pod) -> PodObserved | None:
     Raises:
         BadQuantity: A requested amount is invalid.
     """
-    if phase_of(pod).ended or not (pod.spec.node_name or lacks_node(pod)):
+    if get_phase(pod).ended or not (pod.spec.node_name or is_unschedulable(pod)):
         return None
     return PodObserved(
         uid=pod.metadata.uid,
@@ -123,25 +124,25 @@ def pod_observed(pod: Pod) -> PodObserved | None:
         node=pod.spec.node_name or "",
         requests=compute_bound_requests(pod)
         if pod.spec.node_name
-        else effective_requests(pod.spec),
+        else compute_pod_requests(pod.spec),
         priority=pod.spec.priority or 0,
     )
 
 
-def lacks_node(pod: Pod) -> bool:
+def is_unschedulable(pod: Pod) -> bool:
     """Return whether kube-scheduler has found no node for a pod that still needs one."""
     if pod.spec.node_name or pod.metadata.deletion_timestamp:
         return False
     return bool(find_unschedulable_message(pod.status.conditions or ()))
 
 
-def proxy_observed(pod: Pod, keys: Keys) -> ProxyObserved:
+def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
     """Return the observation of a proxy, with the facts that the scheduler needs to place it.
 
     The facts describe the pod that the user wrote. If that pod is invalid or too large for the log,
     the observation reports the problem instead.
     """
-    ended = phase_of(pod).ended
+    ended = get_phase(pod).ended
     identity = ProxyObserved(
         uid=pod.metadata.uid,
         namespace=pod.metadata.namespace,
@@ -153,22 +154,22 @@ def proxy_observed(pod: Pod, keys: Keys) -> ProxyObserved:
         user=(pod.metadata.annotations or {}).get(keys.creator, "")[:MAX_USER_LENGTH],
     )
     try:
-        is_local = home_placement(pod, keys) is not None
+        is_local = find_local_placement(pod, keys) is not None
         # A local pod that has a node is never placed again, so its requests and constraints are
         # enough.
         if is_local and pod.spec.node_name:
-            requests, node_constraints = effective_requests(pod.spec), extract_constraints(pod.spec)
+            requests, node_constraints = compute_pod_requests(pod.spec), extract_constraints(pod.spec)
             return msgspec.structs.replace(
                 identity, requests=requests, constraints=node_constraints
             )
-        user = user_pod(pod, keys)
+        user = reconstruct_user_pod(pod, keys)
         observed = msgspec.structs.replace(
             identity,
             digest="" if is_local or ended else user.digest,
-            gates=gates(pod.spec),
-            requests=effective_requests(user.pod.spec),
+            gates=list_foreign_gates(pod.spec),
+            requests=compute_pod_requests(user.pod.spec),
             constraints=extract_constraints(user.pod.spec, user.pod.admitted_tolerations),
-            dependencies=(*dependencies(user.spec), *list_result_dependencies(pod)),
+            dependencies=(*list_dependencies(user.spec), *list_result_dependencies(pod)),
             pinned_to=_find_pinned_cluster(pod, keys),
             may_stay=pod.spec.scheduler_name != SCHEDULER_NAME,
         )
@@ -185,7 +186,7 @@ def _find_pinned_cluster(pod: Pod, keys: Keys) -> str:
     is pinned to the target of that node, because a binding cannot be changed.
     """
     annotations = pod.metadata.annotations or {}
-    if keys.placement in annotations and is_virtual_name(pod.spec.node_name):
+    if keys.placement in annotations and is_virtual_node_name(pod.spec.node_name):
         return (pod.spec.node_name or "").removeprefix(VIRTUAL_NODE_PREFIX)
     return annotations.get(keys.clustername, "").strip()
 
@@ -206,7 +207,7 @@ def check_log_size(description: object) -> str:
     )
 
 
-def proxy_deleted(pod: Pod) -> ProxyDeleting | None:
+def observe_proxy_deletion(pod: Pod) -> ProxyDeleting | None:
     """Return the observation of a proxy's deletion, or None if it is not being deleted."""
     if pod.metadata.deletion_timestamp is None:
         return None
@@ -218,7 +219,7 @@ def proxy_deleted(pod: Pod) -> ProxyDeleting | None:
     )
 
 
-def delegate_observed(
+def observe_delegate(
     pod: Pod, placement: PlacementId, keys: Keys, *, problem: str = ""
 ) -> DelegateObserved:
     """Return the observation of a delegate.
@@ -232,7 +233,7 @@ def delegate_observed(
     Raises:
         BadQuantity: A requested amount is invalid.
     """
-    phase, status = phase_of(pod), delegate_status.shown(remove_mirrored_conditions(pod, keys))
+    phase, status = get_phase(pod), delegate_status.extract_status(remove_mirrored_conditions(pod, keys))
     metadata = pod.metadata
     # Status messages can name copies of ConfigMaps and Secrets, but the user knows only the names
     # of the originals.
@@ -241,10 +242,10 @@ def delegate_observed(
         with_original_names = restore_original_names(
             text, metadata.annotations or {}, metadata.labels or {}, keys
         )
-        status = delegate_status.read(Raw(with_original_names.encode()))
+        status = delegate_status.decode_status(Raw(with_original_names.encode()))
     deleting = pod.metadata.deletion_timestamp is not None
     # The annotations of a local pod are the user's own, and must stay out of the log.
-    is_local = home_placement(pod, keys) is not None
+    is_local = find_local_placement(pod, keys) is not None
     # A local pod that the kubelet rejected counts as started, because the failed pod cannot be
     # tried in another cluster.
     started = has_started(status, deleting=deleting) or (is_local and phase.ended)
@@ -262,7 +263,7 @@ def delegate_observed(
         started=started,
         problem=""
         if is_progressing
-        else start_problem(status) or _describe_scheduling_gates(pod) or problem,
+        else describe_start_problem(status) or _describe_scheduling_gates(pod) or problem,
         deleting=deleting,
         annotations={} if is_local else _limit_annotations(get_unmirrored_annotations(pod, keys)),
         status=delegate_status.encode_status(status),
@@ -271,7 +272,7 @@ def delegate_observed(
 
 def _describe_scheduling_gates(pod: Pod) -> str:
     """Return a problem text if another controller, such as a queue manager, gates the pod."""
-    names = gates(pod.spec)
+    names = list_foreign_gates(pod.spec)
     return f"held there by scheduling gate {', '.join(names)}" if names else ""
 
 
@@ -288,12 +289,6 @@ def _compute_delegate_usage(pod: Pod, phase: Phase) -> Resources:
     """Return the resources that a delegate uses on its node, or its requests if it is unbound."""
     if phase.ended:
         return {}
-    return compute_bound_requests(pod) if pod.spec.node_name else effective_requests(pod.spec)
+    return compute_bound_requests(pod) if pod.spec.node_name else compute_pod_requests(pod.spec)
 
 
-def phase_of(pod: Pod) -> Phase:
-    """Return the phase of a pod, or `Phase.UNKNOWN` if this version does not know the value."""
-    try:
-        return Phase(pod.status.phase or Phase.PENDING)
-    except ValueError:
-        return Phase.UNKNOWN

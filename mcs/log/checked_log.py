@@ -31,14 +31,14 @@ from mcs.ports import Clock, EventLog, Reader, Stored, Stream, StreamInfo
 RESTART_S: Final = 0.5
 # The delay before a failed check is repeated. A newly elected stream leader may still be catching
 # up.
-SECOND_LOOK_S: Final = 0.5
+RECHECK_DELAY_S: Final = 0.5
 # Decisions refer to observations. Reading the end of DECISIONS first guarantees that an intact
 # OBSERVATIONS stream contains everything they refer to.
 _CHECK_ORDER: Final = (Stream.DECISIONS, Stream.OBSERVATIONS)
 _logger = logging.getLogger(__name__)
 
 
-class KnownLog(msgspec.Struct, frozen=True):
+class StreamFingerprint(msgspec.Struct, frozen=True):
     """The identity of a stream, and a fingerprint of the last message that was seen in it.
 
     Attributes:
@@ -55,7 +55,7 @@ class KnownLog(msgspec.Struct, frozen=True):
     time_ns: int = 0
     subject: str = ""
 
-    def fits(self, stored: Stored | None) -> bool:
+    def matches(self, stored: Stored | None) -> bool:
         """Return whether `stored`, which was read at this position, matches the fingerprint."""
         if stored is None:
             return not self.digest
@@ -82,10 +82,10 @@ class CheckedLog:
         *,
         reset: str,
         partial: bool = False,
-        known: dict[Stream, KnownLog] | None = None,
+        known: dict[Stream, StreamFingerprint] | None = None,
         cross_check: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        self.known: dict[Stream, KnownLog] = {} if known is None else known
+        self.known: dict[Stream, StreamFingerprint] = {} if known is None else known
         self._log = log
         self._clock = clock
         self._reset = f"if this log is the right one, {reset}"
@@ -95,7 +95,7 @@ class CheckedLog:
         # recorded.
         self._recorded_at: dict[Stream, tuple[int, float]] = {}
         # Older known messages that must still be verified, because a server may have restarted.
-        self._unverified: dict[Stream, list[KnownLog]] = {stream: [] for stream in Stream}
+        self._unverified: dict[Stream, list[StreamFingerprint]] = {stream: [] for stream in Stream}
         self._checking = asyncio.Lock()
         # The disconnect count at the last successful check. None forces a new check.
         self._checked: int | None = None
@@ -164,7 +164,7 @@ class CheckedLog:
                 return await self._check_once()
             except LogLost as error:
                 _logger.warning("%s; repeating the check to confirm", error)
-                await self._clock.sleep(SECOND_LOOK_S)
+                await self._clock.sleep(RECHECK_DELAY_S)
                 return await self._check_once()
 
     async def try_check(self) -> bool:
@@ -207,7 +207,7 @@ class CheckedLog:
             self._unverified[stream].append(known)
         self._recorded_at[stream] = disconnects, now_s
         message_digest = digest(subject, data)
-        self.known[stream] = KnownLog(known.identity, sequence, message_digest, time_ns, subject)
+        self.known[stream] = StreamFingerprint(known.identity, sequence, message_digest, time_ns, subject)
 
     async def _check_once(self) -> Mapping[Stream, StreamInfo]:
         disconnects = self._log.disconnects
@@ -226,7 +226,7 @@ class CheckedLog:
                 # unavailable during this loop.
                 self._unverified[stream].remove(older)
             ends[stream] = await self._verify_message(
-                stream, info, known.get(stream, KnownLog(info.identity))
+                stream, info, known.get(stream, StreamFingerprint(info.identity))
             )
             if not self._partial:
                 ends[stream] = await self._log.get(stream, info.last)
@@ -237,7 +237,7 @@ class CheckedLog:
         # Advance the known positions only after all checks have passed. If one stream is damaged,
         # new messages in the other stream must not be trusted.
         for stream, info in streams.items():
-            self.known.setdefault(stream, KnownLog(info.identity))
+            self.known.setdefault(stream, StreamFingerprint(info.identity))
             if (end := ends[stream]) is not None:
                 self._replace_known(stream, end)
         self._checked = disconnects
@@ -248,12 +248,12 @@ class CheckedLog:
         known = self.known[stream]
         if end.sequence >= known.position:
             message_digest = digest(end.subject, end.data)
-            self.known[stream] = KnownLog(
+            self.known[stream] = StreamFingerprint(
                 known.identity, end.sequence, message_digest, end.time_ns, end.subject
             )
 
     async def _verify_message(
-        self, stream: Stream, info: StreamInfo, known: KnownLog
+        self, stream: Stream, info: StreamInfo, known: StreamFingerprint
     ) -> Stored | None:
         """Check that a known message is still stored, and return it, or None if it was trimmed."""
         self._check_identity(stream, info, known)
@@ -266,14 +266,14 @@ class CheckedLog:
             return None
         subject = known.subject if self._partial else ""
         stored = await self._log.get(stream, known.position, subject)
-        if not known.fits(stored):
+        if not known.matches(stored):
             raise LogLost(
                 f"{stream} {known.position} differs from the message that was seen there earlier: "
                 f"the log lost acknowledged {stream.lower()} and reused their sequences; {REMEDY}"
             )
         return stored
 
-    def _check_identity(self, stream: Stream, info: StreamInfo, known: KnownLog) -> None:
+    def _check_identity(self, stream: Stream, info: StreamInfo, known: StreamFingerprint) -> None:
         if info.identity != known.identity:
             raise LogLost(
                 f"{stream} was replaced by a different stream (identity {info.identity}, "

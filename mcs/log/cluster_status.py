@@ -33,11 +33,11 @@ from mcs.ports import EventLog, Stored, Stream
 _MAX_CYCLE_FRAMES: Final = 1000
 _logger = logging.getLogger(__name__)
 
-Listener = Callable[[str], None]
+ClusterStatusListener = Callable[[str], None]
 """A callback that receives the name of a cluster whose status changed. It must not block."""
 
 
-class Removal(Part, frozen=True, kw_only=True):
+class ClusterRemoval(Part, frozen=True, kw_only=True):
     """The log position at which a cluster was removed from the federation.
 
     Attributes:
@@ -62,12 +62,12 @@ class ClusterStatus:
 
     def __init__(self, log: EventLog) -> None:
         self.lost: set[str] = set()
-        self.removed: dict[str, Removal] = {}
+        self.removed: dict[str, ClusterRemoval] = {}
         self.schema = 0
         self.known: dict[str, KnownCluster] = {}
         self._set_schema: Callable[[int], None] | None = None
         self._consumer = StreamConsumer(log, Stream.DECISIONS, subjects.GLOBAL_DECISIONS)
-        self._listeners: list[Listener] = []
+        self._listeners: list[ClusterStatusListener] = []
 
     @property
     def caught_up(self) -> asyncio.Event:
@@ -84,7 +84,7 @@ class ClusterStatus:
         """The last observation that the newest federation-wide decision was based on."""
         return self._consumer.newest_based_on
 
-    def subscribe(self, listener: Listener) -> None:
+    def subscribe(self, listener: ClusterStatusListener) -> None:
         """Call `listener` for every future change of a cluster's status."""
         self._listeners.append(listener)
 
@@ -129,7 +129,7 @@ class ClusterStatus:
         self.lost = {name for name, cluster in self.known.items() if cluster.lost}
         for name, cluster in self.known.items():
             if cluster.removed and name not in self.removed:
-                self.removed[name] = Removal(sequence=sequence, based_on=based_on)
+                self.removed[name] = ClusterRemoval(sequence=sequence, based_on=based_on)
 
     def _fold(self, stored: Stored, frame: DecisionFrame) -> None:
         for event in frame.events:
@@ -140,7 +140,7 @@ class ClusterStatus:
                     self.lost.discard(event.cluster)
                 case ClusterRemoved():
                     self.lost.discard(event.cluster)
-                    self.removed[event.cluster] = Removal(
+                    self.removed[event.cluster] = ClusterRemoval(
                         sequence=stored.sequence, based_on=frame.based_on
                     )
                 case PolicyActivated():
@@ -158,7 +158,7 @@ class ClusterStatus:
                 listener(event.cluster)
 
 
-async def first_compaction(log: EventLog) -> CompactionStarted | None:
+async def find_first_compaction(log: EventLog) -> CompactionStarted | None:
     """Return the compaction at the start of a trimmed log, or None if the log is untrimmed.
 
     Raises:

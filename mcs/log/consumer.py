@@ -18,7 +18,7 @@ from mcs.events import codec
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest
 from mcs.events.observations import ResyncStarted, Unknown
-from mcs.log.subject_chains import ReadDecision, SubjectChains
+from mcs.log.subject_chains import DecisionMessage, SubjectChains
 from mcs.ports import EventLog, Reader, Stored, Stream
 from mcs.runtime.counters import COUNTERS
 
@@ -107,7 +107,7 @@ class StreamConsumer(Generic[F]):
         # This event is set and then replaced whenever `position` advances.
         self._moved = asyncio.Event()
 
-    async def reached(self, sequence: int) -> None:
+    async def wait_for_sequence(self, sequence: int) -> None:
         """Wait until the frame with this sequence, or a later frame, has been handled."""
         while self.position < sequence:
             await self._moved.wait()
@@ -137,7 +137,7 @@ class StreamConsumer(Generic[F]):
                 if (await self._log.info(self.stream)).first > max(self.position, after) + 1:
                     raise Unavailable(f"{self.stream} was trimmed while being read") from error
                 raise
-            self._handle_decisions(self._chains.settle(), handler)
+            self._handle_decisions(self._chains.release_held_frames(), handler)
             self.caught_up.set()
             while True:
                 self._handle(await reader.next(limit=READ_LIMIT), handler)
@@ -230,7 +230,7 @@ class StreamConsumer(Generic[F]):
     ) -> None:
         """Add a decision to its subject's chain, and handle the frames that the chain accepts."""
         decision = frame if isinstance(frame, DecisionFrame) else None
-        accepted = self._chains.add(ReadDecision(stored, decision), floor=self.floor)
+        accepted = self._chains.add(DecisionMessage(stored, decision), floor=self.floor)
         for foreign in self._chains.foreign:
             self._skip(foreign, "foreign decision", "it was not written by a scheduler")
         self._chains.foreign.clear()
@@ -239,7 +239,7 @@ class StreamConsumer(Generic[F]):
         self._handle_decisions(accepted, handler)
 
     def _handle_decisions(
-        self, accepted: list[ReadDecision], handler: Callable[[Stored, F], None]
+        self, accepted: list[DecisionMessage], handler: Callable[[Stored, F], None]
     ) -> None:
         if accepted and self.based_on is None and accepted[0].frame is not None:
             self.based_on = accepted[0].frame.based_on

@@ -8,11 +8,11 @@ from mcs.errors import BadFrame
 from mcs.events import codec, subjects
 from mcs.events.decisions import KnownCluster
 from mcs.events.observations import ClusterJoined
-from mcs.log.cluster_status import first_compaction
+from mcs.log.cluster_status import find_first_compaction
 from mcs.ports import EventLog, Stream
 
 
-async def known_cluster(log: EventLog, name: str) -> KnownCluster | None:
+async def find_joined_cluster(log: EventLog, name: str) -> KnownCluster | None:
     """Return the identity with which a cluster's current agent joined, or None if it is unknown.
 
     If the join was trimmed, the result comes from the compaction at the start of the log.
@@ -34,16 +34,16 @@ async def known_cluster(log: EventLog, name: str) -> KnownCluster | None:
                 if isinstance(event, ClusterJoined):
                     epoch = joined.sequence
                     return KnownCluster(name=name, uid=event.uid, key=event.key, epoch=epoch)
-    compaction = await first_compaction(log)
+    compaction = await find_first_compaction(log)
     clusters = compaction.clusters if compaction is not None else ()
     return next((cluster for cluster in clusters if cluster.name == name), None)
 
 
-async def sealing_key(log: EventLog, cluster: str) -> str:
+async def find_public_key(log: EventLog, cluster: str) -> str:
     """Return the public key of a cluster's current agent, or an empty string if it is unknown.
 
     Raises:
         Unavailable: The log did not respond.
     """
-    known = await known_cluster(log, cluster)
+    known = await find_joined_cluster(log, cluster)
     return known.key if known is not None else ""

@@ -53,7 +53,7 @@ class MergedStreams:
         self._pending: deque[Stored] = deque()
 
     @property
-    def quiet_s(self) -> float:
+    def idle_s(self) -> float:
         """The seconds of log time since the last observation that was not a heartbeat."""
         return (
             (self.state.now_ns - self._last_activity_ns) / 1e9
@@ -68,7 +68,7 @@ class MergedStreams:
             Stream.OBSERVATIONS, after=self.state.observed.sequence
         )
 
-    async def lead(self) -> None:
+    async def stop_reading_decisions(self) -> None:
         """Stop reading decisions, because this process has become the one that writes them."""
         if self._decisions is not None:
             await self._decisions.close()
@@ -80,7 +80,7 @@ class MergedStreams:
             if reader is not None:
                 await reader.close()
 
-    async def follow(self, *, timeout_s: float, upto: int | None = None) -> bool:
+    async def fold_next_decisions(self, *, timeout_s: float, upto: int | None = None) -> bool:
         """Fold the next decisions, up to sequence `upto`, together with their observations.
 
         Returns:
@@ -102,7 +102,7 @@ class MergedStreams:
                 continue
             frame, unknown = opened
             self.unknown += [event.named for event in unknown]
-            await self.observe_to(frame.based_on)
+            await self.fold_observations_up_to(frame.based_on)
             if self._strict and frame.observations_digest != self.state.observed.digest:
                 raise LogLost(
                     f"DECISIONS {stored.sequence} was based on observations that differ from "
@@ -111,7 +111,7 @@ class MergedStreams:
             self.state.decide(*message, frame)
         return bool(arrived)
 
-    async def observe_to(self, sequence: int) -> None:
+    async def fold_observations_up_to(self, sequence: int) -> None:
         """Fold the observations up to `sequence`, which a decision was based on.
 
         Raises:
@@ -119,7 +119,7 @@ class MergedStreams:
         """
         while self.state.observed.sequence < sequence:
             if not self._pending:
-                self._pending.extend(await self.arrivals(timeout_s=_OBSERVATION_WAIT_S))
+                self._pending.extend(await self.read_observations(timeout_s=_OBSERVATION_WAIT_S))
             if self._pending:
                 self._observe(self._pending.popleft())
                 continue
@@ -130,7 +130,7 @@ class MergedStreams:
                     f"was based on {sequence}"
                 )
 
-    async def observe(self, *, timeout_s: float | None, limit: int) -> int:
+    async def fold_next_observations(self, *, timeout_s: float | None, limit: int) -> int:
         """Fold the available observations, waiting up to `timeout_s` for the first one.
 
         Folding stops after `limit` messages or `SLICE_BYTES` bytes.
@@ -139,7 +139,7 @@ class MergedStreams:
             The number of messages that were folded.
         """
         if not self._pending:
-            self._pending.extend(await self.arrivals(timeout_s=timeout_s))
+            self._pending.extend(await self.read_observations(timeout_s=timeout_s))
         count = size = 0
         while self._pending and count < limit and size < SLICE_BYTES:
             stored = self._pending.popleft()
@@ -147,12 +147,12 @@ class MergedStreams:
             self._observe(stored)
         return count
 
-    async def has_news(self) -> bool:
+    async def has_new_activity(self) -> bool:
         """Return whether any observation other than a heartbeat arrived after the last decision."""
-        self._pending.extend(await self.arrivals(timeout_s=0.0))
+        self._pending.extend(await self.read_observations(timeout_s=0.0))
         return any(not subjects.is_heartbeat(stored.subject) for stored in self._pending)
 
-    async def arrivals(self, *, timeout_s: float | None) -> list[Stored]:
+    async def read_observations(self, *, timeout_s: float | None) -> list[Stored]:
         """Read the next observations without folding them."""
         assert self._observations is not None
         return await self._observations.next(limit=_READ_LIMIT, timeout_s=timeout_s)

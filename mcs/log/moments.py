@@ -22,7 +22,7 @@ from mcs.events import codec
 from mcs.events.frames import DecisionFrame
 from mcs.log.reader import Ends, last_where, newest_ns, stored_at
 from mcs.ports import EventLog, Stored, Stream
-from mcs.text.amounts import clock_time, since_ns
+from mcs.text.amounts import format_clock_time, parse_since_ns
 
 _NUMBERED: Final = re.compile(r"(dec|cycle|obs)[: ]\s*(\d{1,19})\Z")
 
@@ -64,7 +64,7 @@ def parse_moment(text: str, now_s: float) -> MomentQuery | None:
     if found := _NUMBERED.match(text.strip()):
         return MomentQuery(MomentKind(found[1]), int(found[2]))
     try:
-        return MomentQuery(MomentKind.TIME, since_ns(text, now_s))
+        return MomentQuery(MomentKind.TIME, parse_since_ns(text, now_s))
     except BadSettings as error:
         raise BadSettings(f"{error}, or a position: dec:45, cycle:45 or obs:678") from None
 
@@ -94,7 +94,7 @@ async def find(log: EventLog, asked: MomentQuery | None, ends: Ends, now_s: floa
 async def _at_time(log: EventLog, time_ns: int, ends: Ends, now_s: float) -> Moment:
     newest = await newest_ns(log, ends)
     if time_ns > max(newest, int(now_s * 1e9)):
-        when = clock_time(time_ns, date=True)
+        when = format_clock_time(time_ns, date=True)
         raise NoSuchMoment(f"{when} UTC is in the future: the log ends at {_shown(newest)}")
     decision = await last_where(log, Stream.DECISIONS, ends, lambda s: s.time_ns <= time_ns)
     observed = await last_where(log, Stream.OBSERVATIONS, ends, lambda s: s.time_ns <= time_ns)
@@ -107,7 +107,7 @@ async def _at_time(log: EventLog, time_ns: int, ends: Ends, now_s: float) -> Mom
         oldest = [await stored_at(log, stream, (await log.info(stream)).first) for stream in Stream]
         begins = _shown(min((each for each in oldest if each), default=0))
         raise BeforeLog(
-            f"{clock_time(time_ns, date=True)} UTC is before the log begins, at {begins}"
+            f"{format_clock_time(time_ns, date=True)} UTC is before the log begins, at {begins}"
         )
     return await _moment(log, Ends(decision, observed), time_ns)
 
@@ -168,4 +168,4 @@ def _decoded(stored: Stored) -> DecisionFrame:
 
 
 def _shown(time_ns: int) -> str:
-    return f"{clock_time(time_ns, date=True)} UTC" if time_ns else "its beginning: it is empty"
+    return f"{format_clock_time(time_ns, date=True)} UTC" if time_ns else "its beginning: it is empty"

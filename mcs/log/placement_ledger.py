@@ -26,7 +26,7 @@ from mcs.ports import EventLog, Stored, Stream
 from mcs.projections.ledger import DelegateEvent, Ledger
 from mcs.projections.placement import Placement
 from mcs.runtime.counters import COUNTERS
-from mcs.runtime.endless_tasks import EndlessTasks
+from mcs.runtime.endless_tasks import EndlessTaskGroup
 
 MAX_EARLY_OBSERVATIONS: Final = 10_000
 """The maximum number of observations per cluster that are buffered until their decision is read."""
@@ -35,7 +35,7 @@ EARLY_RETENTION_NS: Final = 600 * 10**9
 
 _logger = logging.getLogger(__name__)
 
-Listener = Callable[[Stored, Decision | Observation, Placement | None], None]
+LedgerListener = Callable[[Stored, Decision | Observation, Placement | None], None]
 """A callback for each folded event and the placement it changed, if any. It must not block."""
 
 
@@ -65,16 +65,16 @@ class PlacementLedger:
         self._early: dict[str, list[tuple[Stored, str, DelegateEvent]]] = {}
         # The number of these observations from each cluster.
         self._early_counts: Counter[str] = Counter()
-        self._listeners: list[Listener] = []
+        self._listeners: list[LedgerListener] = []
 
     @classmethod
-    def of_target(cls, log: EventLog, cluster: str) -> PlacementLedger:
+    def for_target(cls, log: EventLog, cluster: str) -> PlacementLedger:
         """Create a ledger of the placements whose target is `cluster`."""
         observed = subjects.observation(cluster, subjects.delegate_channel("*"))
         return cls(log, subjects.decision(cluster, "*"), observed, own=True)
 
     @classmethod
-    def of_source(cls, log: EventLog, cluster: str) -> PlacementLedger:
+    def for_source(cls, log: EventLog, cluster: str) -> PlacementLedger:
         """Create a ledger of the placements whose source is `cluster`."""
         observed = subjects.observation("*", subjects.delegate_channel(cluster))
         return cls(log, subjects.decision("*", cluster), observed, own=False)
@@ -84,11 +84,11 @@ class PlacementLedger:
         """The position of the last decision that was read."""
         return self.decisions.last
 
-    def subscribe(self, listener: Listener) -> None:
+    def subscribe(self, listener: LedgerListener) -> None:
         """Call `listener` for every future event, including events that affect no placement."""
         self._listeners.append(listener)
 
-    async def caught_up(self) -> None:
+    async def wait_until_caught_up(self) -> None:
         """Wait until both readers have handled all messages that existed when they started.
 
         Raises:
@@ -110,7 +110,7 @@ class PlacementLedger:
         Raises:
             LogLost: The log lost or changed messages. This is raised in an exception group.
         """
-        async with EndlessTasks() as tasks:
+        async with EndlessTaskGroup() as tasks:
             tasks.create_task(self.decisions.run(self._decide))
             if not self._own:
                 # The decisions determine which cluster may report on each placement.

@@ -73,10 +73,10 @@ async def fold(
     await streams.open()
     try:
         while state.decided.sequence < ends.decisions:
-            await streams.follow(timeout_s=_LOOK_S, upto=ends.decisions)
+            await streams.fold_next_decisions(timeout_s=_LOOK_S, upto=ends.decisions)
             _report(progress, state, ends)
         while (done := state.observed.sequence) < ends.observations:
-            await streams.observe_to(min(ends.observations, done + _PAGE))
+            await streams.fold_observations_up_to(min(ends.observations, done + _PAGE))
             _report(progress, state, ends)
     finally:
         await streams.close()

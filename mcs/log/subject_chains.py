@@ -23,7 +23,7 @@ from mcs.events.frames import DecisionFrame, digest
 from mcs.ports import Stored
 
 
-class ReadDecision(NamedTuple):
+class DecisionMessage(NamedTuple):
     """A message from DECISIONS with its decoded frame, which is None if decoding failed."""
 
     stored: Stored
@@ -46,8 +46,8 @@ class _Chain(msgspec.Struct):
     before: LogPosition = LogPosition()
     foreign: LogPosition | None = None
     readable: bool = True
-    held: ReadDecision | None = None
-    rival: ReadDecision | None = None
+    held: DecisionMessage | None = None
+    rival: DecisionMessage | None = None
 
 
 class SubjectChains:
@@ -62,7 +62,7 @@ class SubjectChains:
         self._chains: dict[str, _Chain] = {}
         self._catching_up = True
 
-    def add(self, read: ReadDecision, *, floor: int) -> list[ReadDecision]:
+    def add(self, read: DecisionMessage, *, floor: int) -> list[DecisionMessage]:
         """Add the reader's next message, and return the frames that are accepted as a result.
 
         Args:
@@ -109,7 +109,7 @@ class SubjectChains:
             self._drop(read)
         return []
 
-    def settle(self) -> list[ReadDecision]:
+    def release_held_frames(self) -> list[DecisionMessage]:
         """Stop holding frames back once the reader has caught up, and return them in order."""
         self._catching_up = False
         held = [chain.held for chain in self._chains.values() if chain.held is not None]
@@ -118,6 +118,6 @@ class SubjectChains:
             chain.held = chain.rival = None
         return sorted(held, key=lambda read: read.stored.sequence)
 
-    def _drop(self, read: ReadDecision | None) -> None:
+    def _drop(self, read: DecisionMessage | None) -> None:
         if read is not None:
             self.foreign.append(read.stored)

@@ -36,14 +36,14 @@ from mcs.events.observations import (
     Observation,
     Phase,
 )
-from mcs.names import ALL_SOURCES, pool_to_grow
+from mcs.names import ALL_SOURCES, get_prospective_pool
 from mcs.planning.workload import NAMESPACE, ClusterDefinition
 from mcs.projections.decision_folds import fold_decision, fold_decisions
-from mcs.projections.membership import Channel, Member
-from mcs.projections.observation_folds import OBSERVED
+from mcs.projections.membership import ChannelProgress, ClusterMember
+from mcs.projections.observation_folds import OBSERVATION_FOLDS
 from mcs.projections.placement import Placement
 from mcs.projections.state import RULES, State
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 
 UNLIMITED: Final = 1 << 40
 """Value for a limit or timeout of the policy that a simulation never reaches."""
@@ -68,12 +68,12 @@ def create_state(clusters: Sequence[ClusterDefinition], policy: Policy) -> State
     state = State()
     fold_decision(state, PolicyActivated(rules=RULES, schema=SCHEMA, version="", policy=policy), 1)
     members = [
-        Member(
+        ClusterMember(
             name=cluster.name,
             uid=cluster.name,
             epoch=1,
             roles=("source", "target"),
-            channels={subjects.CAPACITY: Channel(completed=1)},
+            channels={subjects.CAPACITY: ChannelProgress(completed=1)},
         )
         for cluster in clusters
     ]
@@ -104,7 +104,7 @@ def observe(state: State, cluster: str, channel: str, *events: Observation) -> N
     """Fold observations into the state, as if the cluster's agent had reported them."""
     frame = ObservationFrame(cluster=cluster, channel=channel, events=events)
     for event in events:
-        skip_reason = OBSERVED[type(event)](state, frame, 1, event)
+        skip_reason = OBSERVATION_FOLDS[type(event)](state, frame, 1, event)
         assert skip_reason is None, skip_reason
 
 
@@ -274,10 +274,10 @@ class Engine(ABC, Generic[Time]):
             finish = partial(self._finish, run)
             self.call_at(self.now + duration, finish, self.get_tie_breaker(placement_id))
         # A delegate cannot be bound to a prospective node, so such a pod keeps its reservation.
-        if self.reports_delegates and not pool_to_grow(node):
+        if self.reports_delegates and not get_prospective_pool(node):
             if self.ms_per_time_unit is not None:
                 # With a start time, the state adds the run to the history that forecasts use.
-                start_time = meta_time(self.state.now_ns // 1_000_000_000)
+                start_time = format_meta_time(self.state.now_ns // 1_000_000_000)
                 run.status = msgspec.Raw(b'{"startTime":"%s"}' % start_time.encode())
             self._report_phase(self.state.ledger.placements[placement_id], run, Phase.RUNNING)
 
@@ -285,7 +285,7 @@ class Engine(ABC, Generic[Time]):
         """Remove a running or waiting pod from the state, and free its capacity."""
         run = self._stop(uid)
         self._terminating.discard(uid)
-        placement = self.state.ledger.live(uid)
+        placement = self.state.ledger.get_live(uid)
         if placement is not None:
             if self.reports_delegates and run is not None and cause is End.SUCCEEDED:
                 self._report_phase(placement, run, Phase.SUCCEEDED)
@@ -308,7 +308,7 @@ class Engine(ABC, Generic[Time]):
         gone = _build_gone_event(placement, cause)
         channel = subjects.delegate_channel(placement.source)
         frame = ObservationFrame(cluster=placement.target, channel=channel, events=(gone,))
-        OBSERVED[DelegateGone](self.state, frame, 0, gone)
+        OBSERVATION_FOLDS[DelegateGone](self.state, frame, 0, gone)
 
     def get_waiting_reasons(self, uids: Iterable[str]) -> dict[str, Mapping[str, Verdict]]:
         """Return the scheduler's verdicts, by cluster, for each of these pods that is waiting."""

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.placement import PlacementCycle
 from mcs.events import subjects
 from mcs.events.decisions import Decision, PodPlaced, Policy
@@ -28,14 +28,14 @@ from mcs.events.observations import ProxyObserved
 from mcs.planning.engine import Engine, observe, remove_limits
 from mcs.planning.workload import create_random
 from mcs.projections.decision_folds import fold_decisions
-from mcs.projections.history import RUNS_MOST, PastRuns, kind_of, started, unix_s
+from mcs.projections.history import MAX_RUNS, PastRuns, get_workload_key, get_start_time, parse_timestamp
 from mcs.projections.proxy import Proxy
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
 
 DEFAULT_DRAWS: Final = 19
 """Number of samples. With 19, the median and the 90 % quantile are the 10th and 18th sample."""
-QUICK: Final = 2000
+MAX_PLACEMENTS_FOR_QUICK_FORECAST: Final = 2000
 """Number of placements above which a forecast takes seconds, and is only made on request."""
 MIN_PAST_RUNS: Final = 5
 """Number of earlier runs that are needed to predict the duration of a kind of pod."""
@@ -55,9 +55,9 @@ _EVENT_LIMIT_PER_POD: Final = 10
 _MIN_EVENT_LIMIT: Final = 1000
 
 
-def quick_forecasts(state: State, uids: Collection[str]) -> dict[str, Forecast]:
+def forecast_if_quick(state: State, uids: Collection[str]) -> dict[str, Forecast]:
     """Forecast these pods, or return no forecasts if the federation is too large to be quick."""
-    return forecast(state, uids) if len(state.ledger.placements) <= QUICK else {}
+    return forecast(state, uids) if len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST else {}
 
 
 def forecast(
@@ -102,8 +102,8 @@ def _list_running_pods(state: State) -> list[_RunningPod]:
     now_s, running = state.now_ns // 1_000_000_000, []
     for placement in state.ledger.placements.values():
         proxy = state.backlog.proxies.get(placement.uid)
-        if placement.holds and proxy is not None and proxy.group is None:
-            ran_s = now_s - (started(placement) or now_s)
+        if placement.holds_capacity and proxy is not None and proxy.group is None:
+            ran_s = now_s - (get_start_time(placement) or now_s)
             remaining_s = _list_remaining_durations(state, proxy, ran_s)
             running.append(_RunningPod(placement.uid, placement.id, remaining_s))
     return running
@@ -124,11 +124,11 @@ def _collect_arrival_patterns(state: State) -> list[_ArrivalPattern]:
     patterns = {}
     for kind, runs in kinds.items():
         # A full history has dropped its oldest runs, so it covers a shorter time.
-        since_s = min(runs.created_s) if len(runs.created_s) == RUNS_MOST else first_s
+        since_s = min(runs.created_s) if len(runs.created_s) == MAX_RUNS else first_s
         ages_s = [now_s - created_s for created_s in runs.created_s]
         patterns[kind] = _ArrivalPattern(runs, ages_s, now_s - since_s + 1)
     for proxy in state.backlog.proxies.values():
-        pattern, created_s = patterns.get(kind_of(proxy)), unix_s(proxy.created)
+        pattern, created_s = patterns.get(get_workload_key(proxy)), parse_timestamp(proxy.created)
         if pattern is not None and created_s is not None and now_s - created_s < pattern.span_s:
             pattern.ages_s.append(max(0, now_s - created_s))
     return list(patterns.values())
@@ -140,7 +140,7 @@ def _list_remaining_durations(state: State, proxy: Proxy, ran_s: int = 0) -> Seq
     There is one value for each earlier run that lasted longer, and one for the case that the pod
     outlasts them all. The result is empty if there are too few earlier runs.
     """
-    runs = state.history.kinds.get(kind_of(proxy))
+    runs = state.history.kinds.get(get_workload_key(proxy))
     if runs is None or len(runs.lengths_s) < MIN_PAST_RUNS:
         return ()
     longer = [length_s for length_s in runs.lengths_s if length_s > ran_s]
@@ -259,7 +259,7 @@ class _FutureSimulation(Engine[float]):
 
     def run_scheduler(self) -> Sequence[Decision]:
         """Run only the placement step of a cycle, since nothing fails in a forecast."""
-        budget = Budget(self.state.policy)
+        budget = CycleBudget(self.state.policy)
         PlacementCycle(self.state, budget).place()
         fold_decisions(self.state, budget.taken, self.state.decided.sequence + 1)
         return budget.taken

@@ -14,14 +14,14 @@ import msgspec
 
 from mcs.events import subjects
 from mcs.events.observations import NodeGone, NodePoolObserved
-from mcs.names import pool_to_grow
+from mcs.names import get_prospective_pool
 from mcs.planning.engine import Engine, observe
 from mcs.planning.workload import MAX_PODS_PER_NODE, Node
 from mcs.quantities import PODS
 
 
 @dataclass(frozen=True, kw_only=True)
-class Growth:
+class AutoscalerSettings:
     """Settings of the simulated autoscaler.
 
     Attributes:
@@ -56,7 +56,7 @@ class SimulatedAutoscaler:
         provisioned: Every node that has become ready, including nodes that were removed later.
     """
 
-    def __init__(self, engine: Engine[int], clusters: Iterable[str], settings: Growth) -> None:
+    def __init__(self, engine: Engine[int], clusters: Iterable[str], settings: AutoscalerSettings) -> None:
         self.provisioned: list[ProvisionedNode] = []
         self._engine = engine
         self._settings = settings
@@ -85,13 +85,13 @@ class SimulatedAutoscaler:
     def schedule_removal_if_idle(self, cluster: str, node: str) -> None:
         """Start the idle timer of a node if the autoscaler added it and it runs no pods."""
         key, now = (cluster, node), self._engine.now
-        if key in self._live_nodes and not self._engine.state.inventory.used(cluster, node):
+        if key in self._live_nodes and not self._engine.state.inventory.get_used(cluster, node):
             self._idle_since[key] = now
             remove_node = partial(self._remove_node, cluster, node, now)
             self._engine.call_at(now + self._settings.idle_s, remove_node)
 
     def _add_node(self, cluster: str, prospective: str, requested_s: int) -> None:
-        pool = self._pools[pool_to_grow(prospective)]
+        pool = self._pools[get_prospective_pool(prospective)]
         # The slash keeps the name distinct from the names of the workload's own nodes.
         node = Node(
             name=f"{pool.name}/{len(self.provisioned) + 1}",
@@ -118,7 +118,7 @@ class SimulatedAutoscaler:
     def _remove_node(self, cluster: str, node: str, idle_since_s: int) -> None:
         key, state = (cluster, node), self._engine.state
         # The timer is obsolete if a pod has used the node since the timer was started.
-        if self._idle_since.get(key) != idle_since_s or state.inventory.used(cluster, node):
+        if self._idle_since.get(key) != idle_since_s or state.inventory.get_used(cluster, node):
             return
         del self._idle_since[key]
         provisioned = self._live_nodes.pop(key)

@@ -19,7 +19,7 @@ import msgspec
 from mcs.decisions.policies.registry import scoring
 from mcs.events import subjects
 from mcs.events.decisions import PodPlaced, Policy, Verdict
-from mcs.names import pool_to_grow
+from mcs.names import get_prospective_pool
 from mcs.planning.engine import (
     Engine,
     ProgressCallback,
@@ -28,8 +28,8 @@ from mcs.planning.engine import (
     observe,
     remove_limits,
 )
-from mcs.planning.growth import Growth, ProvisionedNode, SimulatedAutoscaler
-from mcs.planning.workload import Workload, WorkloadPod
+from mcs.planning.growth import AutoscalerSettings, ProvisionedNode, SimulatedAutoscaler
+from mcs.planning.workload import SimulatedWorkload, WorkloadPod
 from mcs.projections.state import State
 
 
@@ -65,14 +65,14 @@ class WorkloadResult:
         provisioned: The nodes that the autoscaler added.
     """
 
-    workload: Workload
+    workload: SimulatedWorkload
     separate: bool
     runs: tuple[PodRun, ...]
     unschedulable: tuple[tuple[WorkloadPod, Mapping[str, Verdict]], ...]
     provisioned: tuple[ProvisionedNode, ...] = ()
 
 
-def unlimited_policy(score: str) -> Policy:
+def create_simulation_policy(score: str) -> Policy:
     """Create the scheduler settings for simulating the placement policy named `score`.
 
     Raises:
@@ -83,15 +83,15 @@ def unlimited_policy(score: str) -> Policy:
 
 
 def simulate_workload(
-    workload: Workload,
+    workload: SimulatedWorkload,
     score: str,
     *,
     separate: bool = False,
-    autoscaling: Growth | None = None,
+    autoscaling: AutoscalerSettings | None = None,
     progress: ProgressCallback | None = None,
 ) -> WorkloadResult:
     """Simulate a workload under the placement policy `score`, until its last pod has finished."""
-    simulation = WorkloadSimulation(workload, score, autoscaling or Growth(), separate=separate)
+    simulation = WorkloadSimulation(workload, score, autoscaling or AutoscalerSettings(), separate=separate)
     simulation.run(progress=progress)
     return simulation.build_result()
 
@@ -110,9 +110,9 @@ class WorkloadSimulation(Engine[int]):
     ms_per_time_unit = 1000
 
     def __init__(
-        self, workload: Workload, score: str, autoscaling: Growth, *, separate: bool = False
+        self, workload: SimulatedWorkload, score: str, autoscaling: AutoscalerSettings, *, separate: bool = False
     ) -> None:
-        policy = msgspec.structs.replace(unlimited_policy(score), grow_after_s=autoscaling.after_s)
+        policy = msgspec.structs.replace(create_simulation_policy(score), grow_after_s=autoscaling.after_s)
         super().__init__(create_state(workload.clusters, policy))
         self._workload = workload
         self._separate = separate
@@ -140,7 +140,7 @@ class WorkloadSimulation(Engine[int]):
 
     def on_placed(self, event: PodPlaced) -> None:
         """Start the pod, or provision its node first if the node is prospective."""
-        if pool_to_grow(event.node):
+        if get_prospective_pool(event.node):
             self._autoscaler.provision(event.target, event.node, partial(self._start, event))
         else:
             self._start(event, event.node)

@@ -11,7 +11,7 @@ import msgspec
 import numpy as np
 
 from mcs.quantities import CPU, MEMORY, Resources
-from mcs.text.amounts import lasting
+from mcs.text.amounts import format_duration
 
 _LEADING_RESOURCES: Final = {CPU: 0, MEMORY: 1}
 
@@ -94,7 +94,7 @@ def sort_resources(names: Iterable[str]) -> list[str]:
 
 def format_wait(seconds: float) -> str:
     """Format a waiting time, with a plain `0` for no wait."""
-    return lasting(seconds) if seconds else "0"
+    return format_duration(seconds) if seconds else "0"
 
 
 def shorten_resource_name(name: str) -> str:

@@ -16,7 +16,7 @@ from mcs.events.constraints import Constraints, Requirement, Term
 from mcs.events.observations import NodeObserved, ProxyObserved
 from mcs.planning.statistics import sort_resources
 from mcs.quantities import PODS, Resources
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 
 MAX_PODS_PER_NODE: Final = 110
 """Default of the kubelet's `--max-pods` option."""
@@ -101,7 +101,7 @@ class WorkloadPod:
             uid=self.name,
             namespace=NAMESPACE,
             name=self.name,
-            created=meta_time(created_s),
+            created=format_meta_time(created_s),
             digest=self.name,
             requests=self.shape.requests,
             constraints=self.shape.constraints,
@@ -111,7 +111,7 @@ class WorkloadPod:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Workload:
+class SimulatedWorkload:
     """Clusters and the pods to simulate on them.
 
     Attributes:
@@ -157,7 +157,7 @@ class Workload:
         )
         return work / max(1, self.sum_capacity(resource) * self.arrival_span_s)
 
-    def faster(self, factor: float) -> Workload:
+    def speed_up(self, factor: float) -> SimulatedWorkload:
         """Return a workload in which the same pods arrive `factor` times as fast."""
         if factor == 1:
             return self
@@ -165,7 +165,7 @@ class Workload:
         note = f"Pods arrive {factor:g} times as fast."
         return replace(self, pods=pods, notes=(*self.notes, note))
 
-    def restrict_to_cluster(self, source: str) -> Workload:
+    def restrict_to_cluster(self, source: str) -> SimulatedWorkload:
         """Return a workload with only this cluster and the pods that are created in it."""
         return replace(
             self,

@@ -6,8 +6,8 @@ import msgspec
 
 from mcs.events.decisions import GroupVerdict
 from mcs.events.observations import ProxyObserved
-from mcs.kubernetes.objects.dependencies import needs
-from mcs.projections.digest import Digest
+from mcs.kubernetes.objects.dependencies import select_required_in_target
+from mcs.projections.digest import TableDigest
 from mcs.projections.equivalence import VerdictsByCluster
 from mcs.projections.ledger import Ledger
 from mcs.projections.proxy import (
@@ -56,7 +56,7 @@ class Backlog:
         self.leaving: dict[str, None] = {}
         self.changed: dict[str, None] = {}
         self._ledger = ledger
-        self._digest: Digest[str] = Digest()
+        self._digest: TableDigest[str] = TableDigest()
 
     def find(self, source: str, namespace: str, name: str) -> list[Proxy]:
         """Return the proxies with this name, of which there are several if a pod was replaced."""
@@ -80,7 +80,7 @@ class Backlog:
             priority=event.priority,
             gates=encode_gates(event.gates, may_stay=event.may_stay),
             pinned_to=event.pinned_to,
-            needs=needs(event.dependencies) if event.dependencies else (),
+            needs=select_required_in_target(event.dependencies) if event.dependencies else (),
             missing=event.missing,
             group=event.group,
             problem=event.problem,
@@ -132,7 +132,7 @@ class Backlog:
                 that could run locally, so those that wait or run remotely are kept.
         """
         for uid in self._find_unlisted(source, resync):
-            live = self._ledger.live(uid)
+            live = self._ledger.get_live(uid)
             runs_locally = live is not None and live.in_place and live.seen is not None
             if runs_locally or not (outdated and self.proxies[uid].may_stay):
                 self.remove(uid)
@@ -212,7 +212,7 @@ class Backlog:
         joins again. `sequence` must be greater than the sequence of the cluster's last resync.
         """
         for uid in self._find_unlisted(source, sequence):
-            if not self._ledger.of(uid):
+            if not self._ledger.list_attempts(uid):
                 self.remove(uid)
                 continue
             proxy = self.proxies[uid]
@@ -230,7 +230,7 @@ class Backlog:
             uid: The UID of the proxy.
             changed: Whether the proxy itself may have changed, and not only its placements.
         """
-        live = self._ledger.live(uid)
+        live = self._ledger.get_live(uid)
         proxy = self.proxies.get(uid)
         if proxy is not None:
             phase = ENDED if proxy.phase is ENDED else PLACED if live is not None else WAITING
@@ -269,7 +269,7 @@ class Backlog:
 
     def digest(self) -> str:
         """Return the digest of all proxies."""
-        return self._digest.settle(self.proxies.get)
+        return self._digest.compute(self.proxies.get)
 
     def _find_unlisted(self, source: str, resync: int) -> list[str]:
         """Return the UIDs of a source's proxies that were last listed before the given resync."""

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from mcs.names import PROSPECTIVE
+from mcs.names import PROSPECTIVE_NODE_PREFIX
 from mcs.projections.proxy import Backoff
 
 SCHEMA_WITH_DELAYS: Final = 2
@@ -43,7 +43,7 @@ class PoolKey(NamedTuple):
     pool: str
 
 
-class Rests(msgspec.Struct):
+class BackoffTable(msgspec.Struct):
     """The latest back-off of each target and node pool.
 
     Attributes:
@@ -81,12 +81,12 @@ class Rests(msgspec.Struct):
             if cluster in names:
                 del self.known[stored_key]
 
-    def pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
+    def get_active_pools(self, now_ms: int) -> dict[tuple[str, str], Backoff]:
         """Return the back-offs of node pools that are in effect, by `PoolKey`."""
-        active = self.current(now_ms).items() if self.known else ()
+        active = self.get_active(now_ms).items() if self.known else ()
         return {key: backoff for key, backoff in active if isinstance(key, PoolKey)}
 
-    def current(self, now_ms: int) -> dict[tuple[str, ...], Backoff]:
+    def get_active(self, now_ms: int) -> dict[tuple[str, ...], Backoff]:
         """Return all back-offs that are in effect, by `TargetKey` or `PoolKey`."""
         return {
             _decode_key(stored_key): backoff
@@ -97,12 +97,12 @@ class Rests(msgspec.Struct):
 
 def _encode_key(key: TargetKey | PoolKey) -> str:
     if isinstance(key, PoolKey):
-        return f"{key.cluster}/{PROSPECTIVE}{key.pool}/"
+        return f"{key.cluster}/{PROSPECTIVE_NODE_PREFIX}{key.pool}/"
     return "/".join(key)
 
 
 def _decode_key(stored_key: str) -> TargetKey | PoolKey:
     cluster, source_or_pool, namespace = stored_key.split("/", 2)
-    if source_or_pool.startswith(PROSPECTIVE):
-        return PoolKey(cluster, source_or_pool.removeprefix(PROSPECTIVE))
+    if source_or_pool.startswith(PROSPECTIVE_NODE_PREFIX):
+        return PoolKey(cluster, source_or_pool.removeprefix(PROSPECTIVE_NODE_PREFIX))
     return TargetKey(cluster, source_or_pool, namespace)

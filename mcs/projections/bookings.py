@@ -9,19 +9,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from mcs.projections.node_usage import NodeUsage
+from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.nodes import NodeState
 from mcs.quantities import PODS, Resources
 
 
-class Bookings:
+class Reservations:
     """The reservations on each node, and the amount by which they overcommit it.
 
     The constructor takes the inventory's tables of nodes and usage, both by cluster.
     """
 
     def __init__(
-        self, nodes: Mapping[str, Mapping[str, NodeState]], usage: Mapping[str, NodeUsage]
+        self, nodes: Mapping[str, Mapping[str, NodeState]], usage: Mapping[str, NodeUsageTable]
     ) -> None:
         self._nodes = nodes
         self._usage = usage
@@ -44,7 +44,7 @@ class Bookings:
         if not reserved[PODS]:
             del self._reserved[cluster][node]
 
-    def overcommitted(self, cluster: str) -> list[Resources]:
+    def list_overcommitments(self, cluster: str) -> list[Resources]:
         """Return the shortfall of each overcommitted node, with the pod count under `pods`."""
         shortfalls = self._overcommitted.get(cluster)
         return [shortfalls[node] for node in sorted(shortfalls)] if shortfalls else []
@@ -58,7 +58,7 @@ class Bookings:
             return
         state, usage = self._nodes.get(cluster, {}).get(node), self._usage[cluster]
         allocatable = state.allocatable if state is not None else {}
-        shortfall = usage.lacking(node, reserved, allocatable) if reserved else None
+        shortfall = usage.compute_shortfall(node, reserved, allocatable) if reserved else None
         if shortfall:
             self._overcommitted.setdefault(cluster, {})[node] = shortfall
         elif shortfalls and node in shortfalls:

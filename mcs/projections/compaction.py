@@ -8,7 +8,7 @@ from mcs.projections.added_fields import always_hashed
 
 
 @always_hashed("since_ns started cursor completed demanded_by erased")
-class Compaction(msgspec.Struct):
+class CompactionProgress(msgspec.Struct):
     """The progress of the current compaction, and the results of earlier ones.
 
     Attributes:

@@ -26,23 +26,23 @@ from mcs.events.decisions import (
 )
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey
-from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, Tables
+from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, ProjectionTables
 
 
-def fold_decisions(state: Tables, events: Iterable[Decision], sequence: int) -> None:
+def fold_decisions(state: ProjectionTables, events: Iterable[Decision], sequence: int) -> None:
     """Fold the decisions of one frame in order, with consecutive placements as a batch."""
     placed: list[PodPlaced] = []
     for event in events:
         if isinstance(event, PodPlaced):
             placed.append(event)
         else:
-            _place(state, placed, sequence)
+            _fold_placements(state, placed, sequence)
             placed.clear()
             fold_decision(state, event, sequence)
-    _place(state, placed, sequence)
+    _fold_placements(state, placed, sequence)
 
 
-def _place(state: Tables, events: Sequence[PodPlaced], sequence: int) -> None:
+def _fold_placements(state: ProjectionTables, events: Sequence[PodPlaced], sequence: int) -> None:
     """Fold a batch of placements into one table at a time.
 
     This takes a quarter less time than folding one placement at a time, because the code for a
@@ -58,12 +58,12 @@ def _place(state: Tables, events: Sequence[PodPlaced], sequence: int) -> None:
         state.backlog.place(event.uid)
 
 
-def fold_decision(state: Tables, event: Decision, sequence: int) -> None:
+def fold_decision(state: ProjectionTables, event: Decision, sequence: int) -> None:
     """Fold one decision into the projections."""
     # The most frequent events come first, because the cases are tested in order.
     match event:
         case PodPlaced():
-            _place(state, (event,), sequence)
+            _fold_placements(state, (event,), sequence)
         case SchedulerClaimed():
             state.term = event.term
             state.claim = event.id
@@ -83,7 +83,7 @@ def fold_decision(state: Tables, event: Decision, sequence: int) -> None:
             state.backlog.end(event.uid)
         case ProxyReleased():
             state.ledger.apply(event)
-            state.inventory.unbook(event.placement)
+            state.inventory.cancel_reservation(event.placement)
             state.backlog.release(event.uid)
         case ClusterLost() | ClusterRecovered():
             state.membership.decide(event)
@@ -105,20 +105,20 @@ def fold_decision(state: Tables, event: Decision, sequence: int) -> None:
             assert_never(event)
 
 
-def _withdraw(state: Tables, event: PlacementWithdrawn) -> None:
+def _withdraw(state: ProjectionTables, event: PlacementWithdrawn) -> None:
     placement = state.ledger.apply(event)
-    pool = state.inventory.pool_for(event.placement)
+    pool = state.inventory.get_pool_to_scale_up(event.placement)
     if pool and placement is not None and event.reason is Cause.CANNOT_START:
-        state.rest(PoolKey(event.target, pool), placement.problem)
+        state.back_off(PoolKey(event.target, pool), placement.problem)
     if event.node:
         state.backlog.pin(event.uid, event.node.removeprefix(VIRTUAL_NODE_PREFIX))
     state.backlog.refresh(event.uid, changed=False)
 
 
-def _activate(state: Tables, event: PolicyActivated) -> None:
+def _activate(state: ProjectionTables, event: PolicyActivated) -> None:
     state.policy = event.policy
     state.rules = event.rules
-    state.outdated = state.outdates(event.schema)
+    state.outdated = state.is_schema_outdated(event.schema)
     state.schema = event.schema
     # After a rollback, drop the state that the older scheduler does not have, so that both versions
     # compute the same digest.

@@ -23,7 +23,7 @@ _empty_hash = hashlib.blake2b(digest_size=16)
 _int_from_bytes = int.from_bytes
 
 
-class Digest(Generic[K]):
+class TableDigest(Generic[K]):
     """The incremental digest of a table with keys of type `K` and JSON-encodable entries."""
 
     def __init__(self) -> None:
@@ -47,7 +47,7 @@ class Digest(Generic[K]):
         else:
             self._marked.pop(key, None)
 
-    def settle(self, read: Callable[[K], object | None]) -> str:
+    def compute(self, read: Callable[[K], object | None]) -> str:
         """Rehash the marked entries and return the digest of the table.
 
         Args:
@@ -79,6 +79,6 @@ class Digest(Generic[K]):
         return f"{self._total:032x}"
 
 
-def combine(*digests: str) -> str:
+def combine_digests(*digests: str) -> str:
     """Return a single digest of several digests, which depends on their order."""
     return hashlib.blake2b("\n".join(digests).encode(), digest_size=16).hexdigest()

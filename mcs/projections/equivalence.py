@@ -112,7 +112,7 @@ class EquivalenceClass:
                 del self._by_reasons[_make_hashable(reasons)]
         return bool(self._without_reasons or self._by_reasons)
 
-    def outdated(self, reasons: WaitingReasons) -> list[str]:
+    def list_outdated(self, reasons: WaitingReasons) -> list[str]:
         """Return the UIDs of the pods whose recorded reasons differ from these, in queue order."""
         wrong = [each.orders for each in self._by_reasons.values() if each.reasons != reasons]
         orders = chain.from_iterable(each.values() for each in (self._without_reasons, *wrong))

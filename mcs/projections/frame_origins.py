@@ -23,7 +23,7 @@ _RECENT_FRAMES: Final = 64
 """The number of frame digests kept for each channel. A retry arrives soon or not at all."""
 
 
-class Origin(StrEnum):
+class FrameOrigin(StrEnum):
     """The relation of a frame to the earlier frames of its channel.
 
     Attributes:
@@ -62,17 +62,17 @@ class _Channel:
 class OriginResult(msgspec.Struct, frozen=True):
     """The origin of a frame, with the reason if no agent can have written it."""
 
-    origin: Origin
+    origin: FrameOrigin
     problem: str = ""
 
 
-_NEXT: Final = OriginResult(Origin.NEXT)
-_RETRIED: Final = OriginResult(Origin.RETRIED)
-_LATE: Final = OriginResult(Origin.LATE)
-_GAP: Final = OriginResult(Origin.GAP)
+_NEXT: Final = OriginResult(FrameOrigin.NEXT)
+_RETRIED: Final = OriginResult(FrameOrigin.RETRIED)
+_LATE: Final = OriginResult(FrameOrigin.LATE)
+_GAP: Final = OriginResult(FrameOrigin.GAP)
 
 
-class FrameOrigins:
+class FrameOriginChecker:
     """A classifier of observation frames, which it must receive in log order.
 
     `head` is the first sequence of the stream, which is greater than 1 in a trimmed log.
@@ -85,7 +85,7 @@ class FrameOrigins:
         self._ids: dict[tuple[str, str], None] = {}
         self._channels: dict[tuple[str, int, str], _Channel] = {}
 
-    def judge(self, frame: ObservationFrame, sequence: int, digest: str) -> OriginResult:
+    def classify(self, frame: ObservationFrame, sequence: int, digest: str) -> OriginResult:
         """Classify the next frame, given the sequence and digest of its message."""
         first = frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:
@@ -137,4 +137,4 @@ class FrameOrigins:
 
 
 def _classify_as_foreign(problem: str) -> OriginResult:
-    return OriginResult(Origin.FOREIGN, problem)
+    return OriginResult(FrameOrigin.FOREIGN, problem)

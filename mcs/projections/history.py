@@ -18,7 +18,7 @@ from mcs.quantities import Resources
 
 MAX_WORKLOADS: Final = 1000
 """The number of workloads whose runs are kept."""
-RUNS_MOST: Final = 64
+MAX_RUNS: Final = 64
 """The number of recent runs that are kept for each workload."""
 
 _RANDOM: Final = "[bcdfghjklmnpqrstvwxz2456789]"
@@ -46,7 +46,7 @@ class _Pod(Protocol):
     requests: Resources
 
 
-def kind_of(pod: _Pod) -> WorkloadKey:
+def get_workload_key(pod: _Pod) -> WorkloadKey:
     """Return the key of the workload to which a pod belongs."""
     requests = tuple(sorted(pod.requests.items()))
     return WorkloadKey(pod.source, pod.namespace, guess_owner_name(pod.name), requests)
@@ -89,25 +89,25 @@ class _Status(msgspec.Struct, rename="camel"):
 _status = msgspec.json.Decoder(_Status)
 
 
-class History:
+class RunHistory:
     """The past runs of each workload, with the workload that ran most recently last."""
 
     def __init__(self) -> None:
         self.kinds: dict[WorkloadKey, PastRuns] = {}
 
-    def note(self, proxy: Proxy, placement: Placement, now_s: int) -> None:
+    def record_run(self, proxy: Proxy, placement: Placement, now_s: int) -> None:
         """Record the run of a delegate that ended without being deleted."""
-        created_s, started_s = unix_s(proxy.created), started(placement)
+        created_s, started_s = parse_timestamp(proxy.created), get_start_time(placement)
         if created_s is None or started_s is None:
             return
-        kind = kind_of(proxy)
+        kind = get_workload_key(proxy)
         runs = self.kinds.pop(kind, None) or PastRuns(kind, proxy.constraints)
         self.kinds[kind] = runs
         runs.constraints, runs.priority = proxy.constraints, proxy.priority
         # The source cluster's clock may be ahead of the log's clock.
         runs.created_s.append(min(created_s, now_s))
         runs.lengths_s.append(max(1, now_s - started_s))
-        if len(runs.lengths_s) > RUNS_MOST:
+        if len(runs.lengths_s) > MAX_RUNS:
             del runs.created_s[0], runs.lengths_s[0]
         if len(self.kinds) > MAX_WORKLOADS:
             del self.kinds[next(iter(self.kinds))]
@@ -121,17 +121,17 @@ class History:
         self.kinds = {each.kind: each for each in dumped}
 
 
-def started(placement: Placement) -> int | None:
+def get_start_time(placement: Placement) -> int | None:
     """Return the start time of a delegate in Unix seconds by its cluster's clock, or None."""
     if placement.seen is None:
         return None
     try:
-        return unix_s(_status.decode(placement.seen.status).start_time)
+        return parse_timestamp(_status.decode(placement.seen.status).start_time)
     except msgspec.DecodeError:
         return None
 
 
-def unix_s(time: str) -> int | None:
+def parse_timestamp(time: str) -> int | None:
     """Return an RFC 3339 timestamp in UTC as Unix seconds, or None if it is invalid."""
     try:
         fields = time[:4], time[5:7], time[8:10], time[11:13], time[14:16], time[17:19]

@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from mcs.events.observations import NodeObserved, PodsObserved
-from mcs.names import pool_to_grow
-from mcs.projections.bookings import Bookings
-from mcs.projections.digest import Digest
+from mcs.names import get_prospective_pool
+from mcs.projections.bookings import Reservations
+from mcs.projections.digest import TableDigest
 from mcs.projections.inventory_dump import InventoryDump, convert_to_events, dump_pods
-from mcs.projections.node_usage import NodeRegistry, NodeUsage
+from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
 from mcs.projections.nodes import Charge, ChargesView, NodeState
 from mcs.projections.pods import UnmanagedPods
-from mcs.projections.prospects import Prospects, is_prospective
+from mcs.projections.prospects import ProspectiveNodes, is_prospective
 from mcs.quantities import Resources
 
 
@@ -40,14 +40,14 @@ class Inventory:
     def __init__(self) -> None:
         self.nodes: dict[str, dict[str, NodeState]] = {}
         self.placed: dict[str, Charge] = {}
-        self.usage: dict[str, NodeUsage] = {}
+        self.usage: dict[str, NodeUsageTable] = {}
         self.cache: object | None = None
         self._registry = NodeRegistry()
         self.pods = UnmanagedPods(self._registry)
-        self.prospects = Prospects(self.usage, self._ensure_usage)
-        self._reservations = Bookings(self.nodes, self.usage)
-        self._nodes_digest: Digest[tuple[str, str]] = Digest()
-        self._placed_digest: Digest[str] = Digest()
+        self.prospects = ProspectiveNodes(self.usage, self._ensure_usage)
+        self._reservations = Reservations(self.nodes, self.usage)
+        self._nodes_digest: TableDigest[tuple[str, str]] = TableDigest()
+        self._placed_digest: TableDigest[str] = TableDigest()
 
     @property
     def charges(self) -> Mapping[str, Charge]:
@@ -130,7 +130,7 @@ class Inventory:
         self._placed_digest.touch(key)
         self.placed[key] = charge
         usage = self._ensure_usage(cluster)
-        usage.add(usage.row(node), requests)
+        usage.add(usage.ensure_row(node), requests)
         if booking and not is_prospective(node):
             self._reservations.add(cluster, node, requests)
         self._reservations.update(cluster, node)
@@ -142,16 +142,16 @@ class Inventory:
             return
         self._placed_digest.touch(key)
         usage = self._ensure_usage(charge.cluster)
-        usage.take(usage.row(charge.node), charge.requests)
+        usage.subtract(usage.ensure_row(charge.node), charge.requests)
         if charge.booking and not is_prospective(charge.node):
             self._reservations.remove(charge.cluster, charge.node, charge.requests)
-        elif charge.booking and not usage.of(charge.node):
+        elif charge.booking and not usage.get_used(charge.node):
             # This was the last reservation on the prospective node, so the pool may no longer offer
             # that node.
-            self.prospects.settle(charge.cluster, pool_to_grow(charge.node))
+            self.prospects.update_nodes(charge.cluster, get_prospective_pool(charge.node))
         self._reservations.update(charge.cluster, charge.node)
 
-    def unbook(self, key: str) -> None:
+    def cancel_reservation(self, key: str) -> None:
         """Cancel a placement's reservation, unless its delegate is already bound.
 
         If the delegate is bound later, it is charged then.
@@ -160,13 +160,13 @@ class Inventory:
         if charge is not None and charge.booking:
             self.discharge(key)
 
-    def pool_for(self, key: str) -> str:
+    def get_pool_to_scale_up(self, key: str) -> str:
         """Return the node pool that must scale up for a placement.
 
         The result is empty if the delegate is bound, or is reserved on a real node.
         """
         charge = self.placed.get(key)
-        return pool_to_grow(charge.node) if charge is not None else ""
+        return get_prospective_pool(charge.node) if charge is not None else ""
 
     def sweep(self, cluster: str, resync: int) -> None:
         """Remove the nodes, node pools and pods of a cluster that a full resync did not list."""
@@ -188,14 +188,14 @@ class Inventory:
         for uid in list(self.pods.rows.get(cluster, {})):
             self.drop_pod(cluster, uid)
 
-    def used(self, cluster: str, node: str) -> Resources:
+    def get_used(self, cluster: str, node: str) -> Resources:
         """Return the non-zero amounts charged to a node, with the pod count under `pods`."""
         usage = self.usage.get(cluster)
-        return usage.of(node) if usage is not None else {}
+        return usage.get_used(node) if usage is not None else {}
 
-    def overcommitted(self, cluster: str) -> list[Resources]:
+    def list_overcommitments(self, cluster: str) -> list[Resources]:
         """Return the amounts by which reservations exceed the capacity of each affected node."""
-        return self._reservations.overcommitted(cluster)
+        return self._reservations.list_overcommitments(cluster)
 
     def dump(self) -> InventoryDump:
         """Return the content for a snapshot. The result shares its objects with the inventory."""
@@ -203,7 +203,7 @@ class Inventory:
             nodes={cluster: list(nodes.values()) for cluster, nodes in self.nodes.items()},
             placed=self.placed,
             pods={
-                cluster: dump_pods(self.pods.each(self._ensure_usage(cluster)))
+                cluster: dump_pods(self.pods.iterate(self._ensure_usage(cluster)))
                 for cluster in self.pods.rows
             },
             pools=list(self.prospects.pools.values()),
@@ -231,12 +231,12 @@ class Inventory:
 
     def digest(self) -> tuple[str, ...]:
         """Return the digests of the nodes, placements, unmanaged pods and scalable node pools."""
-        nodes = self._nodes_digest.settle(lambda key: self.nodes.get(key[0], {}).get(key[1]))
-        placed = self._placed_digest.settle(self.placed.get)
+        nodes = self._nodes_digest.compute(lambda key: self.nodes.get(key[0], {}).get(key[1]))
+        placed = self._placed_digest.compute(self.placed.get)
         return nodes, placed, self.pods.digest(), *self.prospects.digest()
 
-    def _ensure_usage(self, cluster: str) -> NodeUsage:
+    def _ensure_usage(self, cluster: str) -> NodeUsageTable:
         usage = self.usage.get(cluster)
         if usage is None:
-            usage = self.usage[cluster] = NodeUsage(cluster, self._registry)
+            usage = self.usage[cluster] = NodeUsageTable(cluster, self._registry)
         return usage

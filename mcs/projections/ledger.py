@@ -32,7 +32,7 @@ from mcs.events.observations import (
     DelegateRejected,
 )
 from mcs.names import split_placement
-from mcs.projections.digest import Digest
+from mcs.projections.digest import TableDigest
 from mcs.projections.placement import (
     DECIDED,
     ENDED,
@@ -45,7 +45,7 @@ from mcs.projections.placement import (
     WITHDRAWN_IF_UNSTARTED,
     Intent,
     Placement,
-    Stage,
+    PlacementStage,
 )
 
 DelegateEvent = DelegateObserved | DelegateDelayed | DelegateRejected | DelegateGone
@@ -89,7 +89,7 @@ class Ledger:
         self.names: dict[tuple[str, str, str], str] = {}
         self.living: dict[str, dict[str, None]] = {}
         self.attention: dict[str, None] = {}
-        self._digest: Digest[str] = Digest()
+        self._digest: TableDigest[str] = TableDigest()
         self.cache: tuple[int, list[str]] = (0, [])
 
     def apply(
@@ -169,17 +169,17 @@ class Ledger:
             self._update_attention(placement)
             self._digest.touch(id)
 
-    def of(self, uid: str) -> list[Placement]:
+    def list_attempts(self, uid: str) -> list[Placement]:
         """Return the placements of a proxy, oldest attempt first."""
         attempts = self.by_proxy.get(uid, {})
         return [attempts[number] for number in sorted(attempts)]
 
-    def latest(self, uid: str) -> Placement | None:
+    def get_latest(self, uid: str) -> Placement | None:
         """Return the newest placement of a proxy, or None if it has none."""
         attempts = self.by_proxy.get(uid)
         return attempts[max(attempts)] if attempts else None
 
-    def live(self, uid: str) -> Placement | None:
+    def get_live(self, uid: str) -> Placement | None:
         """Return the live placement of a proxy, if any. Only its newest placement can be live."""
         attempts = self.by_proxy.get(uid)
         if not attempts:
@@ -187,7 +187,7 @@ class Ledger:
         latest = attempts[max(attempts)]
         return latest if latest.live else None
 
-    def decided_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
+    def list_decided_before(self, sequence: int, *, after: str, limit: int) -> list[str]:
         """Return a sorted page of the ids of placements that were decided before a sequence.
 
         Args:
@@ -233,7 +233,7 @@ class Ledger:
 
     def digest(self) -> str:
         """Return the digest of all placements."""
-        return self._digest.settle(self.placements.get)
+        return self._digest.compute(self.placements.get)
 
     def _record(self, id: str) -> Placement:
         """Add an empty record for a new placement id.
@@ -303,7 +303,7 @@ def _restate(placement: Placement, event: PlacementRestated) -> None:
         placement.message = event.message
     placement.grace_s = event.grace_s
     placement.node = event.node or placement.node
-    placement.stage = max(placement.stage, Stage(event.stage))
+    placement.stage = max(placement.stage, PlacementStage(event.stage))
     placement.intent = max(placement.intent, Intent(event.intent))
     placement.seen = placement.seen or event.seen
     placement.started = placement.started or event.started

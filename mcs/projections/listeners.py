@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from mcs.events.frames import DecisionFrame, ObservationFrame
-from mcs.projections.membership import Admission
+from mcs.projections.membership import FrameAdmission
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 
 
@@ -34,7 +34,7 @@ class PlacementListener(Listener):
         """Handle the ids of the placements that the frame just folded refers to."""
 
     def after_observation(
-        self, state: State, message: DecodedObservation, admission: Admission | None
+        self, state: State, message: DecodedObservation, admission: FrameAdmission | None
     ) -> None:
         """Report the placements in a frame of an agent."""
         if admission is not None:

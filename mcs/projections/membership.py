@@ -24,10 +24,10 @@ from mcs.events.observations import (
     Verb,
 )
 from mcs.projections.added_fields import always_hashed
-from mcs.projections.digest import Digest
+from mcs.projections.digest import TableDigest
 
 
-class Admission(StrEnum):
+class FrameAdmission(StrEnum):
     """The result of checking an observation frame against its channel.
 
     Attributes:
@@ -46,7 +46,7 @@ class Admission(StrEnum):
 
 
 @always_hashed("number digest resync completed broken before_gap after_gap")
-class Channel(msgspec.Struct):
+class ChannelProgress(msgspec.Struct):
     """The progress of one channel in the current epoch.
 
     Attributes:
@@ -72,7 +72,7 @@ class Channel(msgspec.Struct):
     "epoch join key roles version channels last_seen_ms left lost removed removing cordoned",
     "cordons conflicting_uid heartbeat",
 )
-class Member(msgspec.Struct):
+class ClusterMember(msgspec.Struct):
     """A cluster that has joined the federation.
 
     Attributes:
@@ -94,7 +94,7 @@ class Member(msgspec.Struct):
     key: str = ""
     roles: tuple[str, ...] = ()
     version: str = ""
-    channels: dict[str, Channel] = {}
+    channels: dict[str, ChannelProgress] = {}
     last_seen_ms: int = 0
     left: bool = False
     lost: bool = False
@@ -106,7 +106,7 @@ class Member(msgspec.Struct):
     heartbeat: ClusterHeartbeat = ClusterHeartbeat()
 
     @property
-    def current(self) -> bool:
+    def is_capacity_known(self) -> bool:
         """Whether the cluster's capacity is known from a full resync, without later gaps."""
         channel = self.channels.get(subjects.CAPACITY)
         return channel is not None and channel.completed > 0 and not channel.broken
@@ -116,12 +116,12 @@ class Membership:
     """All clusters that have ever joined, by name."""
 
     def __init__(self) -> None:
-        self.members: dict[str, Member] = {}
-        self._digest: Digest[str] = Digest()
+        self.members: dict[str, ClusterMember] = {}
+        self._digest: TableDigest[str] = TableDigest()
 
     def admit(
         self, frame: ObservationFrame, sequence: int, digest: str, elapsed_ms: int
-    ) -> Admission:
+    ) -> FrameAdmission:
         """Check a frame against its channel and record it.
 
         Args:
@@ -139,15 +139,15 @@ class Membership:
         member = self.members.get(frame.cluster)
         if member is None or frame.epoch != member.epoch or member.epoch == 0:
             foreign = member is None or (frame.epoch > member.epoch and not member.removed)
-            return Admission.FOREIGN if foreign else Admission.OLD
+            return FrameAdmission.FOREIGN if foreign else FrameAdmission.OLD
         self._digest.touch(frame.cluster)
         member.last_seen_ms = elapsed_ms
         channel = member.channels.get(frame.channel)
         if channel is None:
-            channel = member.channels[frame.channel] = Channel()
+            channel = member.channels[frame.channel] = ChannelProgress()
         from_gap = channel.before_gap < frame.number < channel.after_gap
         if frame.number <= channel.number and not from_gap:
-            return Admission.OLD
+            return FrameAdmission.OLD
         follows = frame.number == channel.number + 1 and frame.previous == channel.digest
         if isinstance(first, ResyncStarted):
             # A resync may skip numbers only after a gap. Otherwise, a forged high number would
@@ -157,14 +157,14 @@ class Membership:
             counts = follows and not channel.broken and channel.number >= 0
         if not counts:
             channel.broken = True
-            return Admission.GAP
+            return FrameAdmission.GAP
         if not follows:
             channel.before_gap = channel.before_gap if from_gap else channel.number
             channel.after_gap = frame.number
         channel.number = frame.number
         channel.digest = digest
         channel.broken = False
-        return Admission.ACCEPTED
+        return FrameAdmission.ACCEPTED
 
     def start_resync(self, source: str, channel: str, sequence: int) -> None:
         """Record that a full resync of a channel started at the given sequence."""
@@ -230,7 +230,7 @@ class Membership:
                 member.epoch = 0
         self._digest.touch(event.cluster)
 
-    def broken(self) -> list[tuple[str, str]]:
+    def list_broken_channels(self) -> list[tuple[str, str]]:
         """Return the cluster and name of each channel that needs a full resync."""
         return [
             (name, channel)
@@ -239,11 +239,11 @@ class Membership:
             if self.members[name].channels[channel].broken and not self.members[name].removed
         ]
 
-    def dump(self) -> list[Member]:
+    def dump(self) -> list[ClusterMember]:
         """Return the clusters for a snapshot, without copying them."""
         return list(self.members.values())
 
-    def restore(self, members: list[Member]) -> None:
+    def restore(self, members: list[ClusterMember]) -> None:
         """Load the clusters from a snapshot into an empty table."""
         for member in members:
             self.members[member.name] = member
@@ -251,29 +251,29 @@ class Membership:
 
     def digest(self) -> str:
         """Return the digest of all clusters."""
-        return self._digest.settle(self.members.get)
+        return self._digest.compute(self.members.get)
 
     def _join(
         self, join: ClusterJoined, name: str, sequence: int, digest: str, elapsed_ms: int
-    ) -> Admission:
+    ) -> FrameAdmission:
         member = self.members.get(name)
         self._digest.touch(name)
         if member is not None and not member.removed:
             if member.join == join.id:
-                return Admission.OLD
+                return FrameAdmission.OLD
             if member.uid != join.uid:
                 member.conflicting_uid = join.uid
-                return Admission.NAME_CONFLICT
+                return FrameAdmission.NAME_CONFLICT
         if member is None or member.removed:
-            member = self.members[name] = Member(name=name, uid=join.uid)
+            member = self.members[name] = ClusterMember(name=name, uid=join.uid)
         member.epoch = sequence
         member.join = join.id
         member.key = join.key
         member.uid = join.uid
         member.roles = join.roles
         member.version = join.kubernetes
-        member.channels = {subjects.CLUSTER: Channel(number=0, digest=digest)}
+        member.channels = {subjects.CLUSTER: ChannelProgress(number=0, digest=digest)}
         member.last_seen_ms = elapsed_ms
         member.left = False
         member.conflicting_uid = ""
-        return Admission.ACCEPTED
+        return FrameAdmission.ACCEPTED

@@ -44,7 +44,7 @@ class NodeRegistry:
         self._lanes: HashArray = np.zeros((0, 2), np.uint64)
         self._pending: list[int] = []
 
-    def take(self, name: str, row: int) -> int:
+    def allocate(self, name: str, row: int) -> int:
         """Allocate a number for the node that has the given row in its cluster."""
         if self._free:
             number = self._free.pop()
@@ -56,11 +56,11 @@ class NodeRegistry:
         self._pending.append(number)
         return number
 
-    def give(self, number: int) -> None:
+    def release(self, number: int) -> None:
         """Release a node number for reuse."""
         self._free.append(number)
 
-    def lanes(self) -> HashArray:
+    def get_hashes(self) -> HashArray:
         """Return the hashes of the node names by number, after hashing new names in one batch."""
         if len(self._lanes) < len(self._names):
             more = np.zeros((2 * len(self._names) - len(self._lanes), 2), np.uint64)
@@ -71,7 +71,7 @@ class NodeRegistry:
         return self._lanes
 
 
-class NodeUsage:
+class NodeUsageTable:
     """The resources in use on each node of one cluster.
 
     Attributes:
@@ -108,24 +108,24 @@ class NodeUsage:
         """The total number of changes so far."""
         return self.since + len(self.changes)
 
-    def row(self, name: str) -> int:
+    def ensure_row(self, name: str) -> int:
         """Return the row of a node, and add a row if the node has none."""
         row = self.rows.get(name)
         if row is None:
             row = self._free.pop() if self._free else self._append()
             self.rows[name] = row
             self.names[row] = name
-            self.places[row] = self._registry.take(f"{self.cluster}/{name}", row)
+            self.places[row] = self._registry.allocate(f"{self.cluster}/{name}", row)
         return row
 
-    def place(self, name: str) -> int:
+    def get_node_number(self, name: str) -> int:
         """Return the `NodeRegistry` number of a node, or -1 if the node has no row."""
         row = self.rows.get(name)
         return self.places[row] if row is not None else -1
 
     def observe(self, name: str, *, exists: bool) -> None:
         """Record whether a node exists."""
-        row = self.row(name)
+        row = self.ensure_row(name)
         self._observed[row] = exists
         self.touch(row)
         if not exists:
@@ -149,7 +149,7 @@ class NodeUsage:
         if len(self.changes) > self._max_changes:
             self._trim()
 
-    def take(self, row: int, requests: Resources) -> None:
+    def subtract(self, row: int, requests: Resources) -> None:
         """Subtract the requests of one pod, and free the row if nothing else needs it."""
         self.add(row, requests, -1)
         if not self._counts[row]:
@@ -167,14 +167,14 @@ class NodeUsage:
             amounts = [wrap_int64(each.get(name, 0) + (name == PODS)) for each in table]
             np.add.at(self._ensure_column(name), rows, np.array(amounts, np.int64)[request_indexes])
 
-    def of(self, name: str) -> Resources:
+    def get_used(self, name: str) -> Resources:
         """Return the non-zero amounts in use on a node, with the pod count under `pods`."""
         row = self.rows.get(name)
         if row is None:
             return {}
         return {name: view[row] for name, view in self._views.items() if view[row]}
 
-    def lacking(self, node: str, part: Resources, allocatable: Resources) -> Resources:
+    def compute_shortfall(self, node: str, part: Resources, allocatable: Resources) -> Resources:
         """Return the amounts by which a node's usage exceeds its capacity, up to `part`.
 
         The pod count is considered only if the node declares a limit for it.
@@ -207,7 +207,7 @@ class NodeUsage:
         if not self._observed[row] and not self._counts[row]:
             del self.rows[self.names[row]]
             self.names[row] = ""
-            self._registry.give(self.places[row])
+            self._registry.release(self.places[row])
             self._free.append(row)
 
     def _append(self) -> int:

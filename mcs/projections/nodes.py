@@ -9,7 +9,7 @@ import msgspec
 
 from mcs.events.constraints import Taint
 from mcs.projections.added_fields import always_hashed
-from mcs.projections.node_usage import NodeUsage
+from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.pods import UnmanagedPods
 from mcs.quantities import Resources
 
@@ -41,14 +41,14 @@ class NodeTable(Protocol):
 
     packs: bool
     nodes: dict[str, dict[str, NodeState]]
-    usage: dict[str, NodeUsage]
+    usage: dict[str, NodeUsageTable]
     cache: object | None
 
-    def used(self, cluster: str, node: str) -> Resources:
+    def get_used(self, cluster: str, node: str) -> Resources:
         """Return the non-zero amounts charged to a node, with the pod count under `pods`."""
         ...
 
-    def overcommitted(self, cluster: str) -> list[Resources]:
+    def list_overcommitments(self, cluster: str) -> list[Resources]:
         """Return the reserved amounts that do not fit on their nodes and will use other nodes."""
         ...
 
@@ -74,7 +74,7 @@ class ChargesView(Mapping[str, Charge]):
     """
 
     def __init__(
-        self, placed: Mapping[str, Charge], pods: UnmanagedPods, usage: Mapping[str, NodeUsage]
+        self, placed: Mapping[str, Charge], pods: UnmanagedPods, usage: Mapping[str, NodeUsageTable]
     ) -> None:
         self._placed = placed
         self._pods = pods

@@ -15,7 +15,7 @@ from mcs.events.object_values import (
 from mcs.events.observations import ObjectGone, ObjectObserved
 from mcs.kubernetes.objects.dependencies import PRIORITY_CLASS
 from mcs.projections.added_fields import always_hashed
-from mcs.projections.digest import Digest
+from mcs.projections.digest import TableDigest
 
 NAMESPACE: Final = "Namespace"
 _CLUSTER_SCOPE: Final = ""
@@ -49,7 +49,7 @@ class ObjectsDump(msgspec.Struct):
     version: int
 
 
-class Objects:
+class ReferencedObjects:
     """The objects that delegates can refer to, by cluster and namespace.
 
     `version` increases whenever an object is added, changed or removed.
@@ -58,7 +58,7 @@ class Objects:
     def __init__(self) -> None:
         self.clusters: dict[str, dict[str, NamespaceObjects]] = {}
         self.version = 0
-        self._digest: Digest[tuple[str, str]] = Digest()
+        self._digest: TableDigest[tuple[str, str]] = TableDigest()
 
     def get(
         self, cluster: str, kind: str, name: str, namespace: str = _CLUSTER_SCOPE
@@ -90,7 +90,7 @@ class Objects:
             if key.startswith(prefix)
         }
 
-    def changed(self, cluster: str, namespace: str) -> int:
+    def get_last_change(self, cluster: str, namespace: str) -> int:
         """Return the sequence at which an object that a namespace can use was added or changed.
 
         This is the latest such sequence for the namespace and for cluster-scoped objects.
@@ -149,7 +149,7 @@ class Objects:
 
     def digest(self) -> str:
         """Return the digest of all objects."""
-        return self._digest.settle(lambda key: self.clusters.get(key[0], {}).get(key[1]))
+        return self._digest.compute(lambda key: self.clusters.get(key[0], {}).get(key[1]))
 
     def _record_removal(self, cluster: str, namespace: str) -> None:
         """Record that objects were removed from a namespace, and drop it if it is empty."""

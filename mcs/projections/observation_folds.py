@@ -46,39 +46,39 @@ from mcs.names import split_placement
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey, TargetKey
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
-from mcs.projections.tables import HOMES, SCHEMA_WITH_AUTOSCALING, Tables
+from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS, SCHEMA_WITH_AUTOSCALING, ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
-Fold = Callable[[Tables, ObservationFrame, int, Any], str | None]
+Fold = Callable[[ProjectionTables, ObservationFrame, int, Any], str | None]
 
 
-def _fold_node(state: Tables, frame: ObservationFrame, resync: int, event: NodeObserved) -> None:
+def _fold_node(state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodeObserved) -> None:
     state.inventory.observe_node(frame.cluster, event, resync)
 
 
-def _fold_node_gone(state: Tables, frame: ObservationFrame, _: int, event: NodeGone) -> None:
+def _fold_node_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: NodeGone) -> None:
     state.inventory.drop_node(frame.cluster, event.name)
 
 
 def _fold_pool(
-    state: Tables, frame: ObservationFrame, resync: int, event: NodePoolObserved
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodePoolObserved
 ) -> None:
     if state.schema >= SCHEMA_WITH_AUTOSCALING:
         state.inventory.prospects.observe(frame.cluster, event, resync)
 
 
-def _fold_pool_gone(state: Tables, frame: ObservationFrame, _: int, event: NodePoolGone) -> None:
+def _fold_pool_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: NodePoolGone) -> None:
     state.inventory.prospects.drop(frame.cluster, event.name)
 
 
-def _fold_pod(state: Tables, frame: ObservationFrame, resync: int, event: PodObserved) -> None:
+def _fold_pod(state: ProjectionTables, frame: ObservationFrame, resync: int, event: PodObserved) -> None:
     state.inventory.observe_pod(
         frame.cluster, event.uid, event.node, event.requests, resync, priority=event.priority
     )
 
 
 def _fold_pods(
-    state: Tables, frame: ObservationFrame, resync: int, event: PodsObserved
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: PodsObserved
 ) -> str | None:
     if not event.fits:
         return "columns of different lengths"
@@ -86,22 +86,22 @@ def _fold_pods(
     return None
 
 
-def _fold_pod_gone(state: Tables, frame: ObservationFrame, _: int, event: PodGone) -> None:
+def _fold_pod_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: PodGone) -> None:
     state.inventory.drop_pod(frame.cluster, event.uid)
 
 
 def _fold_object(
-    state: Tables, frame: ObservationFrame, resync: int, event: ObjectObserved
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: ObjectObserved
 ) -> None:
     state.objects.observe(frame.cluster, event, resync, state.observed.sequence)
 
 
-def _fold_object_gone(state: Tables, frame: ObservationFrame, _: int, event: ObjectGone) -> None:
+def _fold_object_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: ObjectGone) -> None:
     state.objects.drop(frame.cluster, event)
 
 
 def _fold_heartbeat(
-    state: Tables, frame: ObservationFrame, _: int, event: ClusterHeartbeat
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: ClusterHeartbeat
 ) -> str | None:
     if event.decision.sequence > state.decided.sequence:
         return "heartbeat that names a decision which is not in the log"
@@ -109,21 +109,21 @@ def _fold_heartbeat(
     return None
 
 
-def _fold_cluster_left(state: Tables, frame: ObservationFrame, _: int, __: ClusterLeft) -> None:
+def _fold_cluster_left(state: ProjectionTables, frame: ObservationFrame, _: int, __: ClusterLeft) -> None:
     state.membership.leave(frame.cluster)
 
 
 def _fold_virtual_node(
-    state: Tables, frame: ObservationFrame, _: int, event: VirtualNodeObserved
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: VirtualNodeObserved
 ) -> None:
     state.membership.cordon_virtual_node(frame.cluster, event.target, cordoned=event.cordoned)
 
 
-def _fold_resync_started(state: Tables, frame: ObservationFrame, _: int, __: ResyncStarted) -> None:
+def _fold_resync_started(state: ProjectionTables, frame: ObservationFrame, _: int, __: ResyncStarted) -> None:
     state.membership.start_resync(frame.cluster, frame.channel, state.observed.sequence)
 
 
-def _complete(state: Tables, frame: ObservationFrame, resync: int, event: ResyncCompleted) -> None:
+def _fold_resync_completed(state: ProjectionTables, frame: ObservationFrame, resync: int, event: ResyncCompleted) -> None:
     source, channel = frame.cluster, frame.channel
     if not state.membership.complete_resync(source, channel, event.started):
         return
@@ -131,7 +131,7 @@ def _complete(state: Tables, frame: ObservationFrame, resync: int, event: Resync
         state.inventory.sweep(source, resync)
         state.objects.sweep(source, resync)
     elif channel == subjects.PROXY:
-        state.backlog.complete_resync(source, resync, outdated=frame.schema < HOMES <= state.schema)
+        state.backlog.complete_resync(source, resync, outdated=frame.schema < SCHEMA_WITH_LOCAL_PODS <= state.schema)
 
 
 def _ignore(*_: object) -> None:
@@ -142,7 +142,7 @@ def _ignore(*_: object) -> None:
 
 
 def _fold_proxy(
-    state: Tables, frame: ObservationFrame, resync: int, event: ProxyEvent
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: ProxyEvent
 ) -> str | None:
     proxy = state.backlog.proxies.get(event.uid)
     if proxy is not None and proxy.source != frame.cluster:
@@ -151,7 +151,7 @@ def _fold_proxy(
         case ProxyObserved():
             # A pod that already runs locally is reported without a digest.
             runs_locally = not (event.digest or event.problem or event.ended)
-            if proxy is None and runs_locally and state.schema >= HOMES:
+            if proxy is None and runs_locally and state.schema >= SCHEMA_WITH_LOCAL_PODS:
                 # The pod was dropped while an older agent, which does not report such pods, was
                 # the leader. It must not be placed again.
                 return None
@@ -165,7 +165,7 @@ def _fold_proxy(
     return None
 
 
-def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEvent) -> str | None:
+def _fold_delegate(state: ProjectionTables, frame: ObservationFrame, _: int, event: DelegateEvent) -> str | None:
     target = frame.cluster
     known = state.ledger.placements.get(event.placement)
     if known is None or not known.decided:
@@ -180,12 +180,12 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
     assert placement is not None
     match event:
         case DelegateDelayed():
-            state.rest(TargetKey(target, known.source, known.namespace), event.message)
+            state.back_off(TargetKey(target, known.source, known.namespace), event.message)
         case DelegateObserved():
             if placement.stage is ENDED:
                 # A placement without a charge has ended before, and its run is already recorded.
                 if placement.id in state.inventory.placed:
-                    _remember(state, placement)
+                    _record_run(state, placement)
                 state.inventory.discharge(placement.id)
                 state.backlog.end(placement.uid)
                 return None
@@ -193,7 +193,7 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
             if event.phase.ended:
                 state.inventory.discharge(placement.id)
             elif event.node:
-                if state.rests.known and (pool := state.inventory.pool_for(placement.id)):
+                if state.rests.known and (pool := state.inventory.get_pool_to_scale_up(placement.id)):
                     state.rests.end(PoolKey(target, pool))
                 state.inventory.charge(placement.id, target, event.node, event.requests)
             state.backlog.refresh(placement.uid, changed=False)
@@ -202,7 +202,7 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
             if _may_run_again(placement):
                 # This text enters decisions and the state digest, so it must not change.
                 reason = placement.problem or placement.reason or "never created"
-                objects = state.objects.changed(target, event.namespace)
+                objects = state.objects.get_last_change(target, event.namespace)
                 state.backlog.back_off(
                     placement.uid,
                     target,
@@ -217,19 +217,19 @@ def _delegate(state: Tables, frame: ObservationFrame, _: int, event: DelegateEve
     return None
 
 
-def _remember(state: Tables, placement: Placement) -> None:
+def _record_run(state: ProjectionTables, placement: Placement) -> None:
     """Record the duration of a pod for forecasts, unless it ended because it was deleted."""
     proxy = state.backlog.proxies.get(placement.uid)
     if proxy is not None and not (placement.deleting or proxy.deleting):
-        state.history.note(proxy, placement, state.now_ns // 1_000_000_000)
+        state.history.record_run(proxy, placement, state.now_ns // 1_000_000_000)
 
 
-def _get_backoff_range_ms(state: Tables) -> tuple[int, int]:
+def _get_backoff_range_ms(state: ProjectionTables) -> tuple[int, int]:
     """Return the first and the longest back-off for a cluster that failed a pod."""
     return state.policy.backoff_s * 1000, state.policy.backoff_max_s * 1000
 
 
-def _fold_unknown_delegate(state: Tables, target: str, event: DelegateEvent) -> str | None:
+def _fold_unknown_delegate(state: ProjectionTables, target: str, event: DelegateEvent) -> str | None:
     """Fold a report about a placement that was never decided, or was dropped with its proxy.
 
     Such a delegate uses a node, but affects no proxy. A report about a dropped placement is normal,
@@ -262,7 +262,7 @@ def _may_run_again(placement: Placement) -> bool:
     return withdrawn or placement.refused
 
 
-OBSERVED: Final[Mapping[type[Observation], Fold]] = {
+OBSERVATION_FOLDS: Final[Mapping[type[Observation], Fold]] = {
     NodeObserved: _fold_node,
     NodeGone: _fold_node_gone,
     NodePoolObserved: _fold_pool,
@@ -275,17 +275,17 @@ OBSERVED: Final[Mapping[type[Observation], Fold]] = {
     ProxyObserved: _fold_proxy,
     ProxyDeleting: _fold_proxy,
     ProxyGone: _fold_proxy,
-    DelegateObserved: _delegate,
-    DelegateDelayed: _delegate,
-    DelegateRejected: _delegate,
+    DelegateObserved: _fold_delegate,
+    DelegateDelayed: _fold_delegate,
+    DelegateRejected: _fold_delegate,
     DelegateReported: _ignore,
     DelegateConnected: _ignore,
-    DelegateGone: _delegate,
+    DelegateGone: _fold_delegate,
     ClusterHeartbeat: _fold_heartbeat,
     ClusterJoined: _ignore,
     ClusterLeft: _fold_cluster_left,
     ResyncStarted: _fold_resync_started,
-    ResyncCompleted: _complete,
+    ResyncCompleted: _fold_resync_completed,
     VirtualNodeObserved: _fold_virtual_node,
     Ticked: _ignore,
     OperatorCommanded: _ignore,

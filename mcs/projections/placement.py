@@ -14,7 +14,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.projections.added_fields import always_hashed
 
 
-class Stage(IntEnum):
+class PlacementStage(IntEnum):
     """The observed progress of a placement's delegate, which never goes back.
 
     Attributes:
@@ -40,7 +40,7 @@ class Stage(IntEnum):
 
 
 # A module constant is several times faster to look up than a member of an enum class.
-DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = Stage
+DECIDED, PENDING, STARTED, ENDED, REJECTED, GONE = PlacementStage
 
 
 class Intent(IntEnum):
@@ -96,7 +96,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
     requests: dict[str, int] = {}
     decided: int = 0
     since_ms: int = 0
-    stage: Stage = Stage.DECIDED
+    stage: PlacementStage = PlacementStage.DECIDED
     intent: Intent = Intent.WANTED
     reason: str = ""
     message: str = ""
@@ -129,7 +129,7 @@ class Placement(msgspec.Struct, kw_only=True, gc=False):
         return self.stage < REJECTED and self.intent is not RELEASED
 
     @property
-    def holds(self) -> bool:
+    def holds_capacity(self) -> bool:
         """Whether the placement uses or reserves capacity in its target."""
         return self.decided > 0 and self.live and self.stage < ENDED
 

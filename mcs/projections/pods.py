@@ -15,7 +15,7 @@ import numpy as np
 
 from mcs.events.observations import PodsObserved
 from mcs.projections.hashing import HashArray, combine_hashes, hash_texts
-from mcs.projections.node_usage import NodeRegistry, NodeUsage, Rows
+from mcs.projections.node_usage import NodeRegistry, NodeUsageTable, Rows
 from mcs.projections.request_table import RequestTable
 from mcs.quantities import Resources
 
@@ -50,11 +50,11 @@ class UnmanagedPods:
         return sum(map(len, self.rows.values()))
 
     @property
-    def least(self) -> int:
+    def lowest_priority(self) -> int:
         """The lowest priority of any pod, or 0 if no priority is negative."""
         return min((0, *self._request_table.priorities))
 
-    def get(self, usage: NodeUsage, uid: str) -> tuple[str, Resources, int, int] | None:
+    def get(self, usage: NodeUsageTable, uid: str) -> tuple[str, Resources, int, int] | None:
         """Return the node, requests, resync and priority of a pod, or None if it is unknown."""
         row = self.rows.get(usage.cluster, {}).get(uid)
         if row is None:
@@ -69,7 +69,7 @@ class UnmanagedPods:
             self._request_table.priorities[number],
         )
 
-    def each(self, usage: NodeUsage) -> Iterator[tuple[str, str, Resources, int, int]]:
+    def iterate(self, usage: NodeUsageTable) -> Iterator[tuple[str, str, Resources, int, int]]:
         """Yield the UID, node, requests, resync and priority of every pod in a cluster."""
         for uid in self.rows.get(usage.cluster, {}):
             pod = self.get(usage, uid)
@@ -78,7 +78,7 @@ class UnmanagedPods:
 
     def observe(
         self,
-        usage: NodeUsage,
+        usage: NodeUsageTable,
         uid: str,
         node: str,
         requests: Resources,
@@ -95,18 +95,18 @@ class UnmanagedPods:
             row = rows_by_uid[uid] = self._allocate_row(uid)
         else:
             before = self._discharge(usage, row)
-        node_row = usage.rows[node] if node in usage.rows else usage.row(node)
+        node_row = usage.rows[node] if node in usage.rows else usage.ensure_row(node)
         usage.add(node_row, requests)
         place, request, resyncs = self._views
         place[row], request[row] = (
             usage.places[node_row],
-            self._request_table.take(requests, priority=priority),
+            self._request_table.acquire(requests, priority=priority),
         )
         resyncs[row] = resync
         self._marked.append(row)
         return before
 
-    def observe_many(self, usage: NodeUsage, event: PodsObserved, resync: int) -> None:
+    def observe_many(self, usage: NodeUsageTable, event: PodsObserved, resync: int) -> None:
         """Add or update many pods at once. The caller must check `event.fits` first."""
         # The vectorized update cannot handle a pod that is listed twice. One by one, its last entry
         # wins.
@@ -117,7 +117,7 @@ class UnmanagedPods:
         rows_by_uid = self.rows.setdefault(usage.cluster, {})
         rows: Rows = np.array([rows_by_uid.get(uid, _NO_NODE) for uid in event.uid], np.intp)
         request, node = np.array(event.request, np.intp), np.array(event.node, np.intp)
-        node_numbers = np.array([usage.place(name) for name in event.nodes], np.int32)
+        node_numbers = np.array([usage.get_node_number(name) for name in event.nodes], np.int32)
         request_numbers = np.array(
             list(map(self._request_table.find, event.requests, event.priorities or repeat(0))),
             np.int32,
@@ -136,7 +136,7 @@ class UnmanagedPods:
         self._resync[rows[moved]] = resync
         self._marked += rows.tolist()
 
-    def drop(self, usage: NodeUsage, uid: str) -> str | None:
+    def drop(self, usage: NodeUsageTable, uid: str) -> str | None:
         """Remove a pod, and return the name of its node, or None if the pod is unknown."""
         row = self.rows.get(usage.cluster, {}).pop(uid, None)
         if row is None:
@@ -148,7 +148,7 @@ class UnmanagedPods:
         self._marked.append(row)
         return before
 
-    def sweep(self, usage: NodeUsage, resync: int) -> None:
+    def sweep(self, usage: NodeUsageTable, resync: int) -> None:
         """Remove the pods of a cluster that a full resync did not list."""
         rows_by_uid = self.rows.get(usage.cluster, {})
         rows = np.fromiter(rows_by_uid.values(), np.intp, len(rows_by_uid))
@@ -166,7 +166,7 @@ class UnmanagedPods:
         place = self._node_column[rows]
         uids = hash_texts([self._uids[row] for row in rows.tolist()])
         places, request_ids = (
-            self._registry.lanes()[place],
+            self._registry.get_hashes()[place],
             self._request_table.lanes[self._request_column[rows]],
         )
         hashes = combine_hashes(uids, places, request_ids, self._resync[rows])
@@ -176,7 +176,7 @@ class UnmanagedPods:
         self._hashes[rows] = hashes
 
     def _charge(
-        self, usage: NodeUsage, event: PodsObserved, rows: Rows, node: Rows, request: Rows
+        self, usage: NodeUsageTable, event: PodsObserved, rows: Rows, node: Rows, request: Rows
     ) -> None:
         """Charge pods to their new nodes and requests, and free their previous charges."""
         before = rows[self._node_column[rows] != _NO_NODE]
@@ -188,24 +188,24 @@ class UnmanagedPods:
         for number, count in enumerate(counts):
             if count:
                 priority = event.priorities[number] if event.priorities else 0
-                request_ids[number] = self._request_table.take(
+                request_ids[number] = self._request_table.acquire(
                     event.requests[number], count, priority
                 )
         nodes, places = np.zeros((2, len(event.nodes)), np.intp)
         for number in np.unique(node).tolist():
-            nodes[number] = usage.row(event.nodes[number])
+            nodes[number] = usage.ensure_row(event.nodes[number])
             places[number] = usage.places[nodes[number]]
         usage.add_many(nodes[node], request, event.requests)
         for place, number in previous:
-            usage.take(self._registry.rows[place], self._request_table.give(number))
+            usage.subtract(self._registry.rows[place], self._request_table.release(number))
         self._node_column[rows], self._request_column[rows] = places[node], request_ids[request]
 
-    def _discharge(self, usage: NodeUsage, row: int) -> str:
+    def _discharge(self, usage: NodeUsageTable, row: int) -> str:
         """Free the resources of a pod, and return the name of its node."""
         place, request, _ = self._views
         node_row = self._registry.rows[place[row]]
         name = usage.names[node_row]
-        usage.take(node_row, self._request_table.give(request[row]))
+        usage.subtract(node_row, self._request_table.release(request[row]))
         return name
 
     def _allocate_row(self, uid: str) -> int:

@@ -13,10 +13,10 @@ from typing import Final
 import msgspec
 
 from mcs.events.observations import NodePoolObserved
-from mcs.names import PROSPECTIVE, prospective_node
+from mcs.names import PROSPECTIVE_NODE_PREFIX, format_prospective_node_name
 from mcs.projections.added_fields import always_hashed
-from mcs.projections.digest import Digest
-from mcs.projections.node_usage import NodeUsage
+from mcs.projections.digest import TableDigest
+from mcs.projections.node_usage import NodeUsageTable
 from mcs.projections.nodes import NodeState
 from mcs.quantities import EPHEMERAL_STORAGE, Resources
 
@@ -39,10 +39,10 @@ class PoolState(msgspec.Struct, gc=False):
 
 def is_prospective(node: str) -> bool:
     """Return whether a node name belongs to a prospective node instead of a real one."""
-    return node[:1] == PROSPECTIVE
+    return node[:1] == PROSPECTIVE_NODE_PREFIX
 
 
-def new_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
+def build_prospective_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
     """Return the node that a pool would get if it scaled up."""
     return NodeState(
         cluster=cluster,
@@ -56,7 +56,7 @@ def new_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
     )
 
 
-class Prospects:
+class ProspectiveNodes:
     """The nodes that autoscalers can still add. It implements `NodeTable`.
 
     The constructor takes the inventory's usage tables, and a function that creates a missing one.
@@ -68,14 +68,14 @@ class Prospects:
 
     packs = True
 
-    def __init__(self, usage: dict[str, NodeUsage], usage_of: Callable[[str], NodeUsage]) -> None:
+    def __init__(self, usage: dict[str, NodeUsageTable], usage_of: Callable[[str], NodeUsageTable]) -> None:
         self.pools: dict[tuple[str, str], PoolState] = {}
         self.nodes: dict[str, dict[str, NodeState]] = {}
         self.usage = usage
         self.cache: object | None = None
         self._usage_of = usage_of
         self._backed_off: AbstractSet[tuple[str, str]] = frozenset()
-        self._digest: Digest[tuple[str, str]] = Digest()
+        self._digest: TableDigest[tuple[str, str]] = TableDigest()
 
     def observe(self, cluster: str, event: NodePoolObserved, resync: int) -> None:
         """Add or update a node pool, or drop it if it cannot scale up."""
@@ -83,12 +83,12 @@ class Prospects:
             self.drop(cluster, event.name)
             return
         self.pools[cluster, event.name] = PoolState(cluster, event, resync)
-        self.settle(cluster, event.name)
+        self.update_nodes(cluster, event.name)
 
     def drop(self, cluster: str, name: str) -> None:
         """Remove a node pool. Reservations on its nodes remain until their delegates are bound."""
         if self.pools.pop((cluster, name), None) is not None:
-            self.settle(cluster, name)
+            self.update_nodes(cluster, name)
 
     def forget(self, cluster: str) -> None:
         """Remove all node pools of a cluster, or of every cluster if the name is empty."""
@@ -102,27 +102,27 @@ class Prospects:
             if key[0] == cluster and pool.resync < resync:
                 self.drop(*key)
 
-    def rest(self, pools: AbstractSet[tuple[str, str]]) -> None:
+    def set_backed_off(self, pools: AbstractSet[tuple[str, str]]) -> None:
         """Set the pools that are backed off, as (cluster, name) pairs, and hide their nodes."""
         changed, self._backed_off = pools ^ self._backed_off, pools
         for key in sorted(changed):
-            self.settle(*key)
+            self.update_nodes(*key)
 
-    def used(self, cluster: str, node: str) -> Resources:
+    def get_used(self, cluster: str, node: str) -> Resources:
         """Return the non-zero amounts reserved on a node, with the pod count under `pods`."""
-        return self.usage[cluster].of(node)
+        return self.usage[cluster].get_used(node)
 
-    def overcommitted(self, _cluster: str) -> list[Resources]:
+    def list_overcommitments(self, _cluster: str) -> list[Resources]:
         """Return an empty list, because only real nodes can be overcommitted."""
         return []
 
     def digest(self) -> tuple[str, ...]:
         """Return the digest of the node pools as a tuple, which is empty if there are no pools."""
-        digest = self._digest.settle(self.pools.get)
+        digest = self._digest.compute(self.pools.get)
         # Versions before schema 4 have no such digest, and their state digests must stay valid.
         return (digest,) if self.pools else ()
 
-    def settle(self, cluster: str, name: str) -> None:
+    def update_nodes(self, cluster: str, name: str) -> None:
         """Recompute a pool's prospective nodes from its limit and its reservations."""
         self._digest.touch((cluster, name))
         nodes, usage = self.nodes.setdefault(cluster, {}), self._usage_of(cluster)
@@ -136,14 +136,14 @@ class Prospects:
                 nodes[node_name] = node
                 usage.observe(node_name, exists=True)
 
-    def _build_nodes(self, cluster: str, name: str, usage: NodeUsage) -> dict[str, NodeState]:
+    def _build_nodes(self, cluster: str, name: str, usage: NodeUsageTable) -> dict[str, NodeState]:
         """Return the nodes that a pool can currently add, by name."""
         pool = self.pools.get((cluster, name))
         if pool is None or (cluster, name) in self._backed_off:
             return {}
         seen = pool.seen
-        names = [prospective_node(name, number) for number in range(1, MAX_NODES + 1)]
+        names = [format_prospective_node_name(name, number) for number in range(1, MAX_NODES + 1)]
         # Nodes with reservations come first, because the autoscaler is already adding them.
-        names.sort(key=lambda node_name: not usage.of(node_name))
+        names.sort(key=lambda node_name: not usage.get_used(node_name))
         count = max(0, seen.limit - seen.nodes) if seen.limit else 1
-        return {node_name: new_node(cluster, seen, node_name) for node_name in names[:count]}
+        return {node_name: build_prospective_node(cluster, seen, node_name) for node_name in names[:count]}

@@ -233,7 +233,7 @@ class Proxy(msgspec.Struct, gc=False):
         return self.deleting or self.presence is not PRESENT or self.release is REQUESTED
 
     @property
-    def counts(self) -> bool:
+    def counts_for_group(self) -> bool:
         """Whether the pod counts as a group member. An ended pod counts until it is deleted."""
         if self.deleting or self.gone:
             return False

@@ -29,7 +29,7 @@ class RequestTable:
         """Return the number of these requests and priority, or -1 if no pod has them."""
         return self._numbers.get((priority, tuple(requests.items())), -1)
 
-    def take(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
+    def acquire(self, requests: Resources, count: int = 1, priority: int = 0) -> int:
         """Add `count` references to these requests and priority, and return their number."""
         key = priority, tuple(requests.items())
         number = self._numbers.get(key)
@@ -38,7 +38,7 @@ class RequestTable:
         self._counts[number] += count
         return number
 
-    def give(self, number: int) -> Resources:
+    def release(self, number: int) -> Resources:
         """Remove one reference to an entry, and return its requests."""
         requests = self.requests[number]
         self._counts[number] -= 1

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from mcs.names import pool_to_grow
+from mcs.names import get_prospective_pool
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.placement import Placement
 from mcs.projections.state import State
@@ -70,7 +70,7 @@ class RunTracker(PlacementListener):
         for id in placements:
             placement = state.ledger.placements.get(id)
             run = self.running.get(id)
-            if placement is not None and placement.holds and _has_node(placement):
+            if placement is not None and placement.holds_capacity and _has_node(placement):
                 if run is None:
                     run = self.running[id] = _begun(placement, now_ms)
                 run.started = placement.started
@@ -92,7 +92,7 @@ class RunTracker(PlacementListener):
 def _has_node(placement: Placement) -> bool:
     """Whether it does not wait for a node that its cluster has yet to add."""
     seen = placement.seen is not None and placement.seen.node
-    return bool(seen) or not pool_to_grow(placement.node)
+    return bool(seen) or not get_prospective_pool(placement.node)
 
 
 def _begun(placement: Placement, now_ms: int) -> Run:

@@ -33,7 +33,7 @@ class SchedulingQueue:
     """
 
     def __init__(self, proxies: Mapping[str, Proxy]) -> None:
-        self.lines: dict[EquivalenceKey, EquivalenceClass] = {}
+        self.classes: dict[EquivalenceKey, EquivalenceClass] = {}
         self.groups: dict[GroupKey, GroupMembers] = {}
         self.now_ms = 0
         self.version = 0
@@ -53,15 +53,15 @@ class SchedulingQueue:
         """The number of waiting proxies."""
         return len(self._queued)
 
-    def line_of(self, uid: str) -> EquivalenceClass | None:
+    def get_class(self, uid: str) -> EquivalenceClass | None:
         """Return the equivalence class of a waiting proxy, or None if the proxy does not wait."""
         queued = self._queued.get(uid)
         return queued[0] if queued is not None else None
 
-    def class_of(self, proxy: Proxy) -> EquivalenceClass:
+    def classify(self, proxy: Proxy) -> EquivalenceClass:
         """Return the equivalence class in which a proxy waits or would wait."""
         key = self._build_key(proxy)
-        return self.lines.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
+        return self.classes.get(key) or EquivalenceClass(key, proxy.requests, proxy.constraints)
 
     def advance(self, elapsed_ms: int) -> None:
         """Advance log time, and reclassify the proxies whose back-offs have expired."""
@@ -83,10 +83,10 @@ class SchedulingQueue:
         if queued is not None:
             pods, order, reasons = queued
             if not pods.remove(order, reasons):
-                del self.lines[pods.key]
+                del self.classes[pods.key]
         if proxy is not None and proxy.waits:
-            pods = self.class_of(proxy)
-            self.lines[pods.key] = pods
+            pods = self.classify(proxy)
+            self.classes[pods.key] = pods
             for cluster, *_ in pods.key.blocked:
                 heapq.heappush(self._backoffs, (proxy.backoff[cluster].until_ms, uid))
             reasons = pods.add(proxy.order, proxy.waiting_reasons)
@@ -100,7 +100,7 @@ class SchedulingQueue:
         before = self._group_by_uid.pop(uid, None)
         if before is not None:
             self.groups[before].remove(uid)
-        if proxy is not None and proxy.group is not None and proxy.counts:
+        if proxy is not None and proxy.group is not None and proxy.counts_for_group:
             members = self.groups.setdefault(proxy.gang, GroupMembers())
             queued = self._queued.get(uid)
             order = proxy.order if queued is not None and not proxy.problem else None

@@ -15,12 +15,12 @@ from mcs.errors import BadSnapshot
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import BacklogDump
-from mcs.projections.backoff import Rests
-from mcs.projections.compaction import Compaction
+from mcs.projections.backoff import BackoffTable
+from mcs.projections.compaction import CompactionProgress
 from mcs.projections.history import PastRuns
 from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ObjectsDump
 from mcs.projections.state import Skipped, State
 
@@ -45,7 +45,7 @@ _SAME: Final = (
 class _Dump(msgspec.Struct, kw_only=True):
     """A state. Later fields need a default."""
 
-    membership: list[Member]
+    membership: list[ClusterMember]
     inventory: InventoryDump
     objects: ObjectsDump
     backlog: BacklogDump
@@ -60,14 +60,14 @@ class _Dump(msgspec.Struct, kw_only=True):
     now_ns: int
     elapsed_ms: int
     longest_gap_ms: int
-    compaction: Compaction
+    compaction: CompactionProgress
     skipped: dict[str, Skipped]
     observed: LogPosition
     decided: LogPosition
     tip: str
     foreign: str
     lasts: dict[str, LogPosition]
-    rests: Rests = msgspec.field(default_factory=Rests)
+    rests: BackoffTable = msgspec.field(default_factory=BackoffTable)
     outdated: bool = False
     history: list[PastRuns] = []
 

@@ -18,10 +18,10 @@ from mcs.events.observations import OperatorCommanded, Unknown, Verb
 from mcs.names import CLOCK, OPERATOR
 from mcs.projections.added_fields import always_hashed, omit_added_defaults
 from mcs.projections.decision_folds import fold_decisions
-from mcs.projections.digest import combine
-from mcs.projections.membership import Admission
-from mcs.projections.observation_folds import OBSERVED
-from mcs.projections.tables import Tables
+from mcs.projections.digest import combine_digests
+from mcs.projections.membership import FrameAdmission
+from mcs.projections.observation_folds import OBSERVATION_FOLDS
+from mcs.projections.tables import ProjectionTables
 
 RULES: Final = 1
 """Version of the rules for folding and deciding. Raise it with any change by which the same log is
@@ -38,8 +38,8 @@ memory.
 """
 _OTHERS: Final = "others"
 _NOT_ADMITTED: Final = {
-    Admission.NAME_CONFLICT: "join with the name of another cluster",
-    Admission.FOREIGN: "frame of an epoch without a join",
+    FrameAdmission.NAME_CONFLICT: "join with the name of another cluster",
+    FrameAdmission.FOREIGN: "frame of an epoch without a join",
 }
 
 
@@ -96,7 +96,7 @@ class Listener:
         """
 
     def after_observation(
-        self, state: State, message: DecodedObservation, admission: Admission | None
+        self, state: State, message: DecodedObservation, admission: FrameAdmission | None
     ) -> None:
         """Handle an observation frame that was just folded.
 
@@ -114,7 +114,7 @@ class Listener:
         """Handle a decision frame that was just folded."""
 
 
-class State(Tables):
+class State(ProjectionTables):
     """All projections, folded up to ``observed`` and ``decided``.
 
     ``elapsed_ms`` is log time: the sum of the gaps between observations, each limited to
@@ -243,7 +243,7 @@ class State(Tables):
             *([self.rests.known] if self.rests.known else ()),  # versions before schema 2 have none
             *([self.outdated] if self.outdated else ()),  # nor this
         )
-        return combine(
+        return combine_digests(
             self.membership.digest(),
             *self.inventory.digest(),
             self.objects.digest(),
@@ -277,15 +277,15 @@ class State(Tables):
 
     def _admit(
         self, frame: ObservationFrame, sequence: int, subject: str, frame_digest: str
-    ) -> Admission:
+    ) -> FrameAdmission:
         admission = self.membership.admit(frame, sequence, frame_digest, self.elapsed_ms)
-        if admission is not Admission.ACCEPTED:
+        if admission is not FrameAdmission.ACCEPTED:
             if problem := _NOT_ADMITTED.get(admission):
                 self._skip(problem, sequence, subject)
             return admission
         channel = self.membership.members[frame.cluster].channels[frame.channel]
         for event in frame.events:
-            if problem := OBSERVED[type(event)](self, frame, channel.resync, event):
+            if problem := OBSERVATION_FOLDS[type(event)](self, frame, channel.resync, event):
                 self._skip(problem, sequence, subject)
         return admission
 

@@ -7,15 +7,15 @@ from typing import Final
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import Backlog
-from mcs.projections.backoff import PoolKey, Rests, TargetKey
-from mcs.projections.compaction import Compaction
-from mcs.projections.history import History
+from mcs.projections.backoff import PoolKey, BackoffTable, TargetKey
+from mcs.projections.compaction import CompactionProgress
+from mcs.projections.history import RunHistory
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
-from mcs.projections.objects import Objects
+from mcs.projections.objects import ReferencedObjects
 
-HOMES: Final = 3
+SCHEMA_WITH_LOCAL_PODS: Final = 3
 """The schema version that added local pods, which run in their source without a delegate."""
 
 SCHEMA_WITH_AUTOSCALING: Final = 4
@@ -25,7 +25,7 @@ SCHEMA_WITH_PRIORITIES: Final = 5
 """The schema version that added the priorities of running pods and of PriorityClasses."""
 
 
-class Tables:
+class ProjectionTables:
     """The projections and scalar values that the folds read and change.
 
     Attributes:
@@ -43,11 +43,11 @@ class Tables:
     def __init__(self) -> None:
         self.membership = Membership()
         self.inventory = Inventory()
-        self.objects = Objects()
-        self.rests = Rests()
+        self.objects = ReferencedObjects()
+        self.rests = BackoffTable()
         self.ledger = Ledger()
         self.backlog = Backlog(self.ledger)
-        self.history = History()
+        self.history = RunHistory()
         self.policy = Policy()
         self.rules = 0
         self.schema = 0
@@ -56,11 +56,11 @@ class Tables:
         self.claim = ""
         self.now_ns = 0
         self.elapsed_ms = 0
-        self.compaction = Compaction()
+        self.compaction = CompactionProgress()
         self.observed = LogPosition()
         self.decided = LogPosition()
 
-    def rest(self, key: TargetKey | PoolKey, reason: str) -> None:
+    def back_off(self, key: TargetKey | PoolKey, reason: str) -> None:
         """Back off a target or node pool that failed to start a pod."""
         # The back-off must outlast the time after which the failed pod is moved, or that pod could
         # be placed there again at once.
@@ -68,10 +68,10 @@ class Tables:
         longest_ms = max(first_ms, self.policy.backoff_max_s * 1000)
         self.rests.begin(key, reason, self.elapsed_ms, (first_ms, longest_ms))
 
-    def outdates(self, schema: int) -> bool:
+    def is_schema_outdated(self, schema: int) -> bool:
         """Return whether the log has events that a scheduler of this schema cannot understand."""
-        if schema < HOMES:
-            return self.outdated or self.schema >= HOMES
+        if schema < SCHEMA_WITH_LOCAL_PODS:
+            return self.outdated or self.schema >= SCHEMA_WITH_LOCAL_PODS
         lacks = any(
             schema < each <= self.schema
             for each in (SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_PRIORITIES)

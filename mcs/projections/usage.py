@@ -64,7 +64,7 @@ class UsageMeter(PlacementListener):
         """Start or stop metering these placements, depending on whether they hold resources."""
         for id in placements:
             placement = state.ledger.placements.get(id)
-            if placement is not None and placement.holds:
+            if placement is not None and placement.holds_capacity:
                 if id not in self._holding:
                     user = state.backlog.users.get(placement.uid, "")
                     holder = Holder(placement.source, placement.namespace, user, placement.target)

@@ -8,10 +8,10 @@ import msgspec
 import yaml
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.pods.templates import pod_templates
+from mcs.kubernetes.pods.templates import find_pod_templates
 from mcs.kubernetes.yaml_loading import load_documents
 from mcs.names import Keys
-from mcs.planning.ask.trial import Answer, create_accounts, source_of, try_pods
+from mcs.planning.ask.trial import DryRunResult, create_service_accounts, resolve_source_cluster, dry_run_pods
 from mcs.projections.state import State
 
 
@@ -23,7 +23,7 @@ class AskResult(msgspec.Struct, frozen=True, kw_only=True):
         source: The cluster in which the pods would be created.
     """
 
-    answers: list[Answer]
+    answers: list[DryRunResult]
     source: str
 
 
@@ -42,10 +42,10 @@ def simulate_submission(
         BadManifest: The documents contain no pod, or an invalid one.
         BadSettings: The cluster is not a source.
     """
-    templates = pod_templates(documents, namespace)
-    source = source_of(state, cluster)
-    create_accounts(state, documents, source, namespace)
-    return AskResult(answers=try_pods(state, templates, source, Keys()), source=source)
+    templates = find_pod_templates(documents, namespace)
+    source = resolve_source_cluster(state, cluster)
+    create_service_accounts(state, documents, source, namespace)
+    return AskResult(answers=dry_run_pods(state, templates, source, Keys()), source=source)
 
 
 def parse_documents(data: bytes, name: str) -> list[object]:

@@ -22,7 +22,7 @@ from mcs.query.reader import StateReader
 from mcs.query.status.web_view import WebView, build_web_view
 from mcs.query.why.explainer import PodExplainer, PodExplanation
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 
 _NS_PER_MS: Final = 1_000_000
 _PROGRESS_S: Final = 0.2
@@ -120,9 +120,9 @@ class CachedHistory:
             time_ms = stored.time_ns // _NS_PER_MS
             if backward and time_ms >= moment.time_ns // _NS_PER_MS:
                 continue
-            for line in LogFormatter().lines(stored):
+            for line in LogFormatter().format_message(stored):
                 if line.event is not None and scope in places_in(line.event):
-                    return DecisionSummary(time_ms=time_ms, text=plain(line.words))
+                    return DecisionSummary(time_ms=time_ms, text=to_plain_text(line.words))
         return None
 
     async def explain(

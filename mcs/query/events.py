@@ -13,9 +13,9 @@ from mcs.log.reader import Ends, chronicle
 from mcs.names import PodKey
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
-from mcs.text.amounts import since_ns
-from mcs.text.log_lines import LogFormatter, LogLine, as_cloud_event
-from mcs.text.phrases import plain
+from mcs.text.amounts import parse_since_ns
+from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
+from mcs.text.phrases import to_plain_text
 
 
 class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,11 +44,11 @@ class LogEntry(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def text(self) -> str:
         """The sentence that `mcs log` prints for the event."""
-        return plain(self.line.words)
+        return to_plain_text(self.line.words)
 
     def to_cloud_event(self) -> bytes:
         """Encode a readable event as a CloudEvent in JSON."""
-        return as_cloud_event(self.line, self.index, self.stream_identities)
+        return encode_cloud_event(self.line, self.index, self.stream_identities)
 
 
 class EventFilter(msgspec.Struct, frozen=True, kw_only=True):
@@ -103,7 +103,7 @@ async def build_filter(
     return EventFilter(
         cluster=cluster,
         pod=parse_pod(pod) if pod else None,
-        since_ns=since_ns(since, await reader.now_s(ends)) if since else 0,
+        since_ns=parse_since_ns(since, await reader.now_s(ends)) if since else 0,
     )
 
 
@@ -117,6 +117,6 @@ async def read_events(
     wanted = await build_filter(reader, ends, cluster=cluster, pod=pod, since=since, follow=follow)
     async with aclosing(chronicle(log, ends, since_ns=wanted.since_ns, follow=follow)) as messages:
         async for stored in messages:
-            for index, line in enumerate(formatter.lines(stored)):
+            for index, line in enumerate(formatter.format_message(stored)):
                 if wanted.matches(line):
                     yield LogEntry(line=line, index=index, stream_identities=identities)

@@ -10,9 +10,9 @@ from rich.console import Group, RenderableType
 from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
-from mcs.text.amounts import clock_time
-from mcs.text.phrases import phrase, quiet
-from mcs.text.styles import paint
+from mcs.text.amounts import format_clock_time
+from mcs.text.phrases import build_text, quiet
+from mcs.text.styles import to_rich_text
 
 # Each forecast takes a second or two, and longer in a large federation.
 _MAX_FORECASTS: Final = 40
@@ -61,20 +61,20 @@ def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
     count = len(accuracy.forecasts)
     if not count:
         text = "No forecast could be made: no pod waited after enough others had ended."
-        return paint(phrase(text))
+        return to_rich_text(build_text(text))
     lines = [
-        phrase(
+        build_text(
             f"{count} forecast{'s' if count != 1 else ''} ",
-            f"for pods that waited since {clock_time(accuracy.begin_ns, date=True)} UTC, ",
+            f"for pods that waited since {format_clock_time(accuracy.begin_ns, date=True)} UTC, ",
             "made from what the log held then",
         ),
-        phrase("  nine in ten: ", _format_score(accuracy.within)),
-        phrase("  likely time: ", _format_score(accuracy.likely)),
+        build_text("  nine in ten: ", _format_score(accuracy.within)),
+        build_text("  likely time: ", _format_score(accuracy.likely)),
     ]
     if unknown := sum(review.forecast.likely_s is None for review in accuracy.forecasts):
         text = f"  {unknown} said nothing: too few earlier runs of what ran then"
-        lines.append(phrase(quiet(text)))
-    return Group(*map(paint, lines))
+        lines.append(build_text(quiet(text)))
+    return Group(*map(to_rich_text, lines))
 
 
 def _format_score(result: Score) -> str:

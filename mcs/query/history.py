@@ -14,7 +14,7 @@ from mcs.events import SCHEMA, codec, subjects
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.moments import Moment
 from mcs.log.reader import Ends, chronicle
-from mcs.planning.forecast import quick_forecasts
+from mcs.planning.forecast import forecast_if_quick
 from mcs.ports import Archive, Fork, Storage, Stored, Stream, StreamInfo
 from mcs.projections.state import Listener, State
 from mcs.query.ask import AskResult, simulate_submission
@@ -97,7 +97,7 @@ class History:
             state,
             now_s=moment.time_ns / 1e9,
             decided_ns=moment.decided_ns,
-            forecasts=quick_forecasts(state, first),
+            forecasts=forecast_if_quick(state, first),
         )
 
     async def changes(self, since: PointInTime = "", until: PointInTime = "") -> Changes:

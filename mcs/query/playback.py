@@ -91,7 +91,7 @@ class Player:
         await self._streams.open()
         state, start = self.state, self._start
         while state.decided.sequence < start.decisions:
-            await self._streams.follow(timeout_s=_LOOK_S, upto=start.decisions)
+            await self._streams.fold_next_decisions(timeout_s=_LOOK_S, upto=start.decisions)
             progress(state.decided.sequence + state.observed.sequence, start.total)
 
     async def play(self) -> AsyncGenerator[PlaybackStep, None]:
@@ -111,7 +111,7 @@ class Player:
             messages = chronicle(self._log, self._ends, since_ns=self._pace.since_ns)
             async with aclosing(messages):
                 async for stored in messages:
-                    lines = tuple(formatter.lines(stored))
+                    lines = tuple(formatter.format_message(stored))
                     if stored.time_ns < self._pace.since_ns:
                         continue  # read only since it names pods
                     held.append(PlaybackStep(stored=stored, lines=lines))
@@ -121,7 +121,7 @@ class Player:
                         held.clear()
             async for beat in self._release(held, decisions):
                 yield beat
-            await self._streams.observe_to(self._ends.observations)
+            await self._streams.fold_observations_up_to(self._ends.observations)
         finally:
             await decisions.aclose()
             await self._streams.close()
@@ -160,10 +160,10 @@ class Player:
         """Fold up to a message, but no observation that the next cycle did not know."""
         if Stream.of(stored.subject) is Stream.DECISIONS:
             while self.state.decided.sequence < stored.sequence:
-                await self._streams.follow(timeout_s=_LOOK_S, upto=stored.sequence)
+                await self._streams.fold_next_decisions(timeout_s=_LOOK_S, upto=stored.sequence)
         upto = min(self._seen(stored), await self._horizon(decisions))
         if upto > self.state.observed.sequence:
-            await self._streams.observe_to(upto)
+            await self._streams.fold_observations_up_to(upto)
 
     def _seen(self, stored: Stored) -> int:
         """The last observation that was played."""

@@ -14,7 +14,7 @@ from mcs.log.starting_state import starting_state
 from mcs.ports import Clock, EventLog, Snapshots, Stream
 from mcs.projections.state import State
 from mcs.query.progress import NoticeCallback, ProgressCallback, QueryProgress, ignore_report
-from mcs.text.amounts import clock_time
+from mcs.text.amounts import format_clock_time
 
 PointInTime = str | Moment
 """A text that `--at` accepts, an empty string for the present, or a result of `locate`."""
@@ -85,7 +85,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
         if since:
             is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
             hint = "; `mcs export` keeps what NATS drops, for --log FOLDER" if is_trimmed else ""
-            begins = f"the log begins at {clock_time(begins_ns, date=True)[:-4]} UTC"
+            begins = f"the log begins at {format_clock_time(begins_ns, date=True)[:-4]} UTC"
             self.on_notice(f"{begins}, so this is not all since {since}{hint}")
         return Moment(ends=Ends(0, 0), time_ns=begins_ns, decided_ns=0), end
 

@@ -13,10 +13,10 @@ from mcs.events.checkpoints import Checkpoint
 from mcs.log.moments import Moment
 from mcs.projections.usage import Holder, Hours, UsageMeter, held_by, hours, plus
 from mcs.query.reader import StateReader
-from mcs.text.amounts import clock_time, iso_time
-from mcs.text.phrases import phrase, quiet
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_clock_time, format_iso_time
+from mcs.text.phrases import build_text, quiet
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _NS_PER_MS: Final = 1_000_000
 _HEADINGS: Final = {
@@ -68,8 +68,8 @@ async def read_usage(
 def usage_to_json(report: UsageReport) -> dict[str, object]:
     """Return the data that `mcs usage --json` prints."""
     return {
-        "from": iso_time(report.begin_ns),
-        "to": iso_time(report.end_ns),
+        "from": format_iso_time(report.begin_ns),
+        "to": format_iso_time(report.end_ns),
         "checkpoint": report.checkpoint,
         "rows": report.rows,
     }
@@ -77,14 +77,14 @@ def usage_to_json(report: UsageReport) -> dict[str, object]:
 
 def format_usage(report: UsageReport, by: Sequence[str]) -> RenderableType:
     """Format the period and a table with one column for each field in `by`."""
-    table = table_of(*by, *_HEADINGS.values(), right=tuple(_HEADINGS.values()))
+    table = create_table(*by, *_HEADINGS.values(), right=tuple(_HEADINGS.values()))
     for row in report.rows:
-        names = (paint(phrase(getattr(row, name))) for name in by)
+        names = (to_rich_text(build_text(getattr(row, name))) for name in by)
         table.add_row(*names, *(_format_hours(getattr(row, name)) for name in _HEADINGS))
-    times = " to ".join(clock_time(ns, date=True) for ns in (report.begin_ns, report.end_ns))
+    times = " to ".join(format_clock_time(ns, date=True) for ns in (report.begin_ns, report.end_ns))
     return Group(
-        paint(phrase("From ", times, " UTC")),
-        table if report.rows else paint(phrase(quiet("No elected pod held anything."))),
+        to_rich_text(build_text("From ", times, " UTC")),
+        table if report.rows else to_rich_text(build_text(quiet("No elected pod held anything."))),
     )
 
 

@@ -11,16 +11,16 @@ import msgspec
 from mcs.decisions.policies.registry import scoring
 from mcs.errors import BadSettings
 from mcs.log.moments import Moment
-from mcs.planning.what_if.comparison_view import Answer, Column
-from mcs.planning.what_if.outcome import Outcome, difference, figures, time_line
+from mcs.planning.what_if.comparison_view import WhatIfReport, OutcomeColumn
+from mcs.planning.what_if.outcome import SchedulingOutcome, compare_outcomes, compute_statistics, build_timeline
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.recording import Recording, faster, recording_of
-from mcs.planning.what_if.rerun import Change, rerun
-from mcs.planning.workload import Workload
+from mcs.planning.what_if.recording import Recording, speed_up_recording, create_recording
+from mcs.planning.what_if.rerun import WhatIfChange, simulate_recording
+from mcs.planning.workload import SimulatedWorkload
 from mcs.query.errors import NotInLog
 from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
 from mcs.query.reader import StateReader
-from mcs.text.amounts import clock_time, iso_time
+from mcs.text.amounts import format_clock_time, format_iso_time
 
 # These two names of outcomes appear in the JSON output.
 _UNCHANGED_LOG: Final = "decided again"
@@ -37,7 +37,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         load: The factor by which pods arrive faster in these simulations.
     """
 
-    changes: Mapping[str, Change] = {}
+    changes: Mapping[str, WhatIfChange] = {}
     load: float = 1.0
 
     @classmethod
@@ -68,7 +68,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
         for policy in policies:
             scoring(policy)
         changes = {
-            ", ".join((*filter(None, (policy,)), *labels)): Change(
+            ", ".join((*filter(None, (policy,)), *labels)): WhatIfChange(
                 policy=policy, without=tuple(without), added=added
             )
             for policy in policies or ("",)
@@ -89,7 +89,7 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
 
     def what_if(
         self, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
-    ) -> Answer:
+    ) -> WhatIfReport:
         """Compare what happened with simulations under the same and under other conditions.
 
         Raises:
@@ -97,19 +97,19 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
         """
         recording, begin_ms = self.recording, self.begin_ns // _NS_PER_MS
         _check_clusters(recording, alternatives)
-        baseline = _simulate(recording, Change(), _UNCHANGED_LOG, on_progress)
+        baseline = _simulate(recording, WhatIfChange(), _UNCHANGED_LOG, on_progress)
         columns = [
             _build_column("recorded", recording.outcome, recording, begin_ms),
             _build_column(_UNCHANGED_LOG, baseline, recording, begin_ms, recording.outcome),
         ]
         is_faster = alternatives.changes and alternatives.load != 1
-        changed = faster(recording, alternatives.load) if is_faster else recording
+        changed = speed_up_recording(recording, alternatives.load) if is_faster else recording
         columns += _simulate_alternatives(changed, alternatives, baseline, on_progress, begin_ms)
-        pods = len(recording.outcome.demand)
-        times = " to ".join(clock_time(ns, date=True)[:-4] for ns in (self.begin_ns, self.end_ns))
-        return Answer(
-            begin=iso_time(self.begin_ns),
-            end=iso_time(self.end_ns),
+        pods = len(recording.outcome.pods)
+        times = " to ".join(format_clock_time(ns, date=True)[:-4] for ns in (self.begin_ns, self.end_ns))
+        return WhatIfReport(
+            begin=format_iso_time(self.begin_ns),
+            end=format_iso_time(self.end_ns),
             pods=pods,
             notes=[f"From {times} UTC: {pods:,} pods."],
             outcomes=columns,
@@ -126,31 +126,31 @@ async def record_period(reader: StateReader, begin: Moment, end: Moment) -> Reco
 
 
 def simulate_workload(
-    workload: Workload, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
-) -> Answer:
+    workload: SimulatedWorkload, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
+) -> WhatIfReport:
     """Compare a simulation of a trace or a model with simulations under other conditions.
 
     Raises:
         NotInLog: An alternative names a cluster that has no nodes in the workload.
     """
-    recording = recording_of(workload)
+    recording = create_recording(workload)
     _check_clusters(recording, alternatives)
-    baseline = _simulate(recording, Change(), _UNCHANGED_WORKLOAD, on_progress)
+    baseline = _simulate(recording, WhatIfChange(), _UNCHANGED_WORKLOAD, on_progress)
     columns = [_build_column(_UNCHANGED_WORKLOAD, baseline, recording)]
-    changed = recording_of(workload.faster(alternatives.load))
+    changed = create_recording(workload.speed_up(alternatives.load))
     columns += _simulate_alternatives(changed, alternatives, baseline, on_progress)
     pods = len(workload.pods)
     notes = [f"{workload.name}: {pods:,} pods.", *workload.notes]
-    return Answer(begin="", end="", pods=pods, notes=notes, outcomes=columns)
+    return WhatIfReport(begin="", end="", pods=pods, notes=notes, outcomes=columns)
 
 
 def _simulate_alternatives(
     recording: Recording,
     alternatives: Alternatives,
-    baseline: Outcome,
+    baseline: SchedulingOutcome,
     on_progress: ProgressCallback,
     begin_ms: int = 0,
-) -> list[Column]:
+) -> list[OutcomeColumn]:
     columns = []
     for name, change in alternatives.changes.items():
         outcome = _simulate(recording, change, name, on_progress)
@@ -159,7 +159,7 @@ def _simulate_alternatives(
 
 
 def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
-    supplied = {supply.cluster for supply in recording.outcome.supply}
+    supplied = {supply.cluster for supply in recording.outcome.nodes}
     for change in alternatives.changes.values():
         for name in (*change.without, *change.added):
             if name not in supplied:
@@ -171,27 +171,27 @@ def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
 
 def _build_column(
     name: str,
-    outcome: Outcome,
+    outcome: SchedulingOutcome,
     recording: Recording,
     begin_ms: int = 0,
-    before: Outcome | None = None,
-) -> Column:
-    return Column(
+    before: SchedulingOutcome | None = None,
+) -> OutcomeColumn:
+    return OutcomeColumn(
         name=name,
-        figures=figures(outcome),
-        line=time_line(outcome, recording.left, begin_ms),
-        compared=None if before is None else difference(before, outcome),
+        figures=compute_statistics(outcome),
+        line=build_timeline(outcome, recording.deleted_at_ms, begin_ms),
+        compared=None if before is None else compare_outcomes(before, outcome),
     )
 
 
 def _simulate(
-    recording: Recording, change: Change, name: str, on_progress: ProgressCallback
-) -> Outcome:
-    done, total = 0, len(recording.outcome.demand)
+    recording: Recording, change: WhatIfChange, name: str, on_progress: ProgressCallback
+) -> SchedulingOutcome:
+    done, total = 0, len(recording.outcome.pods)
 
     def advance(placed: int) -> None:
         nonlocal done
         done += placed
         on_progress(QueryProgress(name, done, total, "pods"))
 
-    return rerun(recording, change, advance)
+    return simulate_recording(recording, change, advance)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final, Literal
 
-Name = Literal[
+CounterName = Literal[
     "workqueue_retries",
     "append_retries",
     "frames_skipped",
@@ -19,5 +19,5 @@ Name = Literal[
     "gateway_bytes",
 ]
 
-COUNTERS: Final[Counter[tuple[Name, str]]] = Counter()
+COUNTERS: Final[Counter[tuple[CounterName, str]]] = Counter()
 """The counts by counter name and label value, as in `COUNTERS["workqueue_retries", "executor"]`."""

@@ -8,7 +8,7 @@ from contextvars import Context
 from typing import Any
 
 
-class EndlessTasks(asyncio.TaskGroup):
+class EndlessTaskGroup(asyncio.TaskGroup):
     """A task group that fails, and cancels all of its tasks, as soon as any task finishes.
 
     `asyncio.TaskGroup` ignores a loop that returns, or that ends because a future that it awaits

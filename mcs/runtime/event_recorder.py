@@ -20,14 +20,14 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.user_messages import MAX_MESSAGE, Notice
+from mcs.decisions.user_messages import MAX_MESSAGE, ProxyNotice
 from mcs.errors import AlreadyExists, ClusterError
 from mcs.kubernetes.kinds import EVENTS, Pod
 from mcs.names import PodKey
 from mcs.ports import Clock, Cluster, Manifest
 from mcs.runtime.counters import COUNTERS
-from mcs.runtime.pod_writes import key_of
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.pod_writes import get_pod_key
+from mcs.runtime.timestamps import format_meta_time
 
 MAX_QUEUED: Final = 2_000
 # The maximum write rate. kube-scheduler uses the same limit for all of its requests.
@@ -54,7 +54,7 @@ class RecordedEvent(msgspec.Struct, frozen=True, kw_only=True):
 
     pod: PodKey
     uid: str
-    notice: Notice
+    notice: ProxyNotice
     at_s: float
     due_s: float = 0.0
 
@@ -77,7 +77,7 @@ class EventRecorder:
         self._warnings = asyncio.Queue[RecordedEvent](MAX_QUEUED)
         self._normal = asyncio.Queue[RecordedEvent](MAX_QUEUED)
 
-    def record(self, pod: PodKey, uid: str, notice: Notice, *, at_s: float) -> None:
+    def record(self, pod: PodKey, uid: str, notice: ProxyNotice, *, at_s: float) -> None:
         """Queue an Event about something that happened at the Unix time `at_s`."""
         queue = self._warnings if notice.type == "Warning" else self._normal
         if queue.full():
@@ -89,8 +89,8 @@ class EventRecorder:
 
     def warn(self, pod: Pod, reason: str, message: str) -> None:
         """Queue a Warning Event about a pod, with the current time."""
-        notice = Notice(type="Warning", reason=reason, message=message[:MAX_MESSAGE])
-        self.record(key_of(pod), pod.metadata.uid, notice, at_s=self._clock.now())
+        notice = ProxyNotice(type="Warning", reason=reason, message=message[:MAX_MESSAGE])
+        self.record(get_pod_key(pod), pod.metadata.uid, notice, at_s=self._clock.now())
 
     async def run(self) -> None:
         """Write queued Events until cancelled, dropping those that the API server rejects."""
@@ -108,11 +108,11 @@ class EventRecorder:
             await self._clock.sleep((BUSY_FACTOR if self.busy() else 1) / PER_SECOND)
 
     async def _write(self, event: RecordedEvent) -> None:
-        digest = content_digest(event)
-        name = self._names.setdefault(digest, event_name(event, digest))
+        digest = compute_content_digest(event)
+        name = self._names.setdefault(digest, build_event_name(event, digest))
         if len(self._names) > MAX_NAMES:
             del self._names[next(iter(self._names))]
-        manifest = event_manifest(event, name)
+        manifest = build_event_manifest(event, name)
         try:
             try:
                 await self._cluster.create(EVENTS, manifest, namespace=event.pod.namespace)
@@ -136,22 +136,22 @@ def _log(level: int, action: str, event: RecordedEvent, suffix: str = "") -> Non
     _logger.log(level, text, action, event.notice.reason, event.pod, suffix, extra=fields)
 
 
-def content_digest(event: RecordedEvent) -> str:
+def compute_content_digest(event: RecordedEvent) -> str:
     """Return a digest that is the same for all repetitions of a notice."""
     notice = event.notice
     content = f"{event.uid}\n{notice.reason}\n{notice.about}\n{notice.message}"
     return hashlib.blake2b(content.encode(), digest_size=8).hexdigest()
 
 
-def event_name(event: RecordedEvent, digest: str) -> str:
+def build_event_name(event: RecordedEvent, digest: str) -> str:
     """Return a name for the Event object that sorts a pod's Events by time."""
     pod_name = event.pod.name[:_MAX_POD_NAME_LENGTH].rstrip("-.")
     return f"{pod_name}.{int(event.at_s * 1000):012x}{digest}"
 
 
-def event_manifest(event: RecordedEvent, name: str) -> Manifest:
+def build_event_manifest(event: RecordedEvent, name: str) -> Manifest:
     """Build the manifest of a `v1` Event."""
-    notice, at = event.notice, meta_time(event.at_s)
+    notice, at = event.notice, format_meta_time(event.at_s)
     return {
         "apiVersion": "v1",
         "kind": "Event",

@@ -13,17 +13,17 @@ from __future__ import annotations
 from mcs.events.decisions import Decision, PlacementDecision, ProxyDecision
 from mcs.kubernetes.kinds import Pod
 from mcs.projections.placement import Placement
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.pod_writes import get_pod_key
 
-Fields = dict[str, str]
+LogFields = dict[str, str]
 
 
-def proxy_fields(proxy: Pod) -> Fields:
+def get_proxy_log_fields(proxy: Pod) -> LogFields:
     """Return the logging fields for a pod in its source cluster."""
-    return {"pod": str(key_of(proxy)), "uid": proxy.metadata.uid}
+    return {"pod": str(get_pod_key(proxy)), "uid": proxy.metadata.uid}
 
 
-def placement_fields(placement: Placement | None) -> Fields:
+def get_placement_log_fields(placement: Placement | None) -> LogFields:
     """Return the logging fields for a placement or its delegate."""
     if placement is None:
         return {}
@@ -31,7 +31,7 @@ def placement_fields(placement: Placement | None) -> Fields:
     return {"pod": pod, "uid": placement.uid, "placement": placement.id}
 
 
-def decision_fields(event: Decision) -> Fields:
+def get_decision_log_fields(event: Decision) -> LogFields:
     """Return the logging fields for a decision, which are empty unless it is about a pod."""
     if not isinstance(event, PlacementDecision | ProxyDecision):
         return {}

@@ -8,7 +8,7 @@ from mcs.names import PodKey
 from mcs.ports import Cluster, Patch
 
 
-def key_of(pod: Pod) -> PodKey:
+def get_pod_key(pod: Pod) -> PodKey:
     """Return the namespace and name of a pod, which print as `namespace/name`."""
     return PodKey(pod.metadata.namespace, pod.metadata.name)
 

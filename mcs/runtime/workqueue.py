@@ -16,8 +16,8 @@ from typing import Any, Final, Generic, TypeVar
 from mcs.errors import Busy, ClusterError, McsError
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
-from mcs.runtime.endless_tasks import EndlessTasks
-from mcs.runtime.log_fields import Fields
+from mcs.runtime.endless_tasks import EndlessTaskGroup
+from mcs.runtime.log_fields import LogFields
 
 K = TypeVar("K", bound=Hashable)
 
@@ -53,7 +53,7 @@ class WorkQueue(Generic[K]):
         *,
         name: str,
         workers: int,
-        describe: Callable[[K], tuple[str, Fields]] = lambda key: (str(key), {}),
+        describe: Callable[[K], tuple[str, LogFields]] = lambda key: (str(key), {}),
     ) -> None:
         self._reconcile = reconcile
         self._clock = clock
@@ -114,7 +114,7 @@ class WorkQueue(Generic[K]):
         self._running = True
         QUEUES[self._name] = self
         try:
-            async with EndlessTasks() as group:
+            async with EndlessTaskGroup() as group:
                 for _ in range(self._workers):
                     group.create_task(self._work())
         finally:

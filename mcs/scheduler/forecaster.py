@@ -12,13 +12,13 @@ import msgspec
 from mcs.errors import McsError
 from mcs.ports import Clock, Fork, Requests
 from mcs.projections.state import State
-from mcs.runtime.control.forecasts import Forecasts, decoded, send_forecasts
+from mcs.runtime.control.forecasts import Forecasts, decode_forecasts, send_forecasts
 
-EVERY_S: Final = 60.0
-PODS_MOST: Final = 20
+FORECAST_INTERVAL_S: Final = 60.0
+MAX_FORECAST_PODS: Final = 20
 """The number of pods at the head of the queue that get a forecast. Each costs a status update."""
 
-Make = Callable[[State, Collection[str]], Forecasts]
+ForecastFunction = Callable[[State, Collection[str]], Forecasts]
 """A function that computes forecasts for the waiting pods with the given uids, in a fork."""
 
 _logger = logging.getLogger(__name__)
@@ -31,7 +31,7 @@ class Forecaster:
     """
 
     def __init__(
-        self, requests: Requests, fork: Fork | None, clock: Clock, compute: Make | None
+        self, requests: Requests, fork: Fork | None, clock: Clock, compute: ForecastFunction | None
     ) -> None:
         self._requests = requests
         self._fork = fork
@@ -40,10 +40,10 @@ class Forecaster:
         self._last_start_s = clock.monotonic()
         self._task: asyncio.Task[None] | None = None
 
-    def consider(self, state: State) -> None:
+    def start_if_due(self, state: State) -> None:
         """Start computing forecasts if they are due and no computation is in progress."""
         now_s, compute = self._clock.monotonic(), self._compute
-        if compute is None or self._fork is None or now_s - self._last_start_s < EVERY_S:
+        if compute is None or self._fork is None or now_s - self._last_start_s < FORECAST_INTERVAL_S:
             return
         if self._task is not None and not self._task.done():
             return
@@ -52,7 +52,7 @@ class Forecaster:
             return
         sources = {
             uid: state.backlog.proxies[uid].source
-            for _, _, uid in state.backlog.queue.waiting[:PODS_MOST]
+            for _, _, uid in state.backlog.queue.waiting[:MAX_FORECAST_PODS]
         }
         result = self._fork.start(lambda: msgspec.json.encode(compute(state, sources)))
         self._task = asyncio.create_task(self._send(result, sources))
@@ -65,7 +65,7 @@ class Forecaster:
 
     async def _send(self, result: Awaitable[bytes], sources: dict[str, str]) -> None:
         try:
-            forecasts = decoded(await result)
+            forecasts = decode_forecasts(await result)
         except McsError as error:
             _logger.warning("cannot compute forecasts: %s", error)
             return

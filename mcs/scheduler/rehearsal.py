@@ -93,7 +93,7 @@ async def rehearse(log: EventLog, snapshots: Snapshots | None, clock: Clock, sco
             try:
                 await streams.open()
                 while True:
-                    await streams.follow(timeout_s=_LOOK_S)
+                    await streams.fold_next_decisions(timeout_s=_LOOK_S)
                     if clock.monotonic() - reported_s >= REPORT_S:
                         reported_s = clock.monotonic()
                         _logger.info(rehearsal.report())

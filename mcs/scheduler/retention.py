@@ -19,8 +19,8 @@ from mcs.errors import BadSnapshot, McsError, NewerFormat
 from mcs.log.snapshot_format import Head, head_in, unpack
 from mcs.log.snapshots import base_sequence, check_log, name_of, sequence_of
 from mcs.ports import Clock, EventLog, Fork, Snapshots, Storage, Stream
-from mcs.projections.compaction import Compaction
-from mcs.runtime.timestamps import timestamp
+from mcs.projections.compaction import CompactionProgress
+from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)
@@ -32,7 +32,7 @@ _FULL_FRACTION: Final = 0.8
 _FULL_EVERY_S: Final = 10.0
 
 
-class Retention:
+class LogTrimmer:
     """A background job of the active scheduler that periodically trims the log.
 
     Attributes:
@@ -64,7 +64,7 @@ class Retention:
         self._full = False
         self._trimming: asyncio.Task[None] | None = None
 
-    def consider(self, compaction: Compaction, *, full: bool = False) -> None:
+    def trim_if_due(self, compaction: CompactionProgress, *, full: bool = False) -> None:
         """Start a trim if one is due, or if an operator requested that earlier events be erased.
 
         Args:
@@ -112,7 +112,7 @@ class Retention:
                 "trimmed the log: it begins at decision %d, observation %d, time %s",
                 base + 1,
                 head.observed.sequence + 1,
-                timestamp(head.taken_s),
+                format_micro_time(head.taken_s),
             )
             for name in names:
                 # An older snapshot is useless, because the messages that follow it are gone.

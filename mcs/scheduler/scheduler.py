@@ -23,8 +23,8 @@ import logging
 from collections.abc import Callable, Mapping
 
 import mcs
-from mcs.decisions.cycle import decide, prepare
-from mcs.decisions.cycle_frames import Cycle, frame_cycle
+from mcs.decisions.cycle import decide, warm_up_caches
+from mcs.decisions.cycle_frames import FramedCycle, frame_cycle
 from mcs.errors import (
     REMEDY,
     AppendRejected,
@@ -51,10 +51,10 @@ from mcs.log.snapshots import Snapshotter, newest
 from mcs.names import CLOCK
 from mcs.ports import Clock, EventLog, Fork, Requests, Snapshots, Storage, Stream
 from mcs.projections.state import RULES, State
-from mcs.runtime.control.resyncs import ask_for_resync
-from mcs.runtime.log_fields import decision_fields
-from mcs.scheduler.forecaster import Forecaster, Make
-from mcs.scheduler.retention import Retention
+from mcs.runtime.control.resyncs import send_resync_request
+from mcs.runtime.log_fields import get_decision_log_fields
+from mcs.scheduler.forecaster import Forecaster, ForecastFunction
+from mcs.scheduler.retention import LogTrimmer
 from mcs.settings import SchedulerSettings
 
 _logger = logging.getLogger(__name__)
@@ -99,7 +99,7 @@ class Scheduler:
         storage: Storage | None = None,
         on_active: Callable[[], None] = lambda: None,
         schema: int = SCHEMA,
-        forecasts: Make | None = None,
+        forecasts: ForecastFunction | None = None,
     ) -> None:
         self.state = State()
         self.active = False
@@ -114,7 +114,7 @@ class Scheduler:
         self._snapshots = snapshots
         self._on_active = on_active
         self._snapshotter = Snapshotter(snapshots, fork, clock, settings)
-        self._retention = Retention(
+        self._retention = LogTrimmer(
             log, clock, settings, storage=storage, snapshots=snapshots, fork=fork
         )
         self._forecaster = Forecaster(requests, fork, clock, forecasts)
@@ -153,7 +153,7 @@ class Scheduler:
         try:
             await self._restore()
             await self._stand_by()
-            await self._streams.lead()
+            await self._streams.stop_reading_decisions()
             # If the log lost a scheduler's last decision, our claim has reused its sequence. The
             # last tick still refers to the lost decision and reveals this.
             await check_ticks(self._log)
@@ -178,15 +178,15 @@ class Scheduler:
         settings = self._settings
         wait_s = self._appended_s + self._interval_s() - self._clock.monotonic()
         wait_s = 0.0 if self._has_more_work else max(0.0, wait_s)
-        folded = await self._streams.observe(timeout_s=wait_s, limit=settings.slice_messages)
+        folded = await self._streams.fold_next_observations(timeout_s=wait_s, limit=settings.slice_messages)
         if self._clock.monotonic() - self._checked_s >= settings.compare_s:
             self._checked_s = self._clock.monotonic()
             await self._log.try_check()
         idle = not folded and not self._has_more_work
         if idle or self._clock.monotonic() - self._ticked_s >= self._interval_s():
             await self._tick()
-        self._retention.consider(self.state.compaction)
-        self._forecaster.consider(self.state)
+        self._retention.trim_if_due(self.state.compaction)
+        self._forecaster.start_if_due(self.state)
         self._request_resyncs()
         events, complete = decide(self.state)
         self._has_more_work = bool(events) and not complete
@@ -197,7 +197,7 @@ class Scheduler:
     def _interval_s(self) -> float:
         """Return the current maximum interval between two appends."""
         settings = self._settings
-        if self._streams.quiet_s < _IDLE_AFTER_S:
+        if self._streams.idle_s < _IDLE_AFTER_S:
             return settings.mark_s
         return max(settings.mark_s, min(settings.rest_s, self.state.policy.max_gap_s))
 
@@ -212,7 +212,7 @@ class Scheduler:
         await self._streams.open()
         began_s, before = self._clock.monotonic(), self.state.position
         while self.state.decided.sequence < streams[Stream.DECISIONS].last:
-            await self._streams.follow(timeout_s=self._settings.silence_s)
+            await self._streams.fold_next_decisions(timeout_s=self._settings.silence_s)
         took_s, count = self._clock.monotonic() - began_s, self.state.position - before
         rate = f" ({count / took_s:,.0f}/s)" if took_s else ""
         _logger.info("folded %s messages in %.1f s%s", f"{count:,}", took_s, rate)
@@ -226,16 +226,16 @@ class Scheduler:
         settings = self._settings
         waited_s, decision_due = 0.0, False
         while True:
-            prepare(self.state)
-            if await self._streams.follow(timeout_s=settings.silence_s):
+            warm_up_caches(self.state)
+            if await self._streams.fold_next_decisions(timeout_s=settings.silence_s):
                 waited_s, decision_due = 0.0, False
                 continue
             waited_s += settings.silence_s
             # Use half of the idle period as a margin, because the active scheduler has read further
             # than its last decision shows.
-            is_idle = self.state.decided.sequence > 0 and self._streams.quiet_s > _IDLE_AFTER_S / 2
+            is_idle = self.state.decided.sequence > 0 and self._streams.idle_s > _IDLE_AFTER_S / 2
             if is_idle and not decision_due and waited_s <= settings.rest_s:
-                decision_due = await self._streams.has_news()
+                decision_due = await self._streams.has_new_activity()
                 continue
             if self._streams.unknown:
                 # A scheduler may only become active if it can read every earlier decision.
@@ -282,10 +282,10 @@ class Scheduler:
         ):
             self.state.decide(cycle.after + index + 1, subject, data, frame)
         for event in events if _logger.isEnabledFor(logging.DEBUG) else ():
-            _logger.debug("decided: %s", _describe(event), extra=decision_fields(event))
+            _logger.debug("decided: %s", _describe(event), extra=get_decision_log_fields(event))
         self._appended_s = self._clock.monotonic()
 
-    async def _append_until_resolved(self, cycle: Cycle) -> None:
+    async def _append_until_resolved(self, cycle: FramedCycle) -> None:
         """Retry an append until it is known that either this cycle or another writer's is stored.
 
         Raises:
@@ -300,7 +300,7 @@ class Scheduler:
             except (Uncertain, Unavailable) as error:
                 uncertain = uncertain or isinstance(error, Uncertain)
                 if isinstance(error, LogFull):
-                    self._retention.consider(self.state.compaction, full=True)
+                    self._retention.trim_if_due(self.state.compaction, full=True)
                 _logger.warning("append after decision %d failed, retrying: %s", cycle.after, error)
                 await self._clock.sleep(self._settings.retry_s)
             except AppendRejected as error:
@@ -314,7 +314,7 @@ class Scheduler:
                     return
                 raise
 
-    async def _was_stored(self, cycle: Cycle) -> bool:
+    async def _was_stored(self, cycle: FramedCycle) -> bool:
         """Return whether the cycle's first frame is in the log at the expected sequence."""
         stored = await self._log.get(Stream.DECISIONS, cycle.after + 1)
         return stored is not None and (stored.subject, stored.data) == cycle.messages[0]
@@ -337,14 +337,14 @@ class Scheduler:
     def _request_resyncs(self) -> None:
         """Request a full resync of each channel with a gap, at most every `resync_ask_s`."""
         now_s = self._clock.monotonic()
-        for cluster, channel in self.state.membership.broken():
+        for cluster, channel in self.state.membership.list_broken_channels():
             if (
                 now_s - self._resync_requested_s.get((cluster, channel), -1e9)
                 < self._settings.resync_ask_s
             ):
                 continue
             self._resync_requested_s[cluster, channel] = now_s
-            task = asyncio.create_task(ask_for_resync(self._requests, cluster, channel))
+            task = asyncio.create_task(send_resync_request(self._requests, cluster, channel))
             self._resync_tasks.add(task)
             task.add_done_callback(self._resync_tasks.discard)
 

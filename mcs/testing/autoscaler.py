@@ -15,7 +15,7 @@ import msgspec
 from mcs.errors import ClusterError
 from mcs.events.observations import NodePoolObserved
 from mcs.kubernetes.kinds import EVENTS, NODES, PODS, Condition, Metadata, Node, NodeStatus, Pod
-from mcs.kubernetes.observations import lacks_node
+from mcs.kubernetes.observations import is_unschedulable
 from mcs.ports import Clock, Cluster
 from mcs.quantities import parse, parse_all
 from mcs.testing.node_fit import RESOURCES, problems, requests
@@ -100,7 +100,7 @@ class Autoscaler:
         machines = self.machines
         for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp or ""):
             # A pod with a nominated node is waiting for preemption and needs no new node.
-            is_pending = lacks_node(pod) and not pod.status.nominated_node_name
+            is_pending = is_unschedulable(pod) and not pod.status.nominated_node_name
             if not is_pending or any(_try_allocate(node, free, pod) for node, free in capacity):
                 continue
             name = f"{machines.pool}-{len(machines.bought) + 1}"

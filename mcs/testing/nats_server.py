@@ -22,7 +22,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from typing import Final
 
-from mcs.adapters.extras import install_advice
+from mcs.adapters.extras import format_install_advice
 from mcs.errors import BadSettings, Unavailable
 
 SERVER_LOG: Final = "nats-server.log"
@@ -202,7 +202,7 @@ def find_binary() -> str:
     path = str(bundled) if os.access(bundled, os.X_OK) else shutil.which("nats-server")
     if path is None:
         raise BadSettings(
-            f"nats-server was not found. {install_advice('demo')} "
+            f"nats-server was not found. {format_install_advice('demo')} "
             "Alternatively, put a nats-server on the PATH."
         )
     return path

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from mcs.errors import Forbidden
-from mcs.kubernetes.admission.elected_pods import Refused, mutate
+from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
 from mcs.kubernetes.admission.review_response import Creator
 from mcs.kubernetes.kinds import Namespace
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
@@ -29,8 +29,8 @@ def admission(keys: Keys, *, home: str = "", user: str = "") -> Mutator:
         labels = namespace.metadata.labels or {}
         if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
             return ()
-        result = mutate(pod, keys, namespace=namespace.metadata.name, creator=creator, home=home)
-        if isinstance(result, Refused):
+        result = admit_pod(pod, keys, namespace=namespace.metadata.name, creator=creator, home=home)
+        if isinstance(result, PodRefusal):
             raise Forbidden(result.message, code=result.code)
         return result.operations
 

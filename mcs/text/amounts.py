@@ -9,7 +9,7 @@ from typing import Final
 
 from mcs.errors import BadSettings
 from mcs.quantities import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, render
-from mcs.text.phrases import Phrase, listed, phrase, quantity
+from mcs.text.phrases import StyledText, join_texts, build_text, quantity
 
 _BYTES: Final = {MEMORY, EPHEMERAL_STORAGE}
 _UNITS: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")
@@ -19,7 +19,7 @@ _SECONDS: Final = (86400, 3600, 60, 1)
 _LATEST_S: Final = 253_402_300_000
 
 
-def amount(resource: str, value: int) -> str:
+def format_amount(resource: str, value: int) -> str:
     """Format an amount of a resource, rounding bytes to three digits and keeping others exact."""
     if resource not in _BYTES:
         return render(resource, value)
@@ -29,7 +29,7 @@ def amount(resource: str, value: int) -> str:
     return f"{size:.3g}{_UNITS[unit]}" if abs(size) < 1000 else f"{size:.0f}{_UNITS[unit]}"
 
 
-def amounts(resources: Mapping[str, int]) -> Phrase:
+def format_amounts(resources: Mapping[str, int]) -> StyledText:
     """Format the nonzero amounts with CPU first, such as `200m cpu, 64Mi memory`.
 
     The `pods` resource is omitted.
@@ -37,14 +37,14 @@ def amounts(resources: Mapping[str, int]) -> Phrase:
     rank = {CPU: 0, MEMORY: 1}
     names = sorted(resources, key=lambda name: (rank.get(name, 2), name))
     parts = [
-        phrase(quantity(f"{amount(name, resources[name])} {name}"))
+        build_text(quantity(f"{format_amount(name, resources[name])} {name}"))
         for name in names
         if resources[name] and name != PODS
     ]
-    return listed(parts) if parts else phrase(quantity("nothing"))
+    return join_texts(parts) if parts else build_text(quantity("nothing"))
 
 
-def lasting(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration with at most two units, such as `0.4s`, `12s`, `2m 5s` or `2d 1h`."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f}s"
@@ -57,20 +57,20 @@ def lasting(seconds: float) -> str:
     return " ".join(parts[:2])
 
 
-def clock_time(time_ns: int, *, date: bool = False) -> str:
+def format_clock_time(time_ns: int, *, date: bool = False) -> str:
     """Format a time of day in UTC with milliseconds, optionally preceded by the date."""
     time = datetime.fromtimestamp(time_ns // 1_000_000 / 1000, UTC)
     text = time.strftime("%Y-%m-%d %H:%M:%S.%f" if date else "%H:%M:%S.%f")
     return text[:-3]
 
 
-def iso_time(time_ns: int) -> str:
+def format_iso_time(time_ns: int) -> str:
     """Format a time as RFC 3339 in UTC with nanoseconds."""
     time = datetime.fromtimestamp(time_ns // 1_000_000_000, UTC)
     return f"{time:%Y-%m-%dT%H:%M:%S}.{time_ns % 1_000_000_000:09d}Z"
 
 
-def since_ns(text: str, now_s: float) -> int:
+def parse_since_ns(text: str, now_s: float) -> int:
     """Parse a duration before `now_s`, such as `10m`, or an RFC 3339 time into Unix nanoseconds.
 
     Raises:

@@ -9,17 +9,17 @@ from __future__ import annotations
 
 import msgspec
 
-from mcs.decisions.capacity.selection import Selection
+from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import place_group
-from mcs.decisions.preemption import Preemption
-from mcs.decisions.verdict_basis import Booking, VerdictBasis, ahead, basis_of, free_of, freest
+from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.verdict_basis import Reservation, VerdictBasis, build_upcoming_reservation, find_verdict_basis, get_free_by_node, find_freest_node
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS
-from mcs.text.amounts import amount, lasting
-from mcs.text.decision_text import verdict_words
-from mcs.text.phrases import Phrase, good, node, phrase, wait
+from mcs.text.amounts import format_amount, format_duration
+from mcs.text.decision_text import describe_verdict
+from mcs.text.phrases import StyledText, good, node, build_text, wait
 
 
 class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,22 +38,22 @@ class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str
     verdict: Verdict
     score: int
-    words: Phrase
+    words: StyledText
     chosen: bool = False
     tie: tuple[str, ...] = ()
     basis: VerdictBasis = VerdictBasis((), ())
 
 
-def verdicts_of(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
+def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy, after placing the pods queued before it.
 
     The result is empty if the proxy is not waiting.
     """
-    line = state.backlog.queue.line_of(uid)
+    line = state.backlog.queue.get_class(uid)
     if line is None:
         return ()
-    selection = Selection(state, apart=True)
-    reservations: dict[str, list[Booking]] = {}
+    selection = ClusterSelector(state, apart=True)
+    reservations: dict[str, list[Reservation]] = {}
     for _, _, earlier_uid in state.backlog.queue.waiting:
         if earlier_uid == uid:
             break
@@ -61,13 +61,13 @@ def verdicts_of(state: State, uid: str) -> tuple[ClusterVerdict, ...]:
     proxy = state.backlog.proxies[uid]
     return tuple(
         msgspec.structs.replace(row, basis=_build_basis(state, selection, proxy, row, reservations))
-        for row in explained(state, selection, proxy)
+        for row in explain_verdicts(state, selection, proxy)
     )
 
 
-def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[ClusterVerdict, ...]:
+def explain_verdicts(state: State, selection: ClusterSelector, proxy: Proxy) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy under `selection`, sorted by cluster."""
-    line = state.backlog.queue.line_of(proxy.uid)
+    line = state.backlog.queue.get_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
         return ()
     verdicts, ranking = selection.reasons(line), selection.ranking(line)
@@ -79,9 +79,9 @@ def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[Cluster
             cluster=name,
             verdict=verdicts[name],
             score=selection.fit(proxy, name).total if name in ranking else 0,
-            words=phrase(
+            words=build_text(
                 *_describe_verdict(state, selection, proxy, name, verdicts[name]),
-                f", preferred with weight {weight}" if (weight := weights.of(name)) else "",
+                f", preferred with weight {weight}" if (weight := weights.get_weight(name)) else "",
             ),
             chosen=name == best,
             tie=tuple(other for other in tied if other != name) if name in tied else (),
@@ -92,22 +92,22 @@ def explained(state: State, selection: Selection, proxy: Proxy) -> tuple[Cluster
 
 def _build_basis(
     state: State,
-    selection: Selection,
+    selection: ClusterSelector,
     proxy: Proxy,
     row: ClusterVerdict,
-    reservations: dict[str, list[Booking]],
+    reservations: dict[str, list[Reservation]],
 ) -> VerdictBasis:
-    basis = basis_of(state, selection, proxy, row.cluster, row.verdict)
+    basis = find_verdict_basis(state, selection, proxy, row.cluster, row.verdict)
     if isinstance(row.verdict, Excluded):
         return basis
     return VerdictBasis(basis.facts, (*basis.bookings, *reservations.get(row.cluster, ())))
 
 
 def _reserve(
-    state: State, selection: Selection, proxy: Proxy, reservations: dict[str, list[Booking]]
+    state: State, selection: ClusterSelector, proxy: Proxy, reservations: dict[str, list[Reservation]]
 ) -> None:
     """Reserve capacity for a pod that is earlier in the queue, as a scheduling cycle would."""
-    line = state.backlog.queue.line_of(proxy.uid)
+    line = state.backlog.queue.get_class(proxy.uid)
     if line is None or not selection.filter.is_reachable(proxy.source):
         return
     if proxy.group is not None:
@@ -115,37 +115,37 @@ def _reserve(
         return
     choice = selection.choose(line)
     if choice is not None:
-        reservations.setdefault(choice.target, []).append(ahead(proxy, choice.node))
-        selection.book(choice, proxy.requests)
+        reservations.setdefault(choice.target, []).append(build_upcoming_reservation(proxy, choice.node))
+        selection.reserve(choice, proxy.requests)
 
 
 def _reserve_group(
-    state: State, selection: Selection, proxy: Proxy, reservations: dict[str, list[Booking]]
+    state: State, selection: ClusterSelector, proxy: Proxy, reservations: dict[str, list[Reservation]]
 ) -> None:
     """Reserve capacity for a whole group if `proxy` is its first waiting member."""
     # A queue entry is a tuple whose last item is the pod's uid.
     if state.backlog.queue.groups[proxy.gang].waiting[0][2] != proxy.uid:
         return
-    preemption = Preemption(state, selection)
+    preemption = PreemptionPlanner(state, selection)
     for uid, choice in place_group(state, selection, preemption, proxy.gang).places.items():
         member = state.backlog.proxies[uid]
-        reservations.setdefault(choice.target, []).append(ahead(member, choice.node))
+        reservations.setdefault(choice.target, []).append(build_upcoming_reservation(member, choice.node))
 
 
 def _describe_verdict(
-    state: State, selection: Selection, proxy: Proxy, name: str, verdict: Verdict
-) -> Phrase:
+    state: State, selection: ClusterSelector, proxy: Proxy, name: str, verdict: Verdict
+) -> StyledText:
     match verdict:
         case Fits():
             count = selection.fit(proxy, name).total
-            return phrase(
+            return build_text(
                 good("fits"), f": capacity for {count} such pod{'s' if count != 1 else ''}"
             )
         case Insufficient(resource=resource):
             return _describe_shortage(state, selection, proxy, name, resource)
         case Excluded(reason=Exclusion.BACKOFF):
-            targets = state.rests.current(state.elapsed_ms)
-            pools = state.rests.pools(state.elapsed_ms).items()
+            targets = state.rests.get_active(state.elapsed_ms)
+            pools = state.rests.get_active_pools(state.elapsed_ms).items()
             backoffs = (
                 proxy.backoff.get(name),
                 targets.get((name, proxy.source, proxy.namespace)),
@@ -155,29 +155,29 @@ def _describe_verdict(
                 max(backoff.until_ms for backoff in backoffs if backoff is not None)
                 - state.elapsed_ms
             )
-            return phrase(verdict_words(verdict), f", next attempt in {lasting(left_ms / 1000)}")
+            return build_text(describe_verdict(verdict), f", next attempt in {format_duration(left_ms / 1000)}")
         case Excluded() | GroupTooLarge():
-            return verdict_words(verdict)
+            return describe_verdict(verdict)
 
 
 def _describe_shortage(
-    state: State, selection: Selection, proxy: Proxy, name: str, resource: str
-) -> Phrase:
+    state: State, selection: ClusterSelector, proxy: Proxy, name: str, resource: str
+) -> StyledText:
     """Describe a resource shortage by comparing the request with the node that has most free."""
-    free = free_of(state, selection, proxy, name, resource)
-    summary = phrase(wait(f"not enough {resource}"))
+    free = get_free_by_node(state, selection, proxy, name, resource)
+    summary = build_text(wait(f"not enough {resource}"))
     if not free:
         return summary
-    best = freest(state, selection, proxy, name, resource)
+    best = find_freest_node(state, selection, proxy, name, resource)
     label = "the only eligible node" if len(free) == 1 else f"the best of {len(free)} nodes"
     if resource == PODS:
-        return phrase(
+        return build_text(
             summary, f": {label} (", node(best), f") can run {max(0, free[best])} more pods"
         )
-    requested = amount(resource, proxy.requests.get(resource, 0))
+    requested = format_amount(resource, proxy.requests.get(resource, 0))
     unit = resource if resource in {CPU, MEMORY} else ""
-    available = amount(resource, max(0, free[best]))
-    return phrase(
+    available = format_amount(resource, max(0, free[best]))
+    return build_text(
         summary,
         f": requests {requested} {unit}".rstrip(),
         f", {label} (",

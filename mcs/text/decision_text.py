@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from mcs.decisions.reason_text import NO_CLUSTER, by_interest, group_text, reason_text, verdict_text
+from mcs.decisions.reason_text import NO_CLUSTER, sort_by_relevance, format_group_verdict, format_reason, format_verdict
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -31,35 +31,35 @@ from mcs.events.decisions import (
     SchedulerHeartbeat,
     Verdict,
 )
-from mcs.names import pool_to_grow, split_placement
-from mcs.text.amounts import amounts
+from mcs.names import get_prospective_pool, split_placement
+from mcs.text.amounts import format_amounts
 from mcs.text.phrases import (
-    Phrase,
-    Piece,
+    StyledText,
+    TextPiece,
     bad,
     cluster,
     good,
-    listed,
+    join_texts,
     node,
-    phrase,
-    pod,
+    build_text,
+    style_pod_name,
     quiet,
     verb,
     wait,
 )
 
 
-def decided(event: Decision) -> Phrase:
+def describe_decision(event: Decision) -> StyledText:
     """Describe a decision in one line of styled text."""
     match event:
         case SchedulerClaimed():
             version = f" (mcs {event.version})" if event.version else ""
-            return phrase("a scheduler ", verb("became active"), f": term {event.term}{version}")
+            return build_text("a scheduler ", verb("became active"), f": term {event.term}{version}")
         case SchedulerHeartbeat():
-            return phrase(quiet("nothing to decide"))
+            return build_text(quiet("nothing to decide"))
         case PolicyActivated():
             rules = f"rules {event.rules}, schema {event.schema}: "
-            return phrase(verb("policy"), " activated, ", rules, policy_words(event.policy))
+            return build_text(verb("policy"), " activated, ", rules, describe_policy(event.policy))
         case PodPlaced() | PodDeferred() | PlacementWithdrawn() | DelegateUpdated():
             return _describe_placement(event)
         case ProxyEvicted() | ProxyReleased():
@@ -70,56 +70,56 @@ def decided(event: Decision) -> Phrase:
             return _describe_compaction(event)
 
 
-def _describe_cluster_change(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> Phrase:
+def _describe_cluster_change(event: ClusterLost | ClusterRecovered | ClusterRemoved) -> StyledText:
     name = cluster(event.cluster)
     match event:
         case ClusterLost():
-            return phrase("cluster ", name, " is ", bad("lost"), ": no heartbeats")
+            return build_text("cluster ", name, " is ", bad("lost"), ": no heartbeats")
         case ClusterRecovered():
-            return phrase("cluster ", name, " has ", good("recovered"))
+            return build_text("cluster ", name, " has ", good("recovered"))
         case ClusterRemoved():
-            return phrase("cluster ", name, " was ", bad("removed"))
+            return build_text("cluster ", name, " was ", bad("removed"))
 
 
 def _describe_compaction(
     event: CompactionStarted | PlacementRestated | CompactionCompleted,
-) -> Phrase:
+) -> StyledText:
     match event:
         case CompactionStarted():
             if event.erased_by:
-                return phrase(bad("erasing"), f" earlier events, as requested by {event.erased_by}")
-            return phrase(quiet("compaction started: restating the earlier events still needed"))
+                return build_text(bad("erasing"), f" earlier events, as requested by {event.erased_by}")
+            return build_text(quiet("compaction started: restating the earlier events still needed"))
         case PlacementRestated():
-            where: list[Piece] = [
+            where: list[TextPiece] = [
                 " in ",
                 cluster(event.target),
                 quiet(_format_attempt(event.placement)),
             ]
             origin = f", originally decision {event.decided}"
-            return phrase("restated ", pod(event.namespace, event.name), *where, origin)
+            return build_text("restated ", style_pod_name(event.namespace, event.name), *where, origin)
         case CompactionCompleted():
-            return phrase(
+            return build_text(
                 quiet(f"compaction completed: the log can be trimmed to decision {event.started}")
             )
 
 
-def verdict_words(verdict: Verdict) -> Phrase:
+def describe_verdict(verdict: Verdict) -> StyledText:
     """Describe a cluster's verdict on a pod, colored by its outcome."""
     style = {Fits: good, Excluded: bad}.get(type(verdict), wait)
-    return phrase(style(verdict_text(verdict)))
+    return build_text(style(format_verdict(verdict)))
 
 
-def reasons_words(reasons: Mapping[str, Verdict]) -> Phrase:
+def describe_deferral_reasons(reasons: Mapping[str, Verdict]) -> StyledText:
     """Describe why each cluster cannot run a pod."""
     if not reasons:
-        return phrase(bad(NO_CLUSTER))
+        return build_text(bad(NO_CLUSTER))
     parts = [
-        phrase(cluster(name), ": ", verdict_words(reasons[name])) for name in by_interest(reasons)
+        build_text(cluster(name), ": ", describe_verdict(reasons[name])) for name in sort_by_relevance(reasons)
     ]
-    return listed(parts, "; ")
+    return join_texts(parts, "; ")
 
 
-def policy_words(policy: Policy) -> str:
+def describe_policy(policy: Policy) -> str:
     """Summarize the policy settings that matter most to operators."""
     return (
         f"{policy.score}; a cluster is lost after {policy.lost_after_s}s without heartbeats; a "
@@ -129,36 +129,36 @@ def policy_words(policy: Policy) -> str:
 
 def _describe_placement(
     event: PodPlaced | PodDeferred | PlacementWithdrawn | DelegateUpdated,
-) -> Phrase:
-    name = pod(event.namespace, event.name)
+) -> StyledText:
+    name = style_pod_name(event.namespace, event.name)
     match event:
         case PodPlaced():
-            pool = pool_to_grow(event.node)
-            where: list[Piece] = [" on ", cluster(event.target)]
+            pool = get_prospective_pool(event.node)
+            where: list[TextPiece] = [" on ", cluster(event.target)]
             where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
-            requests = phrase(", requesting ", amounts(event.requests)) if event.requests else ()
-            return phrase(
+            requests = build_text(", requesting ", format_amounts(event.requests)) if event.requests else ()
+            return build_text(
                 verb("placed "), name, *where, quiet(_format_attempt(event.placement)), requests
             )
         case PodDeferred():
             if event.group is not None:
-                return phrase(name, " ", wait("is waiting"), f": {group_text(event.group)}")
-            return phrase(name, " ", wait("is waiting"), ": ", reasons_words(event.reasons))
+                return build_text(name, " ", wait("is waiting"), f": {format_group_verdict(event.group)}")
+            return build_text(name, " ", wait("is waiting"), ": ", describe_deferral_reasons(event.reasons))
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
             where = [" from ", cluster(event.target), quiet(_format_attempt(event.placement))]
-            return phrase(verb("withdrew "), name, *where, f": {reason_text(event.reason)}{unless}")
+            return build_text(verb("withdrew "), name, *where, f": {format_reason(event.reason)}{unless}")
         case DelegateUpdated():
             where = [" in ", cluster(event.target), quiet(_format_attempt(event.placement))]
-            return phrase(verb("updated "), name, *where, " to match its proxy")
+            return build_text(verb("updated "), name, *where, " to match its proxy")
 
 
-def _describe_proxy_end(event: ProxyEvicted | ProxyReleased) -> Phrase:
-    name = pod(event.namespace, event.name)
+def _describe_proxy_end(event: ProxyEvicted | ProxyReleased) -> StyledText:
+    name = style_pod_name(event.namespace, event.name)
     if isinstance(event, ProxyEvicted):
-        return phrase(verb("evicted "), name, f": {reason_text(event.reason)}")
-    target: tuple[Piece, ...] = (" from ", cluster(event.target)) if event.target else ()
-    return phrase(verb("released "), name, *target, f": {reason_text(event.reason)}")
+        return build_text(verb("evicted "), name, f": {format_reason(event.reason)}")
+    target: tuple[TextPiece, ...] = (" from ", cluster(event.target)) if event.target else ()
+    return build_text(verb("released "), name, *target, f": {format_reason(event.reason)}")
 
 
 def _format_attempt(placement: str) -> str:

@@ -31,13 +31,13 @@ from mcs.events.observations import (
     ResyncStarted,
     Ticked,
 )
-from mcs.names import CLOCK, DEFAULT_DOMAIN, OPERATOR, cluster_name
+from mcs.names import CLOCK, DEFAULT_DOMAIN, OPERATOR, parse_cluster_name
 from mcs.ports import Stored, Stream
-from mcs.text.amounts import clock_time, iso_time
-from mcs.text.decision_text import decided
-from mcs.text.observation_text import observed
-from mcs.text.phrases import Phrase, bad, cluster, listed, phrase, plain, printable, quiet
-from mcs.text.pod_names import Names, Proxied
+from mcs.text.amounts import format_clock_time, format_iso_time
+from mcs.text.decision_text import describe_decision
+from mcs.text.observation_text import describe_observation
+from mcs.text.phrases import StyledText, bad, cluster, join_texts, build_text, to_plain_text, replace_control_characters, quiet
+from mcs.text.pod_names import PodNameIndex, ProxyName
 
 _QUIET: Final = (
     ClusterHeartbeat,
@@ -73,9 +73,9 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
     sequence: int
     subject: str
     clusters: tuple[str, ...]
-    words: Phrase
+    words: StyledText
     uid: str = ""
-    proxy: Proxied | None = None
+    proxy: ProxyName | None = None
     quiet: bool = False
     event: Observation | Decision | None = None
 
@@ -88,9 +88,9 @@ class LogFormatter:
     """
 
     def __init__(self) -> None:
-        self.names = Names()
+        self.names = PodNameIndex()
 
-    def lines(self, stored: Stored) -> list[LogLine]:
+    def format_message(self, stored: Stored) -> list[LogLine]:
         """Return one line for each event in a message of either stream."""
         try:
             if Stream.of(stored.subject) is Stream.DECISIONS:
@@ -101,10 +101,10 @@ class LogFormatter:
                 lines = list(self._format_observations(stored, observations))
         except BadFrame as error:
             lines = []
-            problems = [phrase(bad("unreadable: "), str(error))]
+            problems = [build_text(bad("unreadable: "), str(error))]
         else:
             problems = [
-                phrase(bad("unknown event "), event.tag or "without a tag") for event in unknown
+                build_text(bad("unknown event "), event.tag or "without a tag") for event in unknown
             ]
         return lines + [
             self._build_line(stored, _parse_clusters(stored.subject), words) for words in problems
@@ -112,8 +112,8 @@ class LogFormatter:
 
     def _format_observations(self, stored: Stored, frame: ObservationFrame) -> Iterator[LogLine]:
         for event in frame.events:
-            self.names.learn(event, frame.cluster)
-            words = observed(event, frame.cluster, frame.channel, self.names)
+            self.names.record_event(event, frame.cluster)
+            words = describe_observation(event, frame.cluster, frame.channel, self.names)
             cluster_involved = (
                 getattr(event, "cluster", "") if frame.cluster == OPERATOR else frame.cluster
             )
@@ -127,13 +127,13 @@ class LogFormatter:
 
     def _format_decisions(self, stored: Stored, frame: DecisionFrame) -> Iterator[LogLine]:
         for event in frame.events:
-            self.names.learn(event)
-            words = decided(event)
+            self.names.record_event(event)
+            words = describe_decision(event)
             if isinstance(event, SchedulerHeartbeat):
-                words = phrase(words, quiet(f" up to observation {frame.based_on}"))
+                words = build_text(words, quiet(f" up to observation {frame.based_on}"))
             if isinstance(event, PodPlaced) and event.victims:
-                victims = listed(self.names.of_victims(event))
-                words = phrase(words, ", preempting ", victims)
+                victims = join_texts(self.names.format_victims(event))
+                words = build_text(words, ", preempting ", victims)
             clusters = (getattr(event, field, "") for field in ("source", "target", "cluster"))
             yield self._build_line(stored, tuple(name for name in clusters if name), words, event)
 
@@ -141,13 +141,13 @@ class LogFormatter:
         self,
         stored: Stored,
         clusters: tuple[str, ...],
-        words: Phrase,
+        words: StyledText,
         event: Observation | Decision | None = None,
     ) -> LogLine:
         uid, proxy = "", None
         if event is not None:
             with suppress(BadName):
-                uid, proxy = self.names.subject_of(event)
+                uid, proxy = self.names.find_proxy(event)
         return LogLine(
             time_ns=stored.time_ns,
             stream=Stream.of(stored.subject),
@@ -162,39 +162,39 @@ class LogFormatter:
         )
 
 
-def columns(line: LogLine, *, date: bool = False) -> tuple[Phrase, Phrase, Phrase, Phrase]:
+def format_log_columns(line: LogLine, *, date: bool = False) -> tuple[StyledText, StyledText, StyledText, StyledText]:
     """Format the columns of a log line: time, position, clusters and description."""
     decision = line.stream is Stream.DECISIONS
     position = f"{'dec' if decision else 'obs'} {line.sequence}"
-    time = phrase(quiet(clock_time(line.time_ns, date=date)))
-    return time, phrase(position), _format_clusters(line, arrow=decision), line.words
+    time = build_text(quiet(format_clock_time(line.time_ns, date=date)))
+    return time, build_text(position), _format_clusters(line, arrow=decision), line.words
 
 
-def sentence(line: LogLine, *, date: bool = False) -> Phrase:
+def format_log_line(line: LogLine, *, date: bool = False) -> StyledText:
     """Format a complete log line with aligned columns."""
-    time, position, cluster_column, words = columns(line, date=date)
-    return phrase(
+    time, position, cluster_column, words = format_log_columns(line, date=date)
+    return build_text(
         time, "  ", _pad(position, _POSITION_WIDTH), _pad(cluster_column, _CLUSTER_WIDTH), words
     )
 
 
-def line_data(line: LogLine) -> dict[str, object]:
+def log_line_to_dict(line: LogLine) -> dict[str, object]:
     """Convert a log line to a dictionary for JSON output, without the event's own fields."""
     return {
-        "time": iso_time(line.time_ns),
+        "time": format_iso_time(line.time_ns),
         "stream": line.stream,
         "sequence": line.sequence,
         "clusters": line.clusters,
-        "text": plain(line.words),
+        "text": to_plain_text(line.words),
     }
 
 
-def as_json(line: LogLine) -> bytes:
+def encode_log_line(line: LogLine) -> bytes:
     """Encode a log line as JSON, including the complete event."""
-    return _encoder.encode({**line_data(line), "subject": line.subject, "event": line.event})
+    return _encoder.encode({**log_line_to_dict(line), "subject": line.subject, "event": line.event})
 
 
-def as_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -> bytes:
+def encode_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -> bytes:
     """Encode a line's event as a JSON CloudEvent 1.0 (github.com/cloudevents/spec).
 
     Args:
@@ -203,13 +203,13 @@ def as_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -
         identities: The identity of each stream, which distinguishes federations.
     """
     assert line.event is not None
-    subject = printable("/".join(line.proxy or line.clusters[:1]))
+    subject = replace_control_characters("/".join(line.proxy or line.clusters[:1]))
     fields = {
         "specversion": "1.0",
         "id": f"{line.sequence}.{item}",
         "source": f"mcs://{identities[line.stream]}/{line.stream}",
         "type": f"{_CLOUD_EVENT_TYPE_PREFIX}.{line.event.__struct_config__.tag}",
-        "time": iso_time(line.time_ns),
+        "time": format_iso_time(line.time_ns),
         **({"subject": subject} if subject else {}),
         "datacontenttype": "application/json",
         "data": line.event,
@@ -217,19 +217,19 @@ def as_cloud_event(line: LogLine, item: int, identities: Mapping[Stream, str]) -
     return _encoder.encode(fields)
 
 
-def _format_clusters(line: LogLine, *, arrow: bool) -> Phrase:
+def _format_clusters(line: LogLine, *, arrow: bool) -> StyledText:
     """Format the cluster of an observation, or `source → target` for a decision."""
     if arrow:
-        names = [phrase(cluster(name)) for name in line.clusters]
-        return listed(names, " → ") if names else phrase("scheduler")
+        names = [build_text(cluster(name)) for name in line.clusters]
+        return join_texts(names, " → ") if names else build_text("scheduler")
     if OPERATOR in line.subject.split("."):
-        return phrase("operator")
-    return phrase(cluster(line.clusters[0] if line.clusters else "clock"))
+        return build_text("operator")
+    return build_text(cluster(line.clusters[0] if line.clusters else "clock"))
 
 
-def _pad(words: Phrase, width: int) -> Phrase:
+def _pad(words: StyledText, width: int) -> StyledText:
     """Pad text to `width`, adding at least two spaces."""
-    return phrase(words, " " * max(2, width - len(plain(words))))
+    return build_text(words, " " * max(2, width - len(to_plain_text(words))))
 
 
 def _parse_clusters(subject: str) -> tuple[str, ...]:
@@ -238,7 +238,7 @@ def _parse_clusters(subject: str) -> tuple[str, ...]:
         if Stream.of(subject) is Stream.DECISIONS:
             target, source = subjects.parse_decision(subject)
             return tuple(name for name in (source, target) if name)
-        return (cluster_name(subject.split(".")[2]),)
+        return (parse_cluster_name(subject.split(".")[2]),)
     except (BadName, BadSubject):
         # The subject belongs to the clock or an operator, or is invalid.
         return ()

@@ -40,27 +40,27 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.names import virtual_node
-from mcs.text.amounts import amounts
+from mcs.names import format_virtual_node_name
+from mcs.text.amounts import format_amounts
 from mcs.text.phrases import (
-    Phrase,
-    Piece,
-    Span,
+    StyledText,
+    TextPiece,
+    TextSpan,
     bad,
     cluster,
     command,
     good,
-    listed,
+    join_texts,
     node,
-    phrase,
-    pod,
+    build_text,
+    style_pod_name,
     quiet,
     verb,
     wait,
 )
-from mcs.text.pod_names import Names
+from mcs.text.pod_names import PodNameIndex
 
-_END_DESCRIPTIONS: Final[dict[End, Piece]] = {
+_END_DESCRIPTIONS: Final[dict[End, TextPiece]] = {
     End.SUCCEEDED: good("it succeeded"),
     End.FAILED: bad("it failed"),
     End.DELETED: "it was deleted",
@@ -69,7 +69,7 @@ _END_DESCRIPTIONS: Final[dict[End, Piece]] = {
 }
 
 
-def observed(event: Observation, source: str, channel: str, names: Names) -> Phrase:
+def describe_observation(event: Observation, source: str, channel: str, names: PodNameIndex) -> StyledText:
     """Describe an observation that cluster `source` published on `channel`, as styled text."""
     match event:
         case ClusterJoined() | ClusterHeartbeat() | ClusterLeft():
@@ -85,13 +85,13 @@ def observed(event: Observation, source: str, channel: str, names: Names) -> Phr
         case ProxyObserved() | ProxyDeleting() | ProxyGone():
             return _describe_proxy(event)
         case Ticked() | OperatorCommanded():
-            tick = phrase(quiet("tick: no other message for a second"))
-            return tick if isinstance(event, Ticked) else commanded(event)
+            tick = build_text(quiet("tick: no other message for a second"))
+            return tick if isinstance(event, Ticked) else describe_operator_command(event)
         case _:
             return _describe_delegate(event, names)
 
 
-def phase_word(phase: Phase) -> Span:
+def style_phase(phase: Phase) -> TextSpan:
     """Return a pod phase as a span, colored as good, bad or waiting."""
     match phase:
         case Phase.SUCCEEDED | Phase.RUNNING:
@@ -102,7 +102,7 @@ def phase_word(phase: Phase) -> Span:
             return wait(phase.value)
 
 
-def commanded(event: OperatorCommanded) -> Phrase:
+def describe_operator_command(event: OperatorCommanded) -> StyledText:
     """Describe an operator's command, showing who ran it and the equivalent command line."""
     match event.verb:
         case Verb.CORDON | Verb.UNCORDON:
@@ -113,90 +113,90 @@ def commanded(event: OperatorCommanded) -> Phrase:
             typed = f"mcs release {event.cluster}/{event.namespace}/{event.name}"
         case Verb.ERASE:
             typed = "mcs erase --confirm"
-    return phrase(event.by or "unknown user", " ran ", command(typed))
+    return build_text(event.by or "unknown user", " ran ", command(typed))
 
 
 def _describe_usage(
-    event: PodObserved | PodsObserved | PodGone, source: str, names: Names
-) -> Phrase:
+    event: PodObserved | PodsObserved | PodGone, source: str, names: PodNameIndex
+) -> StyledText:
     if isinstance(event, PodGone):
-        return phrase("pod ", names.of_pod(source, event.uid), " ended")
+        return build_text("pod ", names.format_pod(source, event.uid), " ended")
     if isinstance(event, PodsObserved):
         nodes = f"{len(event.nodes)} node{'s' if len(event.nodes) != 1 else ''}"
-        return phrase(f"{len(event.uid)} pods use capacity on {nodes}")
-    name = pod(event.namespace, event.name)
-    return phrase("pod ", name, " uses ", amounts(event.requests), " on ", node(event.node))
+        return build_text(f"{len(event.uid)} pods use capacity on {nodes}")
+    name = style_pod_name(event.namespace, event.name)
+    return build_text("pod ", name, " uses ", format_amounts(event.requests), " on ", node(event.node))
 
 
-def _describe_cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> Phrase:
+def _describe_cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> StyledText:
     match event:
         case ClusterJoined():
             version = f" (Kubernetes {event.kubernetes})" if event.kubernetes else ""
-            return phrase(verb("joined"), f" as {' and '.join(event.roles) or 'nothing'}{version}")
+            return build_text(verb("joined"), f" as {' and '.join(event.roles) or 'nothing'}{version}")
         case ClusterHeartbeat():
             counts = f"{event.nodes} nodes, {event.pods} pods, "
             read = f", read up to decision {event.decision.sequence}"
-            return phrase(quiet("heartbeat: "), counts, amounts(event.free), " free", quiet(read))
+            return build_text(quiet("heartbeat: "), counts, format_amounts(event.free), " free", quiet(read))
         case ClusterLeft():
-            return phrase(verb("left"), _format_reason(event.reason))
+            return build_text(verb("left"), _format_reason(event.reason))
 
 
-def _describe_resync(event: ResyncStarted | ResyncCompleted, channel: str) -> Phrase:
+def _describe_resync(event: ResyncStarted | ResyncCompleted, channel: str) -> StyledText:
     source = subjects.delegate_source(channel)
-    scope: Phrase = phrase("delegates of ", cluster(source)) if source else phrase(channel)
+    scope: StyledText = build_text("delegates of ", cluster(source)) if source else build_text(channel)
     if isinstance(event, ResyncStarted):
-        return phrase("full resync of ", scope, " started", _format_reason(event.reason))
-    return phrase("full resync of ", scope, f" completed, started at observation {event.started}")
+        return build_text("full resync of ", scope, " started", _format_reason(event.reason))
+    return build_text("full resync of ", scope, f" completed, started at observation {event.started}")
 
 
-def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> Phrase:
+def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> StyledText:
     match event:
         case NodeObserved():
-            state: list[Piece] = [good("ready") if event.ready else bad("not ready")]
+            state: list[TextPiece] = [good("ready") if event.ready else bad("not ready")]
             state += [", ", wait("cordoned")] if event.cordoned else []
             state += [f", tainted {taint.key}:{taint.effect}" for taint in event.taints]
-            return phrase(
-                "node ", node(event.name), " has ", amounts(event.allocatable), ", ", *state
+            return build_text(
+                "node ", node(event.name), " has ", format_amounts(event.allocatable), ", ", *state
             )
         case NodeGone():
-            return phrase("node ", node(event.name), " is gone")
+            return build_text("node ", node(event.name), " is gone")
         case NodePoolObserved():
             size = f"node pool {event.name} has {event.nodes} nodes"
             limit = f"to {event.limit} nodes, each with " if event.limit else "by "
             growth = (
-                (" and can scale up ", limit, amounts(event.allocatable))
+                (" and can scale up ", limit, format_amounts(event.allocatable))
                 if event.allocatable
                 else ()
             )
-            return phrase(size, *growth)
+            return build_text(size, *growth)
         case NodePoolGone():
-            return phrase(f"node pool {event.name} is empty")
+            return build_text(f"node pool {event.name} is empty")
 
 
-def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> Phrase:
+def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -> StyledText:
     if isinstance(event, VirtualNodeObserved):
         return _describe_virtual_node(event)
     prefix = f"{event.namespace}/" if event.namespace not in {"", event.name} else ""
     name = f"{event.kind} {prefix}{event.name}"
     if isinstance(event, ObjectGone):
-        return phrase(f"{name} is no longer available to delegates")
-    return phrase(f"{name} is available to delegates", f" ({event.value})" if event.value else "")
+        return build_text(f"{name} is no longer available to delegates")
+    return build_text(f"{name} is available to delegates", f" ({event.value})" if event.value else "")
 
 
-def _describe_virtual_node(event: VirtualNodeObserved) -> Phrase:
-    state: Piece = good("present") if event.present else bad("gone")
-    name = node(virtual_node(event.target))
-    cordon: tuple[Piece, ...] = (", ", wait("cordoned")) if event.cordoned else ()
-    return phrase("virtual node ", name, " for ", cluster(event.target), " is ", state, *cordon)
+def _describe_virtual_node(event: VirtualNodeObserved) -> StyledText:
+    state: TextPiece = good("present") if event.present else bad("gone")
+    name = node(format_virtual_node_name(event.target))
+    cordon: tuple[TextPiece, ...] = (", ", wait("cordoned")) if event.cordoned else ()
+    return build_text("virtual node ", name, " for ", cluster(event.target), " is ", state, *cordon)
 
 
-def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> Phrase:
-    name = pod(event.namespace, event.name)
+def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledText:
+    name = style_pod_name(event.namespace, event.name)
     match event:
         case ProxyObserved(ended=True):
-            return phrase("proxy ", name, " ended")
+            return build_text("proxy ", name, " ended")
         case ProxyObserved():
-            details: list[Piece] = []
+            details: list[TextPiece] = []
             if event.pinned_to:
                 details += [", pinned to ", cluster(event.pinned_to)]
             if event.gates:
@@ -210,12 +210,12 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> Phrase:
                 details.append(f", in group {event.group.name} of {event.group.size} pods{spread}")
             if event.problem:
                 details += [": ", bad(event.problem)]
-            return phrase("proxy ", name, " requests ", amounts(event.requests), *details)
+            return build_text("proxy ", name, " requests ", format_amounts(event.requests), *details)
         case ProxyDeleting():
             grace = "" if event.grace_s is None else f", grace period {event.grace_s}s"
-            return phrase("proxy ", name, f" is being deleted{grace}")
+            return build_text("proxy ", name, f" is being deleted{grace}")
         case ProxyGone():
-            return phrase("proxy ", name, " is gone")
+            return build_text("proxy ", name, " is gone")
 
 
 def _describe_delegate(
@@ -225,32 +225,32 @@ def _describe_delegate(
     | DelegateDelayed
     | DelegateRejected
     | DelegateGone,
-    names: Names,
-) -> Phrase:
-    name = names.of_delegate(event.placement)
+    names: PodNameIndex,
+) -> StyledText:
+    name = names.format_delegate(event.placement)
     match event:
         case DelegateObserved():
-            details: list[Piece] = [" on ", node(event.node)] if event.node else []
+            details: list[TextPiece] = [" on ", node(event.node)] if event.node else []
             if event.problem:
                 details += [": ", bad(event.problem)]
             elif not event.node:
                 details.append(", not bound to a node yet")
             details += [", ", wait("being deleted")] if event.deleting else []
-            return phrase(name, " is ", phase_word(event.phase), *details)
+            return build_text(name, " is ", style_phase(event.phase), *details)
         case DelegateReported():
             reported = [
-                phrase((bad if report.warning else good)(report.reason), f" ({report.message})")
+                build_text((bad if report.warning else good)(report.reason), f" ({report.message})")
                 for report in event.events
             ]
-            return phrase(name, " reported Events: ", listed(reported))
+            return build_text(name, " reported Events: ", join_texts(reported))
         case DelegateConnected():
-            return phrase(name, f" received a connection for {event.subresource}")
+            return build_text(name, f" received a connection for {event.subresource}")
         case DelegateDelayed():
-            return phrase(name, " ", bad("cannot be created yet"), f": {event.message}")
+            return build_text(name, " ", bad("cannot be created yet"), f": {event.message}")
         case DelegateRejected():
-            return phrase(name, " was ", bad("rejected"), f": {event.reason}: {event.message}")
+            return build_text(name, " was ", bad("rejected"), f": {event.reason}: {event.message}")
         case DelegateGone():
-            return phrase(name, " is gone: ", _END_DESCRIPTIONS[event.end])
+            return build_text(name, " is gone: ", _END_DESCRIPTIONS[event.end])
 
 
 def _format_reason(reason: str) -> str:

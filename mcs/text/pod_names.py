@@ -18,13 +18,13 @@ from mcs.events.observations import (
 )
 from mcs.names import split_placement
 from mcs.projections.state import State
-from mcs.text.phrases import Phrase, Span, phrase, pod, quiet
+from mcs.text.phrases import StyledText, TextSpan, build_text, style_pod_name, quiet
 
 # The number of characters of a uid that are shown when the pod's name is unknown.
 _UID_PREFIX_LENGTH: Final = 8
 
 
-class Proxied(NamedTuple):
+class ProxyName(NamedTuple):
     """The source cluster, namespace and name of a proxy."""
 
     cluster: str
@@ -32,30 +32,30 @@ class Proxied(NamedTuple):
     name: str
 
 
-class Names:
+class PodNameIndex:
     """An index of pod names by uid, built from the events that contain them."""
 
     def __init__(self) -> None:
-        self.proxies: dict[str, Proxied] = {}
+        self.proxies: dict[str, ProxyName] = {}
         # The placements of local pods, which have no separate delegate.
         self._in_place: set[str] = set()
         self._pods: dict[tuple[str, str], tuple[str, str]] = {}
 
-    def learn_state(self, state: State) -> None:
+    def record_state(self, state: State) -> None:
         """Record the names of all proxies in the state at the start of a trimmed log."""
         for uid, proxy in state.backlog.proxies.items():
-            self.proxies[uid] = Proxied(proxy.source, proxy.namespace, proxy.name)
+            self.proxies[uid] = ProxyName(proxy.source, proxy.namespace, proxy.name)
         self._in_place |= {
             id for id, placement in state.ledger.placements.items() if placement.in_place
         }
 
-    def learn(self, event: Observation | Decision, source: str = "") -> None:
+    def record_event(self, event: Observation | Decision, source: str = "") -> None:
         """Record the pod names in an event, where `source` is the cluster that observed it."""
         match event:
             case ProxyObserved() | ProxyDeleting() | ProxyGone():
-                self.proxies[event.uid] = Proxied(source, event.namespace, event.name)
+                self.proxies[event.uid] = ProxyName(source, event.namespace, event.name)
             case PlacementDecision() | ProxyDecision():
-                self.proxies[event.uid] = Proxied(event.source, event.namespace, event.name)
+                self.proxies[event.uid] = ProxyName(event.source, event.namespace, event.name)
                 if isinstance(event, PodPlaced) and event.in_place:
                     self._in_place.add(event.placement)
             case PodObserved():
@@ -67,7 +67,7 @@ class Names:
                 # Other events contain no pod names.
                 pass
 
-    def subject_of(self, event: Observation | Decision) -> tuple[str, Proxied | None]:
+    def find_proxy(self, event: Observation | Decision) -> tuple[str, ProxyName | None]:
         """Return the uid and name of the proxy that an event is about.
 
         The uid is empty if the event is not about a proxy.
@@ -76,41 +76,41 @@ class Names:
             case ProxyObserved() | ProxyDeleting() | ProxyGone():
                 return event.uid, self.proxies.get(event.uid)
             case PlacementDecision() | ProxyDecision():
-                return event.uid, Proxied(event.source, event.namespace, event.name)
+                return event.uid, ProxyName(event.source, event.namespace, event.name)
             case OperatorCommanded(verb=Verb.RELEASE):
-                released = Proxied(event.cluster, event.namespace, event.name)
+                released = ProxyName(event.cluster, event.namespace, event.name)
                 uids = [uid for uid, proxy in self.proxies.items() if proxy == released]
                 return (uids[-1] if uids else ""), released
             case _:
-                uid, _ = split(getattr(event, "placement", ""))
+                uid, _ = split_placement_leniently(getattr(event, "placement", ""))
                 return uid, self.proxies.get(uid)
 
-    def of_placement(self, placement: str) -> tuple[Span, int]:
+    def format_placement(self, placement: str) -> tuple[TextSpan, int]:
         """Return the styled name of a placement's proxy, and the attempt number."""
-        uid, attempt = split(placement)
+        uid, attempt = split_placement_leniently(placement)
         proxy = self.proxies.get(uid)
         name = (
-            pod(proxy.namespace, proxy.name)
+            style_pod_name(proxy.namespace, proxy.name)
             if proxy
             else quiet(f"proxy {uid[:_UID_PREFIX_LENGTH]}…")
         )
         return name, attempt
 
-    def of_delegate(self, placement: str) -> Phrase:
+    def format_delegate(self, placement: str) -> StyledText:
         """Return `delegate of <pod>` for a placement, or only the pod's name if it runs locally."""
-        name, attempt = self.of_placement(placement)
+        name, attempt = self.format_placement(placement)
         role = "" if placement in self._in_place else "delegate of "
-        return phrase(role, name, quiet(f" (attempt {attempt})") if attempt > 1 else "")
+        return build_text(role, name, quiet(f" (attempt {attempt})") if attempt > 1 else "")
 
-    def of_pod(self, cluster: str, uid: str) -> Span:
+    def format_pod(self, cluster: str, uid: str) -> TextSpan:
         """Return the styled name of a pod that is neither a proxy nor a delegate."""
         name = self._pods.get((cluster, uid))
-        return pod(*name) if name else quiet(f"{uid[:_UID_PREFIX_LENGTH]}…")
+        return style_pod_name(*name) if name else quiet(f"{uid[:_UID_PREFIX_LENGTH]}…")
 
-    def of_victims(self, event: PodPlaced) -> list[Phrase]:
+    def format_victims(self, event: PodPlaced) -> list[StyledText]:
         """Return the styled names of the pods that a placement preempts."""
         return [
-            phrase(self.of_placement(id)[0] if split(id)[1] else self.of_pod(event.target, id))
+            build_text(self.format_placement(id)[0] if split_placement_leniently(id)[1] else self.format_pod(event.target, id))
             for id in event.victims
         ]
 
@@ -119,7 +119,7 @@ class Names:
         self._pods.pop((cluster, uid), None)
 
 
-def split(placement: str) -> tuple[str, int]:
+def split_placement_leniently(placement: str) -> tuple[str, int]:
     """Split a placement id into proxy uid and attempt, or return `(placement, 0)` if invalid."""
     try:
         return split_placement(placement)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from rich.text import Text
 
-from mcs.text.phrases import Phrase
+from mcs.text.phrases import StyledText
 
 
-def paint(words: Phrase, *, cut: bool = False) -> Text:
+def to_rich_text(words: StyledText, *, cut: bool = False) -> Text:
     """Convert styled text to a `rich` Text, which is truncated to one line if `cut` is set."""
     text = Text(no_wrap=cut, overflow="ellipsis" if cut else "fold")
     for span in words:

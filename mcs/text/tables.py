@@ -9,7 +9,7 @@ from rich.console import JustifyMethod
 from rich.table import Table
 
 
-def table_of(*headings: str, right: Sequence[str] = ()) -> Table:
+def create_table(*headings: str, right: Sequence[str] = ()) -> Table:
     """Create an empty table in which the columns named in `right` are right-aligned numbers.
 
     In a narrow terminal, the widest of the other columns are wrapped.

@@ -205,4 +205,4 @@ def _get_period(query: Mapping[str, str]) -> tuple[str, str]:
 
 
 def _missing(log: Log) -> str:
-    return log.connection.missing if isinstance(log, JetStream) else ""
+    return log.connection.unavailable_reason if isinstance(log, JetStream) else ""

@@ -20,17 +20,17 @@ import msgspec
 
 from mcs.app.log_source import LogSource
 from mcs.decisions.policies.registry import PLAIN
-from mcs.decisions.reason_text import NO_FORECAST, forecast_text
+from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.errors import BadSettings, McsError, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.names import Keys
-from mcs.planning.ask.trial_view import answer_data
-from mcs.planning.forecast import QUICK, quick_forecasts
+from mcs.planning.ask.trial_view import convert_dry_run_to_json
+from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_quick
 from mcs.ports import Fork
 from mcs.projections.state import State
 from mcs.query.ask import parse_documents, simulate_submission
-from mcs.runtime.control.forecasts import decoded
-from mcs.scheduler.forecaster import PODS_MOST
+from mcs.runtime.control.forecasts import decode_forecasts
+from mcs.scheduler.forecaster import MAX_FORECAST_PODS
 from mcs.ui import what_if_worker
 from mcs.ui.what_if_worker import WhatIfRequest, WorkerLine
 
@@ -68,16 +68,16 @@ class Questions:
         """
         uid, state = asked.get("uid", ""), await self._present()
         queue, made_ms = state.backlog.queue, state.now_ns // _MS
-        uids = [each for _, _, each in queue.waiting[:PODS_MOST]]
-        if queue.line_of(uid) is not None and uid not in uids:
+        uids = [each for _, _, each in queue.waiting[:MAX_FORECAST_PODS]]
+        if queue.get_class(uid) is not None and uid not in uids:
             uids.append(uid)
         made: Mapping[str, Forecast] = {}
         unknown = NO_FORECAST
-        if len(state.ledger.placements) > QUICK:
-            unknown = f"`mcs why` says when it starts: more than {QUICK:,} pods run"
+        if len(state.ledger.placements) > MAX_PLACEMENTS_FOR_QUICK_FORECAST:
+            unknown = f"`mcs why` says when it starts: more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods run"
         elif uids:
             made, made_ms = await self._forecasts.of(state, uids, uid)
-        pods = {each: forecast_text(made.get(each, Forecast())) for each in uids}
+        pods = {each: format_forecast(made.get(each, Forecast())) for each in uids}
         return msgspec.json.encode({"pods": pods, "unknown": unknown, "time_ms": made_ms})
 
     async def ask(self, asked: Mapping[str, str], body: bytes) -> AsyncGenerator[bytes, None]:
@@ -143,8 +143,8 @@ class _RecentForecasts:
         async with self._making:  # who asks meanwhile gets the next ones
             lacking = needed in uids and needed not in self._made
             if lacking or time.monotonic() - self._made_s >= EVERY_S:
-                made = self._fork.start(lambda: msgspec.json.encode(quick_forecasts(state, uids)))
-                self._made = decoded(await made)
+                made = self._fork.start(lambda: msgspec.json.encode(forecast_if_quick(state, uids)))
+                self._made = decode_forecasts(await made)
                 self._made_s, self._made_ms = time.monotonic(), state.now_ns // _MS
             return self._made, self._made_ms
 
@@ -155,7 +155,7 @@ def _try(state: State, asked: Mapping[str, str], body: bytes) -> bytes:
     try:
         documents = parse_documents(body, "this text")
         result = simulate_submission(state, documents, namespace=namespace, cluster=cluster)
-        return msgspec.json.encode({"answer": answer_data(result.answers, result.source, Keys())})
+        return msgspec.json.encode({"answer": convert_dry_run_to_json(result.answers, result.source, Keys())})
     except McsError as error:
         return msgspec.json.encode({"error": str(error)})
 

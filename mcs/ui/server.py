@@ -18,9 +18,9 @@ import msgspec
 from aiohttp import web
 from aiohttp.typedefs import Handler, Middleware
 
-from mcs.adapters.http.request_bodies import RequestBodies
-from mcs.adapters.http.request_slots import limit_concurrency, write_in_time
-from mcs.adapters.http.serving import served
+from mcs.adapters.http.request_bodies import RequestBodyReader
+from mcs.adapters.http.request_slots import limit_concurrency, write_with_timeout
+from mcs.adapters.http.serving import serve_application
 from mcs.errors import McsError
 
 Answer = Callable[[Mapping[str, str]], Awaitable[bytes]]
@@ -70,13 +70,13 @@ async def page_server(
     for name, answer in answers.items():
         handler = limit(_json(answer), MAX_LOOKUPS, what=f"`{name}` requests")
         app.router.add_get(f"/api/{name}", handler)
-    bodies = RequestBodies(_BODY_MAX, _BODIES_MAX)
+    bodies = RequestBodyReader(_BODY_MAX, _BODIES_MAX)
     for name, question in (questions or {}).items():
         handler = limit(_lines(question, bodies), MAX_QUESTIONS, what=f"`{name}` requests")
         app.router.add_post(f"/api/{name}", handler)
     app.router.add_get("/api/live", limit(_stream(news), MAX_PAGES, what="open pages"))
     where, remedy = f"on {host}:{port}", "give another with --listen"
-    async with served(
+    async with serve_application(
         app, host, port, what=where, remedy=remedy, ending_s=0.1, cancel_on_disconnect=True
     ) as bound:
         yield bound
@@ -123,13 +123,13 @@ def _json(answer: Answer) -> Handler:
         # The response is sent here so that it counts against the limit while it is in memory.
         with contextlib.suppress(ConnectionResetError):
             await response.prepare(request)
-            await write_in_time(request, response.write_eof())
+            await write_with_timeout(request, response.write_eof())
         return response
 
     return send
 
 
-def _lines(question: Question, bodies: RequestBodies) -> Handler:
+def _lines(question: Question, bodies: RequestBodyReader) -> Handler:
     async def send(request: web.Request) -> web.StreamResponse:
         body = await bodies.read(request)
         headers = {**_HEADERS, "Content-Type": "application/x-ndjson"}
@@ -139,10 +139,10 @@ def _lines(question: Question, bodies: RequestBodies) -> Handler:
             try:
                 async with contextlib.aclosing(question(request.query, body)) as lines:
                     async for line in lines:
-                        await write_in_time(request, response.write(line + b"\n"))
+                        await write_with_timeout(request, response.write(line + b"\n"))
             except McsError as error:
                 line = msgspec.json.encode({"error": str(error)})
-                await write_in_time(request, response.write(line + b"\n"))
+                await write_with_timeout(request, response.write(line + b"\n"))
         return response
 
     return send
@@ -156,7 +156,7 @@ def _stream(news: News) -> Handler:
         with contextlib.suppress(ConnectionResetError):
             async with contextlib.aclosing(news()) as events:
                 async for data in events:
-                    await write_in_time(request, response.write(b"event: now\ndata: %b\n\n" % data))
+                    await write_with_timeout(request, response.write(b"event: now\ndata: %b\n\n" % data))
         return response
 
     return send

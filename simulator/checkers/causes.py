@@ -45,7 +45,7 @@ from mcs.events.observations import (
 from simulator.checkers.violations import Violations
 
 
-class Causes:
+class CauseChecker:
     """A checker that requires a cause for each retry, withdrawal, eviction and release.
 
     It must receive every accepted observation frame, and every cycle before that cycle is folded.
@@ -83,7 +83,7 @@ class Causes:
         self._withdrawn: dict[str, bool] = {}
         """Whether all withdrawals of the placement apply only if its delegate has not started."""
 
-    def command(self, frame: ObservationFrame) -> None:
+    def record_commands(self, frame: ObservationFrame) -> None:
         """Record the cluster removals and pod releases that an operator requested in a frame."""
         for event in frame.events:
             if isinstance(event, OperatorCommanded) and event.verb is Verb.REMOVE:

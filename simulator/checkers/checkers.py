@@ -34,7 +34,7 @@ from simulator.checkers.state_diff import (
     find_stale_digests,
 )
 from simulator.checkers.violations import Violations
-from simulator.checkers.waiting_reasons import WaitingReasons
+from simulator.checkers.waiting_reasons import WaitingReasonChecker
 from simulator.checkers.writes import WriteChecker
 
 SNAPSHOTS_TO_VERIFY = 3
@@ -209,7 +209,7 @@ class Checkers:
         self._check_snapshots()
         for text in find_digest_defects(state):
             violations.add("I3", text)
-        waiting = WaitingReasons(self.history, self._capacity, self.logged, self._keys, state)
+        waiting = WaitingReasonChecker(self.history, self._capacity, self.logged, self._keys, state)
         FinalState(self.history, self.logged, self._capacity, waiting).check(violations)
         clusters, forged = self.history.nodes, journal.forged()
         plain = journal.checker.plain

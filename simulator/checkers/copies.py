@@ -15,7 +15,7 @@ from mcs.ports import Change
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.api_server.registry import Request
-from simulator.checkers.object_history import ObjectHistory, PodHistory
+from simulator.checkers.object_history import ObjectHistory, TrackedPod
 from simulator.checkers.violations import Violations
 
 
@@ -59,7 +59,7 @@ class SecretCopyChecker:
         if resource == SECRETS.path():
             self._last_manifests[cluster, manifest["metadata"]["name"]] = manifest
 
-    def _on_pod_change(self, change: Change, pod: PodHistory, _before: Json | None) -> None:
+    def _on_pod_change(self, change: Change, pod: TrackedPod, _before: Json | None) -> None:
         """Check that a new remote delegate has a correct copy of each Secret that it uses (I2)."""
         if change is not Change.ADDED or not pod.proxy_uid or pod.source == pod.cluster:
             return
@@ -77,7 +77,7 @@ class SecretCopyChecker:
     def _is_copy(self, secret: Json) -> bool:
         return self._keys.copy_of in (secret["metadata"].get("annotations") or {})
 
-    def _find_users(self, cluster: str, name: str) -> Iterator[PodHistory]:
+    def _find_users(self, cluster: str, name: str) -> Iterator[TrackedPod]:
         """Yield the delegates in a cluster that use the Secret `name` and could still run."""
         for delegates in self._history.delegates.values():
             for pod in delegates:
@@ -85,7 +85,7 @@ class SecretCopyChecker:
                     yield pod
 
 
-def _list_secret_names(pod: PodHistory) -> list[str]:
+def _list_secret_names(pod: TrackedPod) -> list[str]:
     """List the Secrets in a pod's `envFrom`, the only place where simulated pods use Secrets."""
     return [
         source["secretRef"]["name"]

@@ -13,12 +13,12 @@ from collections.abc import Collection, Iterator
 from mcs.events.subjects import CAPACITY, PROXY
 from mcs.projections.state import State
 from mcs.quantities import Resources
-from simulator.checkers.free_capacity import FreeCapacity, exit_codes
+from simulator.checkers.free_capacity import FreeCapacity, get_exit_codes
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ENDED, ObjectHistory, PodHistory, claims
-from simulator.checkers.plain_state import PlainState
+from simulator.checkers.object_history import ENDED, ObjectHistory, TrackedPod, uses_volume_claim
+from simulator.checkers.plain_state import ReferenceState
 from simulator.checkers.violations import Violations
-from simulator.checkers.waiting_reasons import WaitingReasons
+from simulator.checkers.waiting_reasons import WaitingReasonChecker
 
 BOUND_ELSEWHERE = "BoundElsewhere"
 
@@ -31,7 +31,7 @@ class FinalState:
         history: ObjectHistory,
         logged: LoggedDecisions,
         capacity: FreeCapacity,
-        waiting: WaitingReasons,
+        waiting: WaitingReasonChecker,
     ) -> None:
         self._history, self._logged = history, logged
         self._capacity, self._waiting = capacity, waiting
@@ -43,20 +43,20 @@ class FinalState:
                 violations.add("I2", f"proxy {proxy} {problem}")
         for delegates in self._history.delegates.values():
             for delegate in delegates:
-                if delegate.cluster != delegate.source and claims(delegate.manifest["spec"]):
+                if delegate.cluster != delegate.source and uses_volume_claim(delegate.manifest["spec"]):
                     violations.add("I2", f"delegate {delegate} uses the claim of another cluster")
                 home = delegate.source in self._history.nodes
                 if (
                     not delegate.gone
                     and home
-                    and not delegate.home
+                    and not delegate.local
                     and delegate.source not in self._logged.removed
                 ):
                     owner = self._history.proxies.get(delegate.proxy_uid)
                     if owner is None or owner.gone:
                         violations.add("I2", f"delegate {delegate} outlives its proxy")
 
-    def _problems(self, proxy: PodHistory) -> Iterator[str]:
+    def _problems(self, proxy: TrackedPod) -> Iterator[str]:
         delegates = self._history.delegates.get(proxy.uid, [])
         running = [each for each in delegates if each.could_run]
         if proxy.deleting:
@@ -66,18 +66,18 @@ class FinalState:
             yield from self._finished(proxy)
             for delegate in running:
                 yield f"has ended, and its delegate {delegate} could run ({delegate.phase})"
-        elif not proxy.node and proxy.home:
+        elif not proxy.node and proxy.local:
             conditions = (proxy.manifest.get("status") or {}).get("conditions") or ()
             if not any(each.get("reason") == "Unschedulable" for each in conditions):
                 yield "runs at home, and no scheduler says why it waits"
         elif not proxy.node:
-            yield from self._waiting.problems(proxy)
+            yield from self._waiting.find_problems(proxy)
         else:
             shown = [f"{each} {each.phase}" for each in delegates]
             yield f"has not ended: it is {proxy.phase} on {proxy.node}, with {shown}"
 
-    def _finished(self, proxy: PodHistory) -> Iterator[str]:
-        placements = self._logged.of(proxy.uid)
+    def _finished(self, proxy: TrackedPod) -> Iterator[str]:
+        placements = self._logged.list_placements(proxy.uid)
         ends = [self._logged.ends.get(each.placement, "") for each in placements]
         reason = (proxy.manifest.get("status") or {}).get("reason", "")
         if reason == BOUND_ELSEWHERE or (
@@ -91,10 +91,10 @@ class FinalState:
         if ends[-1] in ENDED and ends[-1] != proxy.phase:
             yield f"is {proxy.phase}, but {placements[-1].placement} was reported as {ends[-1]}"
         for delegate in self._history.delegates.get(proxy.uid, []):
-            if self._logged.unseen(delegate):
+            if self._logged.was_never_reported(delegate):
                 continue  # another one was made (seed 56130)
             if delegate.placement == placements[-1].placement and ends[-1] == proxy.phase:
-                mine, theirs = exit_codes(proxy), exit_codes(delegate)
+                mine, theirs = get_exit_codes(proxy), get_exit_codes(delegate)
                 if delegate.phase == proxy.phase and mine != theirs:
                     yield f"shows exit codes {mine}; its delegate ended with {theirs}"
 
@@ -106,7 +106,7 @@ def check_inventory(
     clusters: Collection[str],
     forged: Collection[int] = (),
     *,
-    plain_state: PlainState,
+    plain_state: ReferenceState,
 ) -> None:
     """I5: the scheduler's inventory and the plain state agree with the clusters.
 
@@ -118,7 +118,7 @@ def check_inventory(
             continue
         if CAPACITY in member.channels and member.channels[CAPACITY].resync in forged:
             continue
-        real = {node: capacity.offered(manifest) for node, manifest in capacity.nodes(name).items()}
+        real = {node: capacity.get_allocatable(manifest) for node, manifest in capacity.list_real_nodes(name).items()}
         observed = state.inventory.nodes.get(name, {})
         projected = {node: known.allocatable for node, known in observed.items()}
         plain = {
@@ -131,11 +131,11 @@ def check_inventory(
                 if nodes.get(node) != real.get(node):
                     text = f"{whose} has node {name}/{node} with {nodes.get(node)}"
                     violations.add("I5", f"{text}; the cluster, with {real.get(node)}")
-        used = capacity.used(name)
+        used = capacity.sum_requests(name)
         for node in sorted({*used, *real, *observed}):
             taken = _some(used.get(node, {}))
             for whose, load in (
-                ("the scheduler", state.inventory.used(name, node)),
+                ("the scheduler", state.inventory.get_used(name, node)),
                 ("the log", plain_state.used((name, node))),
             ):
                 if _some(load) != taken:

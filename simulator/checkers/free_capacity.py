@@ -7,7 +7,7 @@ from typing import Any
 
 from mcs.quantities import PODS, Resources, parse
 from mcs.testing.api_server import Json
-from simulator.checkers.object_history import ObjectHistory, PodHistory, is_virtual
+from simulator.checkers.object_history import ObjectHistory, TrackedPod, is_virtual
 
 DEFAULT_MAX_PODS = 110
 """Pod limit of a node that declares none, which is the default of the kubelet's `--max-pods`."""
@@ -19,17 +19,17 @@ class FreeCapacity:
     def __init__(self, history: ObjectHistory) -> None:
         self._history = history
 
-    def nodes(self, cluster: str) -> dict[str, Json]:
+    def list_real_nodes(self, cluster: str) -> dict[str, Json]:
         """Return the manifests of a cluster's nodes by name, without the virtual nodes."""
         nodes = self._history.nodes[cluster]
         return {name: node for name, node in nodes.items() if not is_virtual(node)}
 
-    def offered(self, node: Json) -> Resources:
+    def get_allocatable(self, node: Json) -> Resources:
         """Return the allocatable resources of a node."""
         declared = (node.get("status") or {}).get("allocatable") or {}
         return {name: parse(name, str(amount)) for name, amount in declared.items()}
 
-    def used(self, cluster: str) -> dict[str, Resources]:
+    def sum_requests(self, cluster: str) -> dict[str, Resources]:
         """Sum the requests of the unfinished pods on each real node of a cluster."""
         total: dict[str, Resources] = {}
         for pod in self._history.pods.values():
@@ -38,20 +38,20 @@ class FreeCapacity:
             node = self._history.nodes[cluster].get(pod.node)
             if pod.elected or (node is not None and is_virtual(node)):
                 continue
-            _add(total.setdefault(pod.node, {}), {**asked(pod.manifest["spec"]), PODS: 1})
+            _add(total.setdefault(pod.node, {}), {**compute_effective_requests(pod.manifest["spec"]), PODS: 1})
         return total
 
     def list_eligible_nodes(self, cluster: str, spec: Json) -> list[str]:
         """List the nodes that a pod may run on, regardless of their free capacity."""
-        return [name for name, node in self.nodes(cluster).items() if _is_eligible(node, spec)]
+        return [name for name, node in self.list_real_nodes(cluster).items() if _is_eligible(node, spec)]
 
     def count_fitting_pods(self, cluster: str, spec: Json) -> int:
         """Count how many pods with this spec fit on the eligible nodes of a cluster."""
-        used, requests = self.used(cluster), {**asked(spec), PODS: 1}
+        used, requests = self.sum_requests(cluster), {**compute_effective_requests(spec), PODS: 1}
         total = 0
         for node in self.list_eligible_nodes(cluster, spec):
             allocatable, taken = (
-                self.offered(self._history.nodes[cluster][node]),
+                self.get_allocatable(self._history.nodes[cluster][node]),
                 used.get(node, {}),
             )
             total += min(
@@ -67,9 +67,9 @@ class FreeCapacity:
 
     def list_lacking_resources(self, cluster: str, node: str, spec: Json) -> list[str]:
         """List the resources that a node lacks for one more pod with this spec."""
-        allocatable = self.offered(self._history.nodes[cluster][node])
-        used = self.used(cluster).get(node, {})
-        requests = {**asked(spec), PODS: 1}
+        allocatable = self.get_allocatable(self._history.nodes[cluster][node])
+        used = self.sum_requests(cluster).get(node, {})
+        requests = {**compute_effective_requests(spec), PODS: 1}
         return [
             name
             for name, amount in sorted(requests.items())
@@ -79,7 +79,7 @@ class FreeCapacity:
         ]
 
 
-def asked(spec: Json) -> Resources:
+def compute_effective_requests(spec: Json) -> Resources:
     """Compute the effective requests of a pod, as the kube-scheduler does.
 
     For each resource, this is the larger of the sum of the containers and sidecars and the peak
@@ -111,7 +111,7 @@ def asked(spec: Json) -> Resources:
     return {name: amount for name, amount in total.items() if amount}
 
 
-def exit_codes(pod: PodHistory) -> dict[str, int]:
+def get_exit_codes(pod: TrackedPod) -> dict[str, int]:
     """Return the exit code of each terminated container of a pod, by container name."""
     statuses: Iterable[Any] = (pod.manifest.get("status") or {}).get("containerStatuses") or ()
     return {

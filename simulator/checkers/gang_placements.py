@@ -13,15 +13,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ProxyObserved
-from simulator.checkers.causes import Causes
-from simulator.checkers.plain_state import PlainState
+from simulator.checkers.causes import CauseChecker
+from simulator.checkers.plain_state import ReferenceState
 from simulator.checkers.violations import Violations
 
 GangKey = tuple[str, str, str]
 """The source cluster, namespace and name that identify a gang."""
 
 
-class GangPlacements:
+class GangPlacementChecker:
     """A checker that detects gangs that are placed partially or in too many clusters.
 
     It must receive every accepted observation frame, and every cycle before `plain` folds that
@@ -31,7 +31,7 @@ class GangPlacements:
     which may already have run.
     """
 
-    def __init__(self, plain: PlainState, causes: Causes, violations: Violations) -> None:
+    def __init__(self, plain: ReferenceState, causes: CauseChecker, violations: Violations) -> None:
         self._plain, self._causes, self._violations = plain, causes, violations
         self._members: dict[str, tuple[GangKey, ProxyObserved]] = {}
 

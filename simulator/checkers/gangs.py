@@ -10,7 +10,7 @@ from mcs.kubernetes.pods.pod_groups import SPREAD
 from mcs.names import Keys
 from mcs.testing.api_server import Json
 from simulator.checkers.free_capacity import FreeCapacity
-from simulator.checkers.object_history import ObjectHistory, PodHistory, list_other_gates
+from simulator.checkers.object_history import ObjectHistory, TrackedPod, list_other_gates
 
 GANG_INCOMPLETE = "its group waits for members: "
 """The text in a proxy's status message that says that its gang has too few members."""
@@ -33,7 +33,7 @@ class GangStatus(NamedTuple):
     size: int
     spread: bool
     unplaced: int
-    waiting: tuple[PodHistory, ...]
+    waiting: tuple[TrackedPod, ...]
     required_cluster: str
 
     @property
@@ -48,7 +48,7 @@ class GangView:
     def __init__(self, history: ObjectHistory, capacity: FreeCapacity, keys: Keys) -> None:
         self._history, self._capacity, self._keys = history, capacity, keys
 
-    def get_status(self, proxy: PodHistory) -> GangStatus | None:
+    def get_status(self, proxy: TrackedPod) -> GangStatus | None:
         """Return the status of a proxy's gang, or None if the proxy is not in a gang."""
         annotations, keys = _get_annotations(proxy), self._keys
         if keys.group not in annotations:
@@ -94,11 +94,11 @@ class GangView:
         counts = [self._capacity.count_fitting_pods(name, spec) for name in clusters]
         return (sum(counts) if gang.spread else max(counts, default=0)) >= gang.unplaced
 
-    def _find_target(self, proxy: PodHistory) -> str:
+    def _find_target(self, proxy: TrackedPod) -> str:
         """Return the cluster of a proxy's existing delegate, or "" if it has none."""
         delegates = self._history.delegates.get(proxy.uid, [])
         return next((delegate.cluster for delegate in delegates if not delegate.gone), "")
 
 
-def _get_annotations(pod: PodHistory) -> dict[str, str]:
+def _get_annotations(pod: TrackedPod) -> dict[str, str]:
     return pod.manifest["metadata"].get("annotations") or {}

@@ -19,7 +19,7 @@ from mcs.events.decisions import (
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import DelegateGone, DelegateObserved, DelegateRejected, End
 from mcs.ports import Stored
-from simulator.checkers.object_history import PodHistory
+from simulator.checkers.object_history import TrackedPod
 from simulator.checkers.violations import Violations
 
 
@@ -73,11 +73,11 @@ class LoggedDecisions:
         uid = placement.rpartition(".")[0]
         return any(release.placement == placement for release in self.released.get(uid, ()))
 
-    def awaits(self, uid: str) -> bool:
+    def has_open_placement(self, uid: str) -> bool:
         """Return whether a proxy has a placement that has neither ended nor been released."""
         return any(
             placed.placement not in self.ends and not self.is_released(placed.placement)
-            for placed in self.of(uid)
+            for placed in self.list_placements(uid)
         )
 
     def list_pending_withdrawals(self) -> list[str]:
@@ -94,11 +94,11 @@ class LoggedDecisions:
             and self.placed[placement].target not in self.removed
         ]
 
-    def unseen(self, delegate: PodHistory) -> bool:
+    def was_never_reported(self, delegate: TrackedPod) -> bool:
         """Return whether a delegate was deleted before any agent reported it."""
         return delegate.gone and delegate.uid not in self.observed
 
-    def of(self, uid: str) -> list[PodPlaced]:
+    def list_placements(self, uid: str) -> list[PodPlaced]:
         """Return all placements of a proxy, oldest first."""
         return [placed for placed in self.placed.values() if placed.uid == uid]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from mcs.agent.observer.new_nodes import PATIENCE_S
+from mcs.agent.observer.new_nodes import MAX_HOLD_S
 from mcs.events.decisions import PodPlaced
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import ClusterJoined
@@ -17,7 +17,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.ports import Change, Stored
 from mcs.testing.api_server import Json
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ObjectHistory, PodHistory
+from simulator.checkers.object_history import ObjectHistory, TrackedPod
 from simulator.checkers.violations import Violations
 
 GROW_WITHIN_S: Final = 30
@@ -62,7 +62,7 @@ class ScaleUpChecker:
         # This is the time at which an agent of each cluster last joined.
         self._joined_s: dict[str, float] = {}
 
-    def on_pod_change(self, _change: Change, pod: PodHistory, _before: Json | None) -> None:
+    def on_pod_change(self, _change: Change, pod: TrackedPod, _before: Json | None) -> None:
         """Record when a pod stops waiting for a node, and when a node gets its first pod."""
         if pod.node or pod.deleting or pod.gone:
             self._bound_s.setdefault(pod.uid, self._violations.now_s())
@@ -120,6 +120,6 @@ class ScaleUpChecker:
         node = self._history.nodes[scale_up.cluster].get(scale_up.node)
         if node is None or self._joined_s.get(scale_up.cluster, 0.0) > scale_up.at_s:
             return False
-        later_s = at_s + PATIENCE_S
+        later_s = at_s + MAX_HOLD_S
         used_s = self._used_s.get((scale_up.cluster, scale_up.node), later_s)
         return at_s < min(self._bound_s.get(scale_up.uid, later_s), used_s)

@@ -18,7 +18,7 @@ ENDED = {"Succeeded", "Failed"}
 
 
 @dataclass
-class PodHistory:
+class TrackedPod:
     """The latest manifest of one pod, together with its role and the phases that it went through.
 
     Attributes:
@@ -49,7 +49,7 @@ class PodHistory:
     attempt: str = ""
     source: str = ""
     elected: bool = False
-    home: bool = False
+    local: bool = False
     was_local: bool = False
     gone: bool = False
     phases: list[str] = field(default_factory=list)
@@ -100,7 +100,7 @@ class PodHistory:
         return f"{self.cluster}/{self.namespace}/{self.name} ({self.uid}{suffix})"
 
 
-PodListener = Callable[[Change, PodHistory, Json | None], None]
+PodListener = Callable[[Change, TrackedPod, Json | None], None]
 
 
 class ObjectHistory:
@@ -122,10 +122,10 @@ class ObjectHistory:
     def __init__(
         self, clusters: Mapping[str, MemoryCluster], keys: Keys, now_s: Callable[[], float]
     ) -> None:
-        self.pods: dict[str, PodHistory] = {}
-        self.proxies: dict[str, PodHistory] = {}
-        self.delegates: dict[str, list[PodHistory]] = {}
-        self.names: dict[tuple[str, str, str], PodHistory] = {}
+        self.pods: dict[str, TrackedPod] = {}
+        self.proxies: dict[str, TrackedPod] = {}
+        self.delegates: dict[str, list[TrackedPod]] = {}
+        self.names: dict[tuple[str, str, str], TrackedPod] = {}
         self.nodes: dict[str, dict[str, Json]] = {name: {} for name in clusters}
         self.gone_nodes: dict[tuple[str, str], Json] = {}
         self.ungated_by_user: set[str] = set()
@@ -141,7 +141,7 @@ class ObjectHistory:
                     self._on_write(name, Change.ADDED, kind.path(), manifest, None)
             cluster.observers.append(self._create_observer(name))
 
-    def list_pods_on_node(self, cluster: str, node: str) -> list[PodHistory]:
+    def list_pods_on_node(self, cluster: str, node: str) -> list[TrackedPod]:
         """List the existing pods that are bound to a node."""
         return [
             pod
@@ -180,9 +180,9 @@ class ObjectHistory:
         pod.manifest, pod.gone = manifest, change is Change.DELETED
         placement = (metadata.get("annotations") or {}).get(self._keys.placement)
         uid, _, attempt = (placement or "").rpartition(".")
-        if uid == pod.uid and not pod.home:
+        if uid == pod.uid and not pod.local:
             # The proxy was placed in its source cluster, so it becomes its own delegate.
-            pod.elected, pod.home = False, True
+            pod.elected, pod.local = False, True
             pod.proxy_uid, pod.attempt = uid, attempt
             pod.source = cluster
             self.delegates.setdefault(pod.proxy_uid, []).append(pod)
@@ -194,9 +194,9 @@ class ObjectHistory:
             # A user removed the mcs gate, so the proxy becomes an ordinary pod.
             pod.elected = False
             del self.proxies[pod.uid]
-        elif pod.home and not placement:
+        elif pod.local and not placement:
             # The local placement was given up, so the pod becomes a proxy again.
-            pod.elected, pod.home, pod.was_local = True, False, True
+            pod.elected, pod.local, pod.was_local = True, False, True
             self.delegates[pod.proxy_uid].remove(pod)
             pod.proxy_uid = pod.attempt = pod.source = ""
         phase = (manifest.get("status") or {}).get("phase") or "Pending"
@@ -205,12 +205,12 @@ class ObjectHistory:
         for listener in self.pod_listeners:
             listener(change, pod, before)
 
-    def _add_pod(self, cluster: str, manifest: Json) -> PodHistory:
+    def _add_pod(self, cluster: str, manifest: Json) -> TrackedPod:
         """Start the history of a new pod, and classify it as a delegate, a proxy or neither."""
         metadata, keys = manifest["metadata"], self._keys
         labels, annotations = metadata.get("labels") or {}, metadata.get("annotations") or {}
         key = (metadata["namespace"], metadata["name"])
-        pod = PodHistory(cluster, metadata["uid"], *key, self._now_s(), manifest)
+        pod = TrackedPod(cluster, metadata["uid"], *key, self._now_s(), manifest)
         self.pods[pod.uid] = self.names[cluster, *key] = pod
         if labels.get(keys.proxy_uid) and labels.get(keys.source):
             pod.proxy_uid, pod.source = labels[keys.proxy_uid], labels[keys.source]
@@ -239,7 +239,7 @@ def _is_ungated(before: Json, after: Json) -> bool:
     return _is_gated(before) and not _is_gated(after) and not virtual_only
 
 
-def claims(spec: Json) -> bool:
+def uses_volume_claim(spec: Json) -> bool:
     """Return whether a pod uses a PersistentVolumeClaim."""
     return any("persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
 

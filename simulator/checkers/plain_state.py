@@ -71,7 +71,7 @@ class NodeCharge(NamedTuple):
     reserved: bool = False
 
 
-class PlainState:
+class ReferenceState:
     """A simple model of nodes, placements and accepted frames, which is folded in log order.
 
     Attributes:
@@ -114,7 +114,7 @@ class PlainState:
 
     # -- observations --------------------------------------------------------------------------
 
-    def admits(self, frame: ObservationFrame, sequence: int, digest: str) -> bool:
+    def admit(self, frame: ObservationFrame, sequence: int, digest: str) -> bool:
         """Decide whether a cluster's frame is accepted, and update the state of its channel."""
         source, first = frame.cluster, frame.events[0] if frame.events else None
         if isinstance(first, ClusterJoined) and frame.channel == subjects.CLUSTER:

@@ -5,8 +5,8 @@ I4  Each cycle is what ``schedule`` returns in that state, byte for byte. A clai
     and operators; its content is checked by its own rule.
 I9  An accepted frame is on its own cluster's subject.
 
-``PlainState`` checks which frames count and what is free (I1, I5, I6), ``Causes`` why something
-ends or is tried again (I1, I7), ``GangPlacements`` which pods are placed together (I5).
+``ReferenceState`` checks which frames count and what is free (I1, I5, I6), ``CauseChecker`` why something
+ends or is tried again (I1, I7), ``GangPlacementChecker`` which pods are placed together (I5).
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from mcs.decisions.derivation import Derivation, claim_problem, derivation, derive
+from mcs.decisions.derivation import Reproducibility, find_claim_problem, get_reproducibility, recompute_cycle
 from mcs.events import subjects
 from mcs.events.decisions import Decision
 from mcs.events.frames import DecisionFrame
-from mcs.projections.membership import Admission
+from mcs.projections.membership import FrameAdmission
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
-from simulator.checkers.causes import Causes
-from simulator.checkers.gang_placements import GangPlacements
-from simulator.checkers.plain_state import PlainState
+from simulator.checkers.causes import CauseChecker
+from simulator.checkers.gang_placements import GangPlacementChecker
+from simulator.checkers.plain_state import ReferenceState
 from simulator.checkers.violations import Violations
 
 _COMMANDS: Final = subjects.operator("")
@@ -36,9 +36,9 @@ class ReplayChecker(Listener):
     """
 
     def __init__(self, violations: Violations) -> None:
-        self.plain = PlainState(violations)
-        self.causes = Causes(violations)
-        self.groups = GangPlacements(self.plain, self.causes, violations)
+        self.plain = ReferenceState(violations)
+        self.causes = CauseChecker(violations)
+        self.groups = GangPlacementChecker(self.plain, self.causes, violations)
         self.cycles = 0
         self._violations = violations
         self._expected: Sequence[tuple[str, bytes]] = ()
@@ -47,13 +47,13 @@ class ReplayChecker(Listener):
         self._sequence = 0
 
     def after_observation(
-        self, state: State, message: DecodedObservation, admission: Admission | None
+        self, state: State, message: DecodedObservation, admission: FrameAdmission | None
     ) -> None:
         """Check whether the frame was rightly accepted or ignored."""
         if admission is not None:
             self._account(state, message, admission)
         elif message.subject.startswith(_COMMANDS):
-            self.causes.command(message.frame)
+            self.causes.record_commands(message.frame)
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
         """Compare the frame with the one that is recomputed in the replayed state."""
@@ -84,19 +84,19 @@ class ReplayChecker(Listener):
             self._find("I3", frame, text)
         if frame.observations_digest != state.observed.digest:
             self._find("I3", frame, f"was decided over other observations up to {frame.based_on}")
-        kind = derivation(state, frame)
-        if kind is Derivation.FOREIGN_RULES:
+        kind = get_reproducibility(state, frame)
+        if kind is Reproducibility.FOREIGN_RULES:
             self._find("I4", frame, f"has rules {state.rules}, which this version does not know")
             return
         if frame.state_digest != (mine := state.digest()):
             self._find("I3", frame, f"was decided in state {frame.state_digest}; replay has {mine}")
-        claims = kind is Derivation.CLAIMED
-        if claims and (problem := claim_problem(state, frame)):
+        claims = kind is Reproducibility.CLAIMED
+        if claims and (problem := find_claim_problem(state, frame)):
             self._find("I4", frame, f"is a wrong claim: {problem}")
         if frame.term != state.term + claims:
             self._find("I4", frame, f"has term {frame.term}, but {state.term} is active")
         self.cycles += not claims
-        self._expected = derive(state, frame).messages
+        self._expected = recompute_cycle(state, frame).messages
         if len(self._expected) != frame.count:
             text = f"has {frame.count} frames; derived again, {len(self._expected)}"
             self._find("I4", frame, text)
@@ -112,16 +112,16 @@ class ReplayChecker(Listener):
         cycle = f"cycle {frame.cycle} (decision {self._sequence})"
         self._violations.add(invariant, f"{cycle} {text}")
 
-    def _account(self, state: State, message: DecodedObservation, verdict: Admission) -> None:
+    def _account(self, state: State, message: DecodedObservation, verdict: FrameAdmission) -> None:
         """Pass a frame to the other checkers, if it counts by their own rules."""
         sequence, subject, digest, frame = message
-        expected = self.plain.admits(frame, sequence, digest)
-        if (verdict is Admission.ACCEPTED) != expected:
+        expected = self.plain.admit(frame, sequence, digest)
+        if (verdict is FrameAdmission.ACCEPTED) != expected:
             what = f"frame {frame.number} of {frame.cluster}/{frame.channel}, epoch {frame.epoch}"
             wanted = "counts" if expected else "does not count"
             text = f"observation {sequence} ({what}) was {verdict.value}, but {wanted}"
             self._violations.add("I6", text)
-        if verdict is Admission.ACCEPTED and subject.split(".")[2] != frame.cluster:
+        if verdict is FrameAdmission.ACCEPTED and subject.split(".")[2] != frame.cluster:
             text = f"observation {sequence} on {subject} counted as {frame.cluster}'s"
             self._violations.add("I9", text)
         if expected:

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from mcs.projections.backlog import Backlog
-from mcs.projections.digest import Digest
+from mcs.projections.digest import TableDigest
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.serialization import dump, restore
@@ -59,10 +59,10 @@ def find_stale_digests(state: State) -> list[str]:
     if restore(dump(state)).inventory.digest() != state.inventory.digest():
         problems.append("the cached digests of the inventory do not match its content")
     for name, (table, cached) in _list_tables(state).items():
-        fresh: Digest[Any] = Digest()
+        fresh: TableDigest[Any] = TableDigest()
         for key in table:
             fresh.touch(key)
-        if fresh.settle(table.get) != cached.settle(table.get):
+        if fresh.compute(table.get) != cached.compute(table.get):
             problems.append(f"the cached digest of {name} does not match its entries")
     return problems
 
@@ -85,7 +85,7 @@ def find_digest_defects(state: State) -> list[str]:
 
 
 def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
-    if isinstance(second, Digest) or first is second:
+    if isinstance(second, TableDigest) or first is second:
         return
     if isinstance(second, msgspec.Struct):
         if first != second and type(first) is type(second):
@@ -100,8 +100,8 @@ def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
             else:
                 yield from _compare(first[key], second[key], f"{path}[{key}]")
     elif isinstance(second, Inventory | Backlog | Ledger):
-        first_contents = contents(first)
-        for name, value in contents(second).items():
+        first_contents = get_comparable_contents(first)
+        for name, value in get_comparable_contents(second).items():
             yield from _compare(first_contents[name], value, f"{path}.{name}")
     elif hasattr(second, "__dict__"):
         for name, value in vars(second).items():
@@ -110,31 +110,31 @@ def _compare(first: Any, second: Any, path: str) -> Iterator[str]:
         yield f"{path} is {first!r}, not {second!r}"
 
 
-def contents(projection: Inventory | Backlog | Ledger) -> dict[str, object]:
+def get_comparable_contents(projection: Inventory | Backlog | Ledger) -> dict[str, object]:
     """Return the data of a projection in a comparable form, without its indexes and caches."""
     if isinstance(projection, Backlog):
-        lines = {kind: list(line.orders) for kind, line in sorted(projection.queue.lines.items())}
+        lines = {kind: list(line.orders) for kind, line in sorted(projection.queue.classes.items())}
         leaving = sorted(projection.leaving)
         return {"proxies": projection.proxies, "lines": lines, "leaving": leaving}
     if isinstance(projection, Ledger):
         living = {name: sorted(ids) for name, ids in sorted(projection.living.items()) if ids}
         attributes = vars(projection) | {"living": living, "cache": None}
-        return {name: value for name, value in attributes.items() if not isinstance(value, Digest)}
+        return {name: value for name, value in attributes.items() if not isinstance(value, TableDigest)}
     charges = dict(sorted(projection.charges.items()))
     places = {(charge.cluster, charge.node) for charge in charges.values()}
     return {
         "nodes": projection.nodes,
         "charges": charges,
-        "used": {place: projection.used(*place) for place in sorted(places)},
+        "used": {place: projection.get_used(*place) for place in sorted(places)},
         "overcommitted": {
             name: overcommitted
             for name in projection.nodes
-            if (overcommitted := projection.overcommitted(name))
+            if (overcommitted := projection.list_overcommitments(name))
         },
     }
 
 
-def _list_tables(state: State) -> dict[str, tuple[dict[Any, Any], Digest[Any]]]:
+def _list_tables(state: State) -> dict[str, tuple[dict[Any, Any], TableDigest[Any]]]:
     """Return the entries and the cached digest of each table of a state, by table name."""
     inventory = state.inventory
     nodes = {
@@ -160,9 +160,9 @@ def _list_tables(state: State) -> dict[str, tuple[dict[Any, Any], Digest[Any]]]:
     }
 
 
-def _get_cached_digest(table: object, name: str = "_digest") -> Digest[Any]:
+def _get_cached_digest(table: object, name: str = "_digest") -> TableDigest[Any]:
     """Return the cached digest of a table, which is a private attribute."""
-    digest: Digest[Any] = getattr(table, name)
+    digest: TableDigest[Any] = getattr(table, name)
     return digest
 
 
@@ -203,7 +203,7 @@ def _create_alteration(
     return alter
 
 
-def _create_marker(digest: Digest[Any], key: object) -> Callable[[], None]:
+def _create_marker(digest: TableDigest[Any], key: object) -> Callable[[], None]:
     def mark() -> None:
         digest.touch(key)
 

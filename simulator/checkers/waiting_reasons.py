@@ -6,17 +6,17 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from mcs.decisions.reason_text import reason_text
+from mcs.decisions.reason_text import format_reason
 from mcs.events.decisions import Exclusion
 from mcs.names import VIRTUAL_NODE_PREFIX, Keys
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 from mcs.quantities import CPU
 from mcs.testing.api_server import Json
-from simulator.checkers.free_capacity import FreeCapacity, asked
+from simulator.checkers.free_capacity import FreeCapacity, compute_effective_requests
 from simulator.checkers.gangs import GANG_DOES_NOT_FIT, GANG_INCOMPLETE, GangStatus, GangView
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ObjectHistory, PodHistory, claims, list_other_gates
+from simulator.checkers.object_history import ObjectHistory, TrackedPod, uses_volume_claim, list_other_gates
 
 REASONS: Final = {"WaitingForCluster", "WaitingForDelegate", "DelegateRejected"}
 """The valid values of `reason` in the PodScheduled condition of a waiting proxy."""
@@ -24,10 +24,10 @@ REASONS: Final = {"WaitingForCluster", "WaitingForDelegate", "DelegateRejected"}
 _REASONS_PREFIX: Final = "no cluster takes the pod: "
 _NO_CLUSTER: Final = "no cluster has joined the federation"
 _SHORTAGE: Final = re.compile(r"not enough (\S+) on any one node\Z")
-_EXCLUDED: Final = tuple(reason_text(each) for each in Exclusion)
+_EXCLUDED: Final = tuple(format_reason(each) for each in Exclusion)
 
 
-class WaitingReasons:
+class WaitingReasonChecker:
     """A checker of the status messages that waiting proxies show at the end of a run.
 
     Facts that exist only in the log, such as membership, cordoned clusters and back-off, come from
@@ -47,7 +47,7 @@ class WaitingReasons:
         self._keys, self._state = keys, state
         self._gangs = GangView(history, capacity, keys)
 
-    def problems(self, proxy: PodHistory) -> Iterator[str]:
+    def find_problems(self, proxy: TrackedPod) -> Iterator[str]:
         """Yield a description of each error in the reason that an unbound proxy shows."""
         if list_other_gates(proxy.manifest["spec"]):
             return
@@ -70,7 +70,7 @@ class WaitingReasons:
                 yield f"shows a rejection that never happened: {message}"
             yield from self._check_message(proxy, message)
 
-    def _check_message(self, proxy: PodHistory, message: str) -> Iterator[str]:
+    def _check_message(self, proxy: TrackedPod, message: str) -> Iterator[str]:
         """Check a message that reports an incomplete gang, or else the reason for each cluster."""
         gang = self._gangs.get_status(proxy)
         if GANG_INCOMPLETE not in message:
@@ -78,10 +78,10 @@ class WaitingReasons:
         elif gang is None or gang.ready >= gang.unplaced:
             yield f"shows {message!r}, which is wrong: {gang}"
 
-    def _was_rejected(self, proxy: PodHistory) -> bool:
-        return any(each.placement in self._logged.rejected for each in self._logged.of(proxy.uid))
+    def _was_rejected(self, proxy: TrackedPod) -> bool:
+        return any(each.placement in self._logged.rejected for each in self._logged.list_placements(proxy.uid))
 
-    def _check_cluster_reasons(self, proxy: PodHistory, message: str) -> Iterator[str]:
+    def _check_cluster_reasons(self, proxy: TrackedPod, message: str) -> Iterator[str]:
         """Check that the message gives a correct reason for each target cluster."""
         members = self._list_targets()
         _, has_reasons, reasons = message.partition(_REASONS_PREFIX)
@@ -92,7 +92,7 @@ class WaitingReasons:
             return
         for name in sorted({*shown, *members}):
             if name not in members:
-                if name != pin and not (name == proxy.cluster and claims(proxy.manifest["spec"])):
+                if name != pin and not (name == proxy.cluster and uses_volume_claim(proxy.manifest["spec"])):
                     yield f"names {name}, which is not a target: {message}"
             elif name not in shown:
                 yield f"does not name {name}: {message}"
@@ -100,7 +100,7 @@ class WaitingReasons:
                 for problem in self._check_cluster_reason(proxy, members[name], shown[name], pin):
                     yield f"shows {shown[name]!r} for {name}, but {problem}"
 
-    def _list_targets(self) -> dict[str, Member]:
+    def _list_targets(self) -> dict[str, ClusterMember]:
         return {
             name: member
             for name, member in self._state.membership.members.items()
@@ -108,7 +108,7 @@ class WaitingReasons:
         }
 
     def _check_cluster_reason(
-        self, proxy: PodHistory, member: Member, reason: str, pin: str
+        self, proxy: TrackedPod, member: ClusterMember, reason: str, pin: str
     ) -> Iterator[str]:
         """Yield the errors in the reason that a proxy shows for one target cluster."""
         spec, capacity, name = proxy.manifest["spec"], self._capacity, member.name
@@ -135,17 +135,17 @@ class WaitingReasons:
         elif not shortage and not excluded:
             yield "that is not a known reason"
 
-    def _gang_fits(self, proxy: PodHistory, gang: GangStatus, pin: str, cluster: str) -> bool:
+    def _gang_fits(self, proxy: TrackedPod, gang: GangStatus, pin: str, cluster: str) -> bool:
         """Return whether a gang fits into `cluster`, or into all allowed ones if it is spread."""
         targets = self._list_targets() if gang.spread else {cluster: self._list_targets()[cluster]}
         clusters = [
             name for name, each in targets.items() if not self._find_exclusion(proxy, each, pin)
         ]
         waiting = (each.manifest["spec"] for each in (proxy, *gang.waiting))
-        largest = max(waiting, key=lambda spec: asked(spec).get(CPU, 0))
+        largest = max(waiting, key=lambda spec: compute_effective_requests(spec).get(CPU, 0))
         return self._gangs.fits(gang, largest, clusters)
 
-    def _find_exclusion(self, proxy: PodHistory, member: Member, pin: str) -> str:
+    def _find_exclusion(self, proxy: TrackedPod, member: ClusterMember, pin: str) -> str:
         """Return the reason, other than capacity, that rules out a cluster for a proxy, or ""."""
         projected = self._state.backlog.proxies.get(proxy.uid)
         backoff = projected.backoff.get(member.name) if projected is not None else None
@@ -157,13 +157,13 @@ class WaitingReasons:
             and required_cluster != member.name,
             f"it is pinned to {pin}": bool(pin) and pin != member.name,
             "its volume claim is in the source cluster": (
-                member.name != proxy.cluster and claims(proxy.manifest["spec"])
+                member.name != proxy.cluster and uses_volume_claim(proxy.manifest["spec"])
             ),
             "the cluster is lost": member.lost,
             "the cluster has left": member.left,
             "the cluster is cordoned": member.cordoned,
             "the virtual node is cordoned": bool(node and node["spec"].get("unschedulable")),
-            "the cluster has not completed its resync": not member.current,
+            "the cluster has not completed its resync": not member.is_capacity_known,
             "the cluster is in back-off": (
                 backoff is not None and self._state.elapsed_ms < backoff.until_ms
             ),

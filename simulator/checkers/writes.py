@@ -22,7 +22,7 @@ from mcs.ports import Change
 from mcs.testing.api_server import Json
 from mcs.testing.api_server.registry import Request
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ENDED, ObjectHistory, PodHistory, is_virtual
+from simulator.checkers.object_history import ENDED, ObjectHistory, TrackedPod, is_virtual
 from simulator.checkers.violations import Violations
 
 _OWNED_KINDS = {"Secret", "DelegateSet"}
@@ -41,12 +41,12 @@ class WriteChecker:
 
     # -- changes of pods, by any client ------------------------------------------------------------
 
-    def on_pod_change(self, change: Change, pod: PodHistory, before: Json | None) -> None:
+    def on_pod_change(self, change: Change, pod: TrackedPod, before: Json | None) -> None:
         """Check the creation of a delegate, or a change to a proxy's finalizer, phase or node."""
         if pod.proxy_uid:
             had_gate = before is not None and before["spec"].get("schedulingGates")
             # A local pod counts as a new delegate when its scheduling gate is removed.
-            if change is Change.ADDED or (pod.home and had_gate):
+            if change is Change.ADDED or (pod.local and had_gate):
                 self._check_creation(pod)
         elif pod.elected and before is not None:
             self._check_finalizer(change, pod, before)
@@ -54,13 +54,13 @@ class WriteChecker:
                 self._check_phase(pod, before)
                 self._check_binding(pod, before)
 
-    def _check_creation(self, pod: PodHistory) -> None:
+    def _check_creation(self, pod: TrackedPod) -> None:
         if pod.placement not in self._logged.placed:
             self._report("I7", f"delegate {pod} was created without a placement")
         for other in self._history.delegates[pod.proxy_uid]:
             if other is pod:
                 continue
-            if self._logged.unseen(other):
+            if self._logged.was_never_reported(other):
                 continue
             if other.placement == pod.placement:
                 self._report("I1", f"delegate {pod} was created again, after {other}")
@@ -68,7 +68,7 @@ class WriteChecker:
                 state = f"{other.phase} on {other.node or 'no node yet'}"
                 self._report("I1", f"delegate {pod} was created while {other} could run ({state})")
 
-    def _check_finalizer(self, change: Change, pod: PodHistory, before: Json) -> None:
+    def _check_finalizer(self, change: Change, pod: TrackedPod, before: Json) -> None:
         key = self._keys.finalizer
         had_finalizer = key in (before["metadata"].get("finalizers") or ())
         has_finalizer = key in (pod.manifest["metadata"].get("finalizers") or ())
@@ -76,14 +76,14 @@ class WriteChecker:
         if not had_finalizer or (has_finalizer and change is not Change.DELETED):
             return
         logged = self._logged
-        placements = logged.of(pod.uid)
+        placements = logged.list_placements(pod.uid)
         all_ended = placements and all(each.placement in logged.ends for each in placements)
         if pod.uid not in logged.released and not all_ended:
             live = [each.placement for each in placements if each.placement not in logged.ends]
             reason = f"{', '.join(live)} may run" if live else "it was never placed or released"
             self._report("I7", f"proxy {pod} lost the mcs finalizer, though {reason}")
 
-    def _check_phase(self, pod: PodHistory, before: Json) -> None:
+    def _check_phase(self, pod: TrackedPod, before: Json) -> None:
         old_phase = (before.get("status") or {}).get("phase") or "Pending"
         new_phase = pod.phase
         if old_phase == new_phase:
@@ -96,7 +96,7 @@ class WriteChecker:
         if new_phase == "Succeeded" and not any("Succeeded" in d.phases for d in delegates):
             self._report("I2", f"proxy {pod} is Succeeded, but none of its delegates succeeded")
 
-    def _check_binding(self, pod: PodHistory, before: Json) -> None:
+    def _check_binding(self, pod: TrackedPod, before: Json) -> None:
         if before["spec"].get("nodeName") or not pod.node:
             return
         delegates = self._history.delegates.get(pod.uid, [])
@@ -132,7 +132,7 @@ class WriteChecker:
             if pod is not None:
                 self._check_pod_deletion(process, pod)
 
-    def _check_pod_deletion(self, process: str, pod: PodHistory) -> None:
+    def _check_pod_deletion(self, process: str, pod: TrackedPod) -> None:
         logged = self._logged
         if pod.elected:
             if pod.uid not in logged.evicted and pod.uid not in logged.released:
@@ -140,7 +140,7 @@ class WriteChecker:
         elif self._is_virtual(pod.cluster, pod.node):
             # Nothing runs on a virtual node, so deleting this pod does no harm.
             return
-        elif pod.home:
+        elif pod.local:
             self._report("I7", f"{process} deleted pod {pod}, which runs in its source cluster")
         elif not pod.proxy_uid:
             self._report("I7", f"{process} deleted pod {pod}, which is not a delegate")

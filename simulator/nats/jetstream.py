@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from mcs.adapters.nats.append_limits import stream_of
-from mcs.adapters.nats.jetstream_api import IDENTITY, MESSAGE_NOT_FOUND, STREAM_NOT_FOUND
+from mcs.adapters.nats.append_limits import get_stream_for_subject
+from mcs.adapters.nats.jetstream_api import IDENTITY_KEY, MESSAGE_NOT_FOUND, STREAM_NOT_FOUND
 from mcs.errors import AppendRejected, BadSubject
 from mcs.ports import Stored, Stream
 from mcs.testing.event_log import MemoryBroker
@@ -86,7 +86,7 @@ class MemoryJetStream:
 
     def _find_stream(self, subject: str) -> MemoryStream | None:
         try:
-            return self._broker.streams.get(stream_of(subject))
+            return self._broker.streams.get(get_stream_for_subject(subject))
         except BadSubject:
             return None
 
@@ -119,7 +119,7 @@ class MemoryJetStream:
             last = self._broker.store(messages, expected)
         except AppendRejected as rejection:
             return build_error(WRONG_LAST_SEQUENCE, f"wrong last sequence: {rejection.actual}")
-        return {"stream": stream_of(messages[0][0]), "seq": last}
+        return {"stream": get_stream_for_subject(messages[0][0]), "seq": last}
 
     # -- requests ----------------------------------------------------------------------------------
 
@@ -195,7 +195,7 @@ def _describe_stream(stream: MemoryStream) -> JsonResponse:
         "first_seq": stream.first if stream.last else 0,
         "last_seq": stream.last,
     }
-    return {"config": {"metadata": {IDENTITY: stream.identity}}, "state": state}
+    return {"config": {"metadata": {IDENTITY_KEY: stream.identity}}, "state": state}
 
 
 def _get_message(stream: MemoryStream, request: Mapping[str, Any]) -> JsonResponse:

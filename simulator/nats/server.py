@@ -1,4 +1,4 @@
-"""An in-memory NATS server and client, which replace nats-py below the adapter's `Connection`.
+"""An in-memory NATS server and client, which replace nats-py below the adapter's `NatsConnection`.
 
 This lets the real adapter run in virtual time while messages are lost, duplicated and delayed. This
 module implements subjects, clients and the network, and `jetstream` implements JetStream. Unlike
@@ -17,7 +17,7 @@ import nats.errors
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import Connection, Headers
+from mcs.adapters.nats.connection import NatsConnection, Headers
 from mcs.events.subjects import matches
 from mcs.testing.event_log import MemoryBroker
 from simulator.nats.jetstream import MemoryJetStream
@@ -49,7 +49,7 @@ class MemoryNats:
         self.clients: list[MemoryClient] = []
         self._numbers = itertools.count(1)
 
-    def client(
+    def create_client(
         self,
         *,
         delays: Delays = deliver_immediately,
@@ -115,7 +115,7 @@ class MemorySubscription:
 
 
 class MemoryClient:
-    """An in-memory replacement for the part of the nats-py client that `Connection` uses."""
+    """An in-memory replacement for the part of the nats-py client that `NatsConnection` uses."""
 
     def __init__(
         self,
@@ -137,7 +137,7 @@ class MemoryClient:
         self._name, self._numbers = f"_INBOX.{number}", itertools.count(1)
         self._received: deque[tuple[MemorySubscription, Msg]] = deque()
         self._has_messages = asyncio.Event()
-        self._connection: Connection | None = None
+        self._connection: NatsConnection | None = None
         # This counter increases with each disconnect, so that messages that were in transit on an
         # earlier connection can be dropped.
         self._generation = 1
@@ -149,12 +149,12 @@ class MemoryClient:
         """Whether the client is currently connected to the server."""
         return self.connected
 
-    def connect(self, *, request_timeout_s: float) -> Connection:
-        """Create the adapter's `Connection` on top of this client.
+    def connect(self, *, request_timeout_s: float) -> NatsConnection:
+        """Create the adapter's `NatsConnection` on top of this client.
 
         The connection's `connected` event is set as soon as the client is connected.
         """
-        connection = Connection(
+        connection = NatsConnection(
             cast(Client, self), "nats://memory", request_timeout_s=request_timeout_s
         )
         self._connection = connection
@@ -238,7 +238,7 @@ class MemoryClient:
         if self._connection is not None:
             self._run(self._finish_connecting(self._connection, reconnected=True))
 
-    async def _finish_connecting(self, connection: Connection, *, reconnected: bool) -> None:
+    async def _finish_connecting(self, connection: NatsConnection, *, reconnected: bool) -> None:
         # The connection may have been broken again before this task started.
         if not self.connected:
             return

@@ -11,7 +11,7 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters import certificates
-from mcs.adapters.certificates import SERVER, common_name, host_name, issue, new_authority
+from mcs.adapters.certificates import SERVER_AUTH, build_subject, to_alternative_name, issue_certificate, create_ca
 from mcs.adapters.kubernetes.oidc import renew
 from mcs.adapters.nats.tls import load_tls_context
 from mcs.kubernetes.kinds import LEASES
@@ -90,14 +90,14 @@ async def test_an_oidc_issuer_without_key_identifiers_is_accepted(tmp_path):
 
 @pytest.mark.usefixtures("strict")
 def test_certificates_of_mcs_pass_a_strict_verification(tmp_path):
-    authority = new_authority("test", NOW, LIFE)
-    names = [host_name("localhost")]
-    pair = issue(authority, common_name("x"), NOW, LIFE, usages=[SERVER], names=names)
+    authority = create_ca("test", NOW, LIFE)
+    names = [to_alternative_name("localhost")]
+    pair = issue_certificate(authority, build_subject("x"), NOW, LIFE, usages=[SERVER_AUTH], names=names)
     certificate, key = tmp_path / "tls.crt", tmp_path / "tls.key"
-    certificate.write_bytes(pair.certificate_pem())
-    key.write_bytes(pair.key_pem())
+    certificate.write_bytes(pair.to_certificate_pem())
+    key.write_bytes(pair.to_key_pem())
     server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.load_cert_chain(certificate, key)
 
-    trusting = ssl.create_default_context(cadata=authority.certificate_pem().decode())
+    trusting = ssl.create_default_context(cadata=authority.to_certificate_pem().decode())
     assert handshake(trusting, server)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from mcs.adapters import extras
-from mcs.adapters.extras import REQUIREMENTS, install_advice
+from mcs.adapters.extras import REQUIREMENTS, format_install_advice
 
 ROOT = Path(__file__).parents[2]
 SEARCHED = ("*.md", "Makefile", "Dockerfile")
@@ -84,7 +84,7 @@ def test_the_advice_installs_into_the_environment_of_mcs(monkeypatch, has_pip, i
     monkeypatch.setattr(sys, "executable", "/my env/python")
     monkeypatch.setattr(extras, "find_spec", lambda _: has_pip)
 
-    command = install_advice("demo").split("`")[1]
+    command = format_install_advice("demo").split("`")[1]
 
     assert shlex.split(command) == [*installer, REQUIREMENTS["demo"]]
 
@@ -92,4 +92,4 @@ def test_the_advice_installs_into_the_environment_of_mcs(monkeypatch, has_pip, i
 def test_the_krew_plugin_advises_an_installation_from_source(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
 
-    assert "`pip install '.[parquet]'`" in install_advice("parquet")
+    assert "`pip install '.[parquet]'`" in format_install_advice("parquet")

@@ -80,11 +80,11 @@ async def test_a_retryable_status_is_unavailable_and_reports_retry_after(collect
     with pytest.raises(Unavailable, match=f"responded with HTTP status {status}") as refused:
         await sender.send(spans_of(whole_life()))
     assert type(refused.value) is Unavailable
-    assert sender.asked_s == 70
+    assert sender.retry_after_s == 70
     collector.retry_after = ""
     collector.status = 200
     await sender.send(spans_of(whole_life()))
-    assert (len(collector.spans), sender.asked_s) == (7, 0)
+    assert (len(collector.spans), sender.retry_after_s) == (7, 0)
     sender.close()
 
 

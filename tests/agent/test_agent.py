@@ -8,7 +8,7 @@ import pytest
 
 from mcs.agent.agent import Agent
 from mcs.agent.controllers import CONTROLLERS
-from mcs.agent.membership import cluster_uid
+from mcs.agent.membership import fetch_cluster_uid
 from mcs.errors import BadSettings, LeadershipLost, LogLost, Unreachable
 from mcs.events import codec, subjects
 from mcs.events.decisions import ClusterRemoved, SchedulerHeartbeat
@@ -24,7 +24,7 @@ from mcs.events.observations import (
     Ticked,
 )
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS
-from mcs.log.checked_log import SECOND_LOOK_S
+from mcs.log.checked_log import RECHECK_DELAY_S
 from mcs.ports import Stream
 from mcs.settings import SOURCE, TARGET, AgentSettings, LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -118,7 +118,7 @@ async def test_an_agent_joins_observes_and_sends_heartbeats():
         await world.beats()
 
     (join,) = world.cluster_events(ClusterJoined)
-    assert join.uid == await cluster_uid(world.cluster)
+    assert join.uid == await fetch_cluster_uid(world.cluster)
     assert join.kubernetes == "v1.36.3"
     assert member.publisher.epoch == 1
     beat = world.cluster_events(ClusterHeartbeat)[-1]
@@ -229,7 +229,7 @@ async def test_a_stopped_agent_saves_the_log_position_of_its_last_event():
         world.broker.lose_tail(Stream.OBSERVATIONS, end - 1)
 
         second = world.agent()
-        await world.hand.advance(SECOND_LOOK_S)
+        await world.hand.advance(RECHECK_DELAY_S)
         with pytest.raises(ExceptionGroup) as error:
             await world.runs[second]
         assert error.group_contains(LogLost, match=f"but message {end} was seen earlier")
@@ -254,7 +254,7 @@ async def test_an_agent_that_detects_lost_messages_saves_its_log_position(stream
             world.broker.store([(f"mcs.{stream[:3].lower()}._", b"another")])
 
         second = world.agent()
-        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + SECOND_LOOK_S)
+        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S)
         with pytest.raises(ExceptionGroup) as error:
             async with asyncio.timeout(BOUND_S):
                 await world.runs[second]
@@ -279,7 +279,7 @@ async def test_the_position_of_every_reader_is_saved_for_the_next_agent():
             world.broker.store([("mcs.dec._", b"another")])
 
         second = world.agent()
-        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + SECOND_LOOK_S)
+        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S)
         error = await failure(world.runs[second])
         assert f"DECISIONS {end} differs from the message" in str(error)
 
@@ -297,7 +297,7 @@ async def test_an_agent_appends_nothing_to_a_damaged_log(stream):
         agent.connection.mend()
         end = world.broker.streams[Stream.OBSERVATIONS].last
         member.publisher.offer("cluster", Ticked())
-        await world.hand.advance(SECOND_LOOK_S)
+        await world.hand.advance(RECHECK_DELAY_S)
 
         error = await failure(world.runs[agent])
         assert isinstance(error, LogLost)
@@ -404,7 +404,7 @@ async def test_the_join_of_a_newer_agent_ends_the_epoch():
     async with World() as world:
         agent = world.agent()
         member = await world.leading(agent)
-        uid = await cluster_uid(world.cluster)
+        uid = await fetch_cluster_uid(world.cluster)
         join = ClusterJoined(id="successor", uid=uid)
         frame = ObservationFrame(cluster="c1", channel="cluster", events=(join,))
         world.broker.store([("mcs.obs.c1.cluster", codec.encode(frame))])
@@ -456,7 +456,7 @@ async def test_a_replaced_log_ends_the_process():
         await world.beats()
         world.broker.replace(Stream.DECISIONS, "another")
         await world.beats()
-        await world.hand.advance(SECOND_LOOK_S)
+        await world.hand.advance(RECHECK_DELAY_S)
 
         assert isinstance(await failure(world.runs[agent]), LogLost)
 

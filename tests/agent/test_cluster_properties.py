@@ -2,9 +2,9 @@
 
 import pytest
 
-from mcs.agent.cluster_properties import read_properties
+from mcs.agent.cluster_properties import read_property_labels
 from mcs.errors import Forbidden, Invalid, NotFound, Unreachable
-from mcs.kubernetes.pods.cluster_labels import PROPERTIES
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.clocks import LeapingClock
 
@@ -28,12 +28,12 @@ async def test_cluster_properties_become_labels_if_the_agent_can_read_them(
     clock = LeapingClock()
     cluster = MemoryCluster("c1", clock)
     stated = {"metadata": {"name": "country"}, "spec": {"value": "de"}}
-    await cluster.create(PROPERTIES[served], stated)
+    await cluster.create(CLUSTER_PROPERTY_KINDS[served], stated)
 
     async def fail(_request):
         if failures:
             raise failures.pop(0)
 
     cluster.before = fail
-    assert await read_properties(cluster, clock) == labels
+    assert await read_property_labels(cluster, clock) == labels
     assert not failures

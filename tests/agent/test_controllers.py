@@ -13,9 +13,9 @@ from mcs.agent.controllers import CONTROLLERS
 from mcs.errors import Forbidden, Unreachable
 from mcs.events import codec
 from mcs.events.decisions import Policy
-from mcs.kubernetes.admission.elected_pods import mutate
+from mcs.kubernetes.admission.elected_pods import admit_pod
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, NODES, PODS
-from mcs.names import OPEN_NAMESPACE, virtual_node
+from mcs.names import OPEN_NAMESPACE, format_virtual_node_name
 from mcs.ports import Patch, Stream
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SOURCE, TARGET, AgentSettings, LeaseSettings, SchedulerSettings
@@ -30,14 +30,14 @@ from tools.polling import eventually
 BOUND_S = 60.0
 # A run time in seconds that is long enough to be observed even on a stalled machine.
 AWHILE = "1.5"
-NODE = virtual_node("c2")
+NODE = format_virtual_node_name("c2")
 DELEGATE = "c1-default-a"
 LEASE = LeaseSettings(namespace="kube-system", retry_s=0.05)
 BRISK = Policy(backoff_s=1)
 
 
 async def _webhook(pod, _namespace):
-    return mutate(pod, KEYS, namespace="default").operations
+    return admit_pod(pod, KEYS, namespace="default").operations
 
 
 class Federation:

@@ -35,7 +35,7 @@ class Changing(Federation):
     async def notes(self, read):
         pod = await read()
         annotations = pod.metadata.annotations or {}
-        return {key: annotations[key] for key in annotations if not KEYS.ours(key)}
+        return {key: annotations[key] for key in annotations if not KEYS.is_mcs_key(key)}
 
     async def both_show(self, **wanted):
         async def shown():

@@ -8,7 +8,7 @@ import pytest
 from mcs.agent.leader_election import LeaderElector
 from mcs.errors import BadSettings, LeadershipLost, Unreachable
 from mcs.kubernetes.kinds import LEASES
-from mcs.log.checked_log import KnownLog
+from mcs.log.checked_log import StreamFingerprint
 from mcs.ports import Stream
 from mcs.settings import LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -205,21 +205,21 @@ async def test_the_next_leader_gets_the_known_log_positions():
         first, second = world.candidate("first"), world.candidate("second")
         await first.acquire()
         world.start(first.renew())
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 41)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 41)
         await world.clock.advance(2)
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 42)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await world.clock.advance(2)
         await first.release()
         await second.acquire()
 
-        assert second.known == {Stream.DECISIONS: KnownLog("log-1", 42)}
+        assert second.known == {Stream.DECISIONS: StreamFingerprint("log-1", 42)}
 
 
 async def test_deleting_the_lease_resets_the_known_log_positions():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 41)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 41)
         await world.cluster.delete(LEASES, SETTINGS.name, namespace="default")
         await first.acquire()
 
@@ -248,7 +248,7 @@ async def test_log_positions_of_a_newer_version_are_kept():
         await change_positions(world, newer)
         second = world.candidate("second")
         await second.acquire()
-        second.known[Stream.DECISIONS] = KnownLog("log-1", 42)
+        second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await second.save()
 
         kept = (await world.lease()).metadata.annotations[KEYS.key("logs")]
@@ -269,29 +269,29 @@ async def test_log_positions_not_yet_saved_are_kept_when_the_leader_leads_again(
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 41)
-        first.known[Stream.OBSERVATIONS] = KnownLog("log-2", 7)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 41)
+        first.known[Stream.OBSERVATIONS] = StreamFingerprint("log-2", 7)
         await first.save()
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 42)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await world.clock.advance(60)
         await first.acquire()
 
-        assert first.known[Stream.DECISIONS] == KnownLog("log-1", 42)
+        assert first.known[Stream.DECISIONS] == StreamFingerprint("log-1", 42)
 
 
 async def test_log_positions_in_a_new_lease_replace_those_in_memory():
     async with World() as world:
         first = world.candidate("first")
         await first.acquire()
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 42)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         await first.save()
         await world.cluster.delete(LEASES, SETTINGS.name, namespace="default")
         second = world.candidate("second")
         await second.acquire()
-        second.known[Stream.DECISIONS] = KnownLog("log-1", 3)
+        second.known[Stream.DECISIONS] = StreamFingerprint("log-1", 3)
         await second.save()
         leading = world.start(first.acquire())
         await world.clock.advance(60)
         await leading
 
-        assert first.known == {Stream.DECISIONS: KnownLog("log-1", 3)}
+        assert first.known == {Stream.DECISIONS: StreamFingerprint("log-1", 3)}

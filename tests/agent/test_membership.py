@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from mcs.agent.membership import (
-    cluster_uid,
+    fetch_cluster_uid,
     end_epoch_on_removal,
     join,
     leave,
@@ -19,7 +19,7 @@ from mcs.events.frames import ObservationFrame, digest
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, ClusterLeft
 from mcs.log.cluster_status import ClusterStatus
 from mcs.ports import Stream
-from mcs.runtime.control.resyncs import answer_resyncs
+from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import Fate
 from tests.support.clocks import LeapingClock, turns
@@ -139,7 +139,7 @@ async def test_a_join_of_another_cluster_with_the_same_name_does_not_end_leaders
     assert "another cluster (uid elsewhere)" in caplog.text
 
 
-async def test_the_wrong_kubeconfig_does_not_join():
+async def test_an_agent_with_a_wrong_kubeconfig_cannot_join():
     bench = Bench()
     first = await bench.join(uid="home")
     with pytest.raises(BadSettings, match="Check the kubeconfig"):
@@ -229,7 +229,7 @@ async def test_requests_for_resyncs_are_forwarded_and_answered():
         asked.append(channel)
         return channel != "capacity"
 
-    answering = asyncio.create_task(answer_resyncs(bench.connection, "c1", ask))
+    answering = asyncio.create_task(serve_resync_requests(bench.connection, "c1", ask))
     await turns()
     asker = bench.broker.connect()
     subject = subjects.control("c1", "_scheduler", "resync")
@@ -243,8 +243,8 @@ async def test_requests_for_resyncs_are_forwarded_and_answered():
 
 async def test_a_cluster_is_identified_by_the_uid_of_kube_system():
     clock = LeapingClock()
-    first = await cluster_uid(MemoryCluster("c1", clock))
-    second = await cluster_uid(MemoryCluster("c2", clock))
+    first = await fetch_cluster_uid(MemoryCluster("c1", clock))
+    second = await fetch_cluster_uid(MemoryCluster("c2", clock))
 
     assert first
     assert first != second

@@ -3,7 +3,7 @@
 import asyncio
 
 from mcs.agent.observer.missing import WORKERS, MissingObjectTracker
-from mcs.agent.waiting import what_waits
+from mcs.agent.waiting import describe_wait_reasons
 from mcs.events.constraints import Dependency
 from mcs.events.subjects import decision
 from mcs.kubernetes.kinds import SECRETS
@@ -15,10 +15,10 @@ from tools.polling import eventually
 
 def test_a_standby_reports_that_it_waits_for_the_lease():
     assert (
-        what_waits(None)["waits_for"]
+        describe_wait_reasons(None)["waits_for"]
         == "the Lease: this replica is a standby, so query the leader instead"
     )
-    assert what_waits(None, "no NATS")["waits_for"] == "no NATS"
+    assert describe_wait_reasons(None, "no NATS")["waits_for"] == "no NATS"
 
 
 async def test_a_starting_agent_reports_waiting_for_the_log_and_then_the_api_server():
@@ -27,7 +27,7 @@ async def test_a_starting_agent_reports_waiting_for_the_log_and_then_the_api_ser
 
     async def says(text):
         async def said():
-            return agent.context and what_waits(agent.context)["waits_for"] == text
+            return agent.context and describe_wait_reasons(agent.context)["waits_for"] == text
 
         await eventually(said)
 
@@ -70,7 +70,7 @@ async def test_the_debug_endpoint_does_not_reveal_secret_names():
         missing.get_missing("uid", "default", secrets)
 
         async def queued():
-            shown = what_waits(None)["queues"].get("references")
+            shown = describe_wait_reasons(None)["queues"].get("references")
             return shown and shown["depth"] == 1 and shown
 
         assert (await eventually(queued))["oldest"] == "a Secret in default"

@@ -21,7 +21,7 @@ from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame
 from mcs.kubernetes.kinds import LEASES, NAMESPACES
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL, PROPERTIES
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL, CLUSTER_PROPERTY_KINDS
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.settings import AgentSettings, LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -29,7 +29,7 @@ from mcs.testing.nats_server import embedded_server
 from tests.decisions.placements import ID, placed
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 pytestmark = pytest.mark.real_time  # the agent opens sockets
 
@@ -121,12 +121,12 @@ async def test_an_agent_gets_its_labels_from_cluster_properties(monkeypatch):
 
     monkeypatch.setattr(agent, "start_webhook", start_webhook)
     running = Running(monkeypatch, "nats://127.0.0.1:1")
-    for name in ("country", CLUSTER_LABEL):
+    for name in ("country", CLUSTER_NAME_LABEL):
         stated = {"metadata": {"name": name}, "spec": {"value": "de"}}
-        await running.cluster.create(PROPERTIES[0], stated)
+        await running.cluster.create(CLUSTER_PROPERTY_KINDS[0], stated)
     async with running:
         labels = await asyncio.wait_for(found, 60)
-    assert labels == {"country": "de", CLUSTER_LABEL: "c1"}
+    assert labels == {"country": "de", CLUSTER_NAME_LABEL: "c1"}
 
 
 @pytest.mark.live
@@ -134,7 +134,7 @@ async def test_readyz_reports_a_nats_outage_and_healthz_fails_if_reconnecting_st
     tmp_path, monkeypatch
 ):
     monkeypatch.setattr("mcs.adapters.nats.event_log._PING_S", 0.1)
-    async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
+    async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
         await apply_streams(log)
         await log.close()
@@ -172,7 +172,7 @@ async def test_debug_placements_lists_pending_placements_even_while_nats_is_unre
         state_digest="",
         previous_on_subject=LogPosition(),
     )
-    async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
+    async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
         await apply_streams(log)
         await log.append([(subjects.decision("c1", "c9"), codec.encode(frame))])

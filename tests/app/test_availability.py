@@ -8,7 +8,7 @@ from mcs.app import availability
 from mcs.app.availability import SchedulerAvailability
 from mcs.events import subjects
 from mcs.testing.nats_server import embedded_server
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 pytestmark = pytest.mark.live
 
@@ -19,7 +19,7 @@ async def test_mcs_is_unavailable_without_nats_or_an_active_scheduler(tmp_path, 
     mcs = SchedulerAvailability(connections)
     assert await mcs.get_unavailable_reason() == "this cluster's agent has not reached NATS yet"
 
-    async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
+    async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(f"nats://127.0.0.1:{link.port}")
         await apply_streams(log)
         connections.append(log)

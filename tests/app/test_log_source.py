@@ -6,7 +6,7 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 
 from mcs.adapters.nats.credentials import Credentials
-from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder
+from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
 from mcs.app.log_source import (
     DEFAULT_URL,
     OPERATOR,
@@ -15,7 +15,7 @@ from mcs.app.log_source import (
     meter_certificate,
     reader_of,
 )
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 
 NOW = dt.datetime.now(dt.UTC)
 
@@ -37,7 +37,7 @@ def test_without_credentials_the_server_is_an_open_one_on_this_machine(folder):
 
 
 def test_the_default_folder_has_address_and_credentials(folder):
-    own = made(folder).login(OPERATOR)
+    own = made(folder).get_login(OPERATOR)
 
     assert find_login(LogSource()) == ("tls://nats.example.com:4222", own.credentials)
 
@@ -52,7 +52,7 @@ def test_a_named_folder_may_be_used_with_another_address(folder, tmp_path):
     other = made(CredentialsFolder(tmp_path / "other"))
     source = LogSource(url="tls://127.0.0.1:5222", nats_dir=str(other.path))
 
-    assert find_login(source) == ("tls://127.0.0.1:5222", other.login(OPERATOR).credentials)
+    assert find_login(source) == ("tls://127.0.0.1:5222", other.get_login(OPERATOR).credentials)
 
 
 def test_credentials_that_are_given_take_precedence(folder):
@@ -69,9 +69,9 @@ def test_a_metric_shows_when_the_certificate_expires_also_after_it_was_renewed(f
     def expiration():
         return float(generate_latest(registry).split()[-1])
 
-    assert expiration() == int((NOW + LIFE).timestamp())
-    folder.update(NOW + 0.7 * LIFE)
-    assert expiration() == int((NOW + 1.7 * LIFE).timestamp())
+    assert expiration() == int((NOW + CERTIFICATE_LIFETIME).timestamp())
+    folder.update(NOW + 0.7 * CERTIFICATE_LIFETIME)
+    assert expiration() == int((NOW + 1.7 * CERTIFICATE_LIFETIME).timestamp())
 
 
 def test_without_a_certificate_there_is_no_such_metric(folder):
@@ -83,11 +83,11 @@ def test_without_a_certificate_there_is_no_such_metric(folder):
 
 def test_a_reader_is_named_by_its_certificate_else_by_what_was_given(folder, tmp_path):
     made(folder)
-    auditor = Member(Role.AUDITOR, "ann")
+    auditor = NatsMember(NatsRole.AUDITOR, "ann")
     folder.update(NOW, add=[auditor])
 
     assert reader_of(LogSource()) == "operator default"
-    assert reader_of(LogSource(nats_dir=str(folder.place(auditor)))) == "auditor ann"
+    assert reader_of(LogSource(nats_dir=str(folder.get_member_path(auditor)))) == "auditor ann"
     assert reader_of(LogSource(credentials=Credentials(user="bob"))) == "bob"
     assert (
         reader_of(LogSource(credentials=Credentials(nkey_file="/home/bob/nkey")))

@@ -8,11 +8,11 @@ import urllib3
 
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
-from tools.servers.members import Members
+from tools.servers.members import FederationCredentials
 from tools.servers.nats import NatsServer
 
 pytestmark = pytest.mark.live
@@ -67,8 +67,8 @@ def read_first_update(port):
 
 
 async def test_the_web_ui_waits_for_nats_and_shows_whose_credentials_it_uses(tmp_path):
-    members = Members(tmp_path / "members", [])
-    login = str(members.folder.place(Member(Role.AUDITOR, "default")))
+    members = FederationCredentials(tmp_path / "members", [])
+    login = str(members.folder.get_member_path(NatsMember(NatsRole.AUDITOR, "default")))
     server = NatsServer(tmp_path / "nats", configuration=members.configuration())
     metrics, page = reserve_port(), reserve_port()
     listen = ("--listen", f"127.0.0.1:{page.port}", "--metrics-port", str(metrics.port))

@@ -13,19 +13,19 @@ import nats.errors
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.credentials import Credentials, connect_options
+from mcs.adapters.nats.credentials import Credentials, build_connect_options
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
 from mcs.adapters.nats.streams import apply_streams
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.testing.nats_server import NatsServer, embedded_server
 
-CLUSTERS: Final = [Member(Role.CLUSTER, f"cluster{number}") for number in (1, 2, 3)]
-SCHEDULER: Final = Member(Role.SCHEDULER, "one")
-OPERATOR: Final = Member(Role.OPERATOR, "alice")
-AUDITOR: Final = Member(Role.AUDITOR, "bob")
-ADMIN: Final = Member(Role.ADMIN, "carol")
+CLUSTERS: Final = [NatsMember(NatsRole.CLUSTER, f"cluster{number}") for number in (1, 2, 3)]
+SCHEDULER: Final = NatsMember(NatsRole.SCHEDULER, "one")
+OPERATOR: Final = NatsMember(NatsRole.OPERATOR, "alice")
+AUDITOR: Final = NatsMember(NatsRole.AUDITOR, "bob")
+ADMIN: Final = NatsMember(NatsRole.ADMIN, "carol")
 MEMBERS: Final = [*CLUSTERS, SCHEDULER, OPERATOR, AUDITOR, ADMIN]
 SOON_S: Final = 60.0  # only a limit: the machine may be busy
 
@@ -78,16 +78,16 @@ class Federation:
         self.server: NatsServer
         self._stack = stack
 
-    def credentials(self, member: Member) -> Credentials:
+    def credentials(self, member: NatsMember) -> Credentials:
         """The files with which a member logs in."""
-        return self.folder.login(member).credentials
+        return self.folder.get_login(member).credentials
 
-    async def change(self, *, add: Sequence[Member] = (), remove: Sequence[Member] = ()) -> None:
+    async def change(self, *, add: Sequence[NatsMember] = (), remove: Sequence[NatsMember] = ()) -> None:
         """Change the members while the server runs."""
         self.folder.update(dt.datetime.now(dt.UTC), add=add, remove=remove)
         await reload_server((await self.connect(ADMIN)).connection)
 
-    async def connect(self, member: Member) -> JetStream:
+    async def connect(self, member: NatsMember) -> JetStream:
         """A connection of mcs itself."""
         log = await connect(
             self.server.url,
@@ -98,11 +98,11 @@ class Federation:
         self._stack.push_async_callback(log.close)
         return log
 
-    async def attack(self, member: Member) -> Attacker:
+    async def attack(self, member: NatsMember) -> Attacker:
         """A connection of an attacker who stole a member's certificate."""
         attacker = Attacker()
         self._stack.push_async_callback(attacker.client.close)
-        options, _ = connect_options(self.credentials(member))
+        options, _ = build_connect_options(self.credentials(member))
         await attacker.client.connect(
             self.server.url,
             error_cb=attacker.on_error,

@@ -45,7 +45,7 @@ class PlainServer:
 async def test_a_first_connection_without_tls_gets_no_password(tmp_path, scheme):
     folder = CredentialsFolder(tmp_path)
     folder.update(dt.datetime.now(dt.UTC), add=CLUSTERS)
-    ca = folder.login(CLUSTERS[0]).credentials.tls_ca if scheme == "nats" else ""
+    ca = folder.get_login(CLUSTERS[0]).credentials.tls_ca if scheme == "nats" else ""
     plain = PlainServer()
     async with plain.running() as address:
         with pytest.raises(BadSettings, match="does not offer TLS"):

@@ -1,9 +1,9 @@
 """One tenant's pods do not fill the disk of the log."""
 
-from mcs.decisions.rejections import of_error
+from mcs.decisions.rejections import reject_for_error
 from mcs.errors import Invalid
 from mcs.events.decisions import PodPlaced, Policy
-from mcs.kubernetes.observations import proxy_observed
+from mcs.kubernetes.observations import observe_proxy
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 from tests.log_builder import World, node
 
@@ -23,7 +23,7 @@ def test_another_attempt_costs_little_however_large_the_pod_is():
     world = World(Policy(max_gap_s=HOUR_S))
     pod = admitted(LARGE)
     pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
-    world.join("c1", node(), proxies=[proxy_observed(as_read(pod), KEYS)])
+    world.join("c1", node(), proxies=[observe_proxy(as_read(pod), KEYS)])
     before = written(world)
     assert 20_000 < before < 60_000
     refused = Invalid("spec.containers[0].args: Invalid value: " + "x" * 190_000)
@@ -32,7 +32,7 @@ def test_another_attempt_costs_little_however_large_the_pod_is():
         (placed,) = [event for event in world.cycle() if isinstance(event, PodPlaced)]
         assert placed.placement == f"u1.{attempt}"
         placement = world.state.ledger.placements[placed.placement]
-        world.delegates("c1", "c1", of_error(placement, refused))
+        world.delegates("c1", "c1", reject_for_error(placement, refused))
         world.cycle()
         world.tick(HOUR_S)
 

@@ -114,9 +114,9 @@ async def test_a_foreign_placement_creates_nothing():
     log.decide(placed(), target="c2", source="c1")
     forged(log, "mcs.dec.c2.c1", placed(2))
     log.decide(placed(3), target="c2", source="c1")
-    followed = PlacementLedger.of_target(log.broker.connect(), "c2")
+    followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     async with running(followed):
-        await followed.caught_up()
+        await followed.wait_until_caught_up()
 
     assert list(followed.ledger.placements) == [ID, placed(3).placement]
 
@@ -130,18 +130,18 @@ async def test_of_two_placements_with_one_predecessor_the_continued_one_counts(e
     if not earlier:
         forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())
     log.decide(placed(3), target="c2", source="c1")
-    followed = PlacementLedger.of_target(log.broker.connect(), "c2")
+    followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     async with running(followed):
-        await followed.caught_up()
+        await followed.wait_until_caught_up()
 
     assert list(followed.ledger.placements) == [ID, placed(3).placement]
 
 
 async def test_a_foreign_placement_that_was_carried_out_stops_the_agent_once():
     log = Log()
-    followed = PlacementLedger.of_target(log.broker.connect(), "c2")
+    followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     run = asyncio.create_task(followed.run())
-    await followed.caught_up()
+    await followed.wait_until_caught_up()
     forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())
     await eventually(lambda: followed.ledger.placements)
     log.decide(placed(), target="c2", source="c1")
@@ -150,7 +150,7 @@ async def test_a_foreign_placement_that_was_carried_out_stops_the_agent_once():
         await run
     assert caught.group_contains(LogLost, match="decision 3 follows 2")
 
-    again = PlacementLedger.of_target(log.broker.connect(), "c2")
+    again = PlacementLedger.for_target(log.broker.connect(), "c2")
     async with running(again):
-        await again.caught_up()
+        await again.wait_until_caught_up()
     assert list(again.ledger.placements) == [ID, placed(3).placement]

@@ -2,9 +2,9 @@
 
 import json
 
-from mcs.kubernetes.pods.delegate import delegate_manifest
+from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.kubernetes.pods.ownership import is_proxy
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import Keys, PodKey
 from tests.kubernetes.proxies import ELECTED, admitted, as_read
 
@@ -23,8 +23,8 @@ POD = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "main", "imag
 
 def delegate(proxy):
     """The delegate of a proxy as its source sends it, without names and marks of mcs."""
-    made = delegate_manifest(
-        user_pod(as_read(proxy), KEYS).text,
+    made = build_delegate_manifest(
+        reconstruct_user_pod(as_read(proxy), KEYS).text,
         keys=KEYS,
         source="c1",
         target="c2",

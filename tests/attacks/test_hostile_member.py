@@ -23,7 +23,7 @@ from mcs.events.observations import (
 )
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.projections.placement import DECIDED
-from mcs.runtime.control.resyncs import answer_resyncs
+from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.testing.event_log import MemoryBroker
 from tests.decisions.placements import ID, observed, placed
 from tests.log_builder import World, delegate, node, proxy
@@ -57,12 +57,12 @@ def test_a_cluster_reports_only_on_what_was_placed_there_i8(lie):
     world = federation()
     placement = world.cycle()[0]
     assert isinstance(placement, PodPlaced)
-    used = world.state.inventory.used("c2", "n1")
+    used = world.state.inventory.get_used("c2", "n1")
 
     world.delegates("c3", "c1", lie)
 
     assert world.state.ledger.placements["u1.1"].stage is DECIDED
-    assert world.state.inventory.used("c2", "n1") == used
+    assert world.state.inventory.get_used("c2", "n1") == used
     assert world.state.skipped["delegate of another cluster, or on another channel"].subject == (
         "mcs.obs.c3.delegate.c1"
     )
@@ -90,9 +90,9 @@ def test_delegates_without_a_placement_use_their_own_clusters_capacity():
     world.delegates("c3", "c1", delegate("old.1", node="n1"))
     world.delegates("c3", "c1", DelegateGone(placement="old.1", **NAMED))
 
-    assert world.state.inventory.used("c2", "n1") == {"cpu": 900, "pods": 1}
+    assert world.state.inventory.get_used("c2", "n1") == {"cpu": 900, "pods": 1}
     world.delegates("c2", "c1", DelegateGone(placement="old.1", **NAMED))
-    assert world.state.inventory.used("c2", "n1") == {}
+    assert world.state.inventory.get_used("c2", "n1") == {}
 
 
 async def test_a_heartbeat_that_names_a_decision_of_the_future_stops_no_scheduler_i8():
@@ -126,10 +126,10 @@ async def test_a_source_believes_only_the_target_of_a_placement_i8():
     log.observe("c3", channel, observed(phase=Phase.SUCCEEDED))
     log.observe("c3", channel, DelegateGone(placement=ID, end=End.SUCCEEDED, **NAMED))
     heard = []
-    followed = PlacementLedger.of_source(log.broker.connect(), "c1")
+    followed = PlacementLedger.for_source(log.broker.connect(), "c1")
     followed.subscribe(lambda stored, event, _: heard.append((stored.subject, event)))
     async with running(followed):
-        await followed.caught_up()
+        await followed.wait_until_caught_up()
         assert followed.ledger.placements[ID].stage is DECIDED
 
         log.observe("c2", channel, observed(phase=Phase.RUNNING))
@@ -141,13 +141,13 @@ async def test_a_source_believes_only_the_target_of_a_placement_i8():
 async def test_of_what_was_observed_before_its_decision_was_read_only_the_targets_counts_i8():
     log = Log()
     channel = subjects.delegate_channel("c1")
-    followed = PlacementLedger.of_source(log.broker.connect(), "c1")
+    followed = PlacementLedger.for_source(log.broker.connect(), "c1")
     async with running(followed):
-        await followed.caught_up()
+        await followed.wait_until_caught_up()
         log.observe("c3", channel, observed(phase=Phase.SUCCEEDED))
         log.observe("c2", channel, observed(phase=Phase.RUNNING))
         last = log.observe("c3", channel, DelegateGone(placement=ID, **NAMED))
-        await followed.observations.reached(last)
+        await followed.observations.wait_for_sequence(last)
         assert followed.ledger.placements == {}
 
         log.decide(placed(), target="c2", source="c1")
@@ -188,7 +188,7 @@ async def test_only_schedulers_make_a_cluster_list_everything_again():
         asked.append(channel)
         return True
 
-    answering = asyncio.create_task(answer_resyncs(connection, "c1", ask))
+    answering = asyncio.create_task(serve_resync_requests(connection, "c1", ask))
     await eventually(lambda: connection.answering)
 
     assert await connection.ask("mcs.ctl.c1.c3.resync", b"proxy") == b"later"

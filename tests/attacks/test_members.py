@@ -13,8 +13,8 @@ from mcs.deployment.nats_accounts import (
     MAX_CONNECTIONS,
     MAX_PAYLOAD,
     MAX_SUBSCRIPTIONS,
-    Member,
-    Role,
+    NatsMember,
+    NatsRole,
 )
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import Stream
@@ -23,7 +23,7 @@ from tools.polling import eventually
 
 pytestmark = pytest.mark.live
 
-NEW = Member(Role.CLUSTER, "cluster4")
+NEW = NatsMember(NatsRole.CLUSTER, "cluster4")
 
 
 async def test_without_a_members_certificate_no_decision_can_be_forged(tmp_path):

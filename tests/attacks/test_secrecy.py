@@ -5,12 +5,12 @@ from click.testing import CliRunner
 
 from mcs.commands.manifests import manifests
 from mcs.errors import BadSettings
-from tests.adapters.archive.exports import broker, export_of
+from tests.adapters.archive.exports import create_broker, export_to_folder
 
 
 async def test_only_its_owner_reads_an_export(tmp_path):
     folder = tmp_path / "export"
-    await export_of(broker(2, 1), folder)
+    await export_to_folder(create_broker(2, 1), folder)
 
     files = list(folder.iterdir())
     assert len(files) == 4

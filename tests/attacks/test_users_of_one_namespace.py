@@ -7,7 +7,7 @@ import contextlib
 
 import pytest
 
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from tests.attacks.conftest import refused, user_of
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pairs import Pair
@@ -79,7 +79,7 @@ async def test_a_pod_that_looks_elected_is_a_proxy_or_an_ordinary_pod(federation
     """The webhook cannot be avoided by writing what it would write."""
     user = await user_of(federation.planes["c1"], namespace)
     hidden = '{"volumes": [{"name": "v", "hostPath": {"path": "/"}}], "containers": []}'
-    looks = {"schedulerName": "mcs", "tolerations": [*OURS]}
+    looks = {"schedulerName": "mcs", "tolerations": [*PROXY_TOLERATIONS]}
     notes = {SET_ASIDE: hidden, CLUSTERNAME: "c2"}
 
     by_hand = plain("by-hand", namespace, annotations=notes, nodeName="node-0", **looks)
@@ -99,7 +99,7 @@ async def test_an_existing_pod_does_not_become_a_proxy(federation, namespace):
     """It would enter the log without its admission."""
     user = await user_of(federation.planes["c1"], namespace)
     made = await user.create(path(namespace), plain("later", namespace, schedulerName="mcs"))
-    tolerations = [*made["spec"]["tolerations"], *OURS]
+    tolerations = [*made["spec"]["tolerations"], *PROXY_TOLERATIONS]
 
     await refused(
         user.merge(path(namespace, "later"), {"spec": {"tolerations": tolerations}}),
@@ -112,7 +112,7 @@ async def test_pods_from_before_a_namespace_opted_in_stay_ordinary(federation):
     await plane.kubectl("create", "namespace", name)
     await plane.api.wait(f"/api/v1/namespaces/{name}/serviceaccounts/default", lambda _: True)
     user = await user_of(plane, name)
-    looks = {"schedulerName": "mcs", "tolerations": [*OURS]}
+    looks = {"schedulerName": "mcs", "tolerations": [*PROXY_TOLERATIONS]}
     await refused(user.create(path(name), plain("x", name, **looks)), "mcs is not enabled in")
     await user.create(path(name), pod("early", namespace=name, schedulerName="mcs"))
 

@@ -9,10 +9,10 @@ import sys
 
 import pytest
 
-from bench.cases import columned
-from bench.cycles import Core
-from bench.observation_writer import ObservationWriter, cluster_names, local_pod, proxy
-from bench.shapes import Shape, cluster_labels, node, node_name, shapes
+from bench.cases import to_columnar_events
+from bench.cycles import InMemoryScheduler
+from bench.observation_writer import ObservationWriter, make_cluster_names, build_pod_observed, build_proxy_observed
+from bench.shapes import PodShape, make_cluster_labels, build_node_observed, make_node_name, generate_shapes
 from mcs.events import subjects
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.decisions import Policy
@@ -41,7 +41,7 @@ def calls(work):
 
 def federation(clusters, nodes, **policy):
     """Clusters with so many nodes each, folded; ``fold`` folds what ``feed`` collects later."""
-    core, inbox = Core(Policy(**policy)), []
+    core, inbox = InMemoryScheduler(Policy(**policy)), []
     feed = ObservationWriter(inbox.append)
 
     def fold():
@@ -49,10 +49,10 @@ def federation(clusters, nodes, **policy):
             core.take(stored)
         inbox.clear()
 
-    for place, name in enumerate(cluster_names(clusters)):
-        labels = cluster_labels(place, name)
+    for place, name in enumerate(make_cluster_names(clusters)):
+        labels = make_cluster_labels(place, name)
         feed.join(name)
-        found = (node(number, labels=labels) for number in range(nodes))
+        found = (build_node_observed(number, labels=labels) for number in range(nodes))
         feed.resync(name, subjects.CAPACITY, found)
     fold()
     core.settle()
@@ -62,9 +62,9 @@ def federation(clusters, nodes, **policy):
 def changes(feed, nodes, count):
     """Pods that come and go in one cluster, four events to a frame, and a node in each frame."""
     for number in range(count // 4):
-        pod = local_pod(number, node_name(number % nodes))
-        other = local_pod(count + number, node_name(number % nodes))
-        changed = node(number % nodes, generation=number)
+        pod = build_pod_observed(number, make_node_name(number % nodes))
+        other = build_pod_observed(count + number, make_node_name(number % nodes))
+        changed = build_node_observed(number % nodes, generation=number)
         feed.observe("c0001", subjects.CAPACITY, pod, other, PodGone(uid=pod.uid), changed)
 
 
@@ -77,10 +77,10 @@ def per_event(nodes, count=400):
 def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
     """Calls of one placement, after each of 32 shapes was placed once."""
     core, feed, fold = federation(clusters, nodes, **policy)
-    asked = shapes(32, kind)
+    asked = generate_shapes(32, kind)
 
     def arrive(first, count):
-        proxies = [proxy(first + number, asked[number % 32]) for number in range(count)]
+        proxies = [build_proxy_observed(first + number, asked[number % 32]) for number in range(count)]
         feed.observe("c0001", subjects.PROXY, *proxies)
         fold()
 
@@ -95,8 +95,8 @@ def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
 
 def per_idle_cycle(waiting):
     core, feed, fold = federation(2, 10)
-    too_much = Shape({"cpu": 1_000_000})
-    feed.observe("c0001", subjects.PROXY, *(proxy(number, too_much) for number in range(waiting)))
+    too_much = PodShape({"cpu": 1_000_000})
+    feed.observe("c0001", subjects.PROXY, *(build_proxy_observed(number, too_much) for number in range(waiting)))
     fold()
     core.settle()
     return calls(core.cycle)
@@ -121,16 +121,16 @@ def test_folding_costs_no_more_calls_in_a_cluster_with_ten_times_the_nodes():
 
 def test_a_pod_of_a_full_resync_is_folded_in_few_calls():
     _, feed, fold = federation(1, 50)
-    pods = [local_pod(number, node_name(number % 50)) for number in range(1000)]
-    feed.resync("c0001", subjects.CAPACITY, [*(node(n) for n in range(50)), *pods])
+    pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
+    feed.resync("c0001", subjects.CAPACITY, [*(build_node_observed(n) for n in range(50)), *pods])
 
     assert calls(fold) / 1050 < 30
 
 
 def test_a_pod_in_columns_is_folded_in_fewer_calls_than_a_single_one():
-    pods = [local_pod(number, node_name(number % 50)) for number in range(1000)]
+    pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     counts = []
-    for events in ([*columned(iter(pods))], pods, [*columned(iter(pods))]):
+    for events in ([*to_columnar_events(iter(pods))], pods, [*to_columnar_events(iter(pods))]):
         _, feed, fold = federation(1, 50)
         feed.resync("c0001", subjects.CAPACITY, events)
         counts.append(calls(fold))
@@ -167,10 +167,10 @@ def per_preference(nodes, pods=20):
     core, feed, fold = federation(10, nodes)
 
     def preferring(number):
-        values = (node_name(number % nodes),)
+        values = (make_node_name(number % nodes),)
         host = Requirement(key="kubernetes.io/hostname", operator="In", values=values)
         preferred = (Preference(weight=50, term=Term(labels=(host,))),)
-        return proxy(number, Shape({"cpu": 1000}, Constraints(preferred=preferred)))
+        return build_proxy_observed(number, PodShape({"cpu": 1000}, Constraints(preferred=preferred)))
 
     feed.observe("c0001", subjects.PROXY, *map(preferring, range(pods)))
     fold()

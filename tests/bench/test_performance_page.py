@@ -3,11 +3,11 @@
 import pytest
 
 from bench import performance_page, saved_runs
-from bench.machine import Machine
-from bench.report import Figure
+from bench.machine import MachineInfo
+from bench.report import BenchmarkResult
 from bench.saved_runs import SavedRun
 
-MACHINE = Machine(
+MACHINE = MachineInfo(
     processor="a processor",
     cores=2,
     memory_gib=24,
@@ -26,14 +26,14 @@ def folder(tmp_path, monkeypatch):
 
 def save(*, short):
     figures = [
-        Figure(bench="fold", case=case, value=value, unit="events/s", floor=None, ratio=None)
+        BenchmarkResult(bench="fold", case=case, value=value, unit="events/s", floor=None, ratio=None)
         for case, value in (("mixed", 600_000), ("steady changes", 10))
     ]
     saved_runs.save_run("fold", SavedRun(machine=MACHINE, short=short, figures=figures))
 
 
 def block(words):
-    return performance_page.updated(f"before\n<!-- {words} -->\nstale\n<!-- end -->\nafter\n")
+    return performance_page.update_generated_parts(f"before\n<!-- {words} -->\nstale\n<!-- end -->\nafter\n")
 
 
 def verdicts():
@@ -47,7 +47,7 @@ def verdicts():
 def test_the_page_agrees_with_the_stored_figures():
     page = performance_page.PAGE.read_text()
 
-    assert performance_page.updated(page) == page, "run: python -m bench.performance_page"
+    assert performance_page.update_generated_parts(page) == page, "run: python -m bench.performance_page"
 
 
 @pytest.mark.usefixtures("folder")
@@ -60,7 +60,7 @@ def test_only_the_text_between_the_comments_is_replaced():
     assert page.endswith("\n\n<!-- end -->\nafter\n")
     assert "2 cores of a processor" in page
     assert "stale" not in page
-    assert performance_page.updated(page) == page
+    assert performance_page.update_generated_parts(page) == page
 
 
 @pytest.mark.usefixtures("folder")

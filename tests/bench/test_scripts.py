@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 import mcs
-from bench.__main__ import benchmarks
+from bench.__main__ import list_benchmarks
 from bench.decide import STAGES
 
 
-@pytest.mark.parametrize("name", benchmarks())
+@pytest.mark.parametrize("name", list_benchmarks())
 def test_every_benchmark_has_a_main_function(name):
     assert callable(importlib.import_module(f"bench.{name}").main)
 

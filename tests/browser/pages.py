@@ -9,7 +9,7 @@ from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.process.clock import SystemClock
 from mcs.query.audit.export import export
 from tests.support.logs import WorldLog
-from tools.installation.browser import browser
+from tools.installation.browser import launch_browser
 
 MCS = [sys.executable, "-m", "mcs"]
 
@@ -38,7 +38,7 @@ async def shown(address, **settings):
     """A page of this address, without an error in its console at the end; of refused questions, the
     page itself tells.
     """
-    async with browser() as started:
+    async with launch_browser() as started:
         page = await (await started.new_context(**settings)).new_page()
         errors = []
         page.on("pageerror", lambda error: errors.append(str(error)))

@@ -13,7 +13,7 @@ from mcs.events.observations import DelegateRejected
 from mcs.testing.nats_server import embedded_server
 from tests.browser.pages import MCS, exported, running_demo, served, shown
 from tests.log_builder import World, deleted, node, proxy
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 pytestmark = pytest.mark.browser
 CREATED = "2023-11-14T22:13:20Z"  # when the log of a World begins
@@ -121,7 +121,7 @@ async def test_a_running_demo_moves_without_a_reload_and_stays_after_its_end(tmp
 
 
 async def test_it_says_when_nats_is_away_and_shows_what_it_knew(tmp_path):
-    async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
+    async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(server.url)
         await apply_streams(log)
         await log.close()

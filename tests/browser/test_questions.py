@@ -7,8 +7,8 @@ import pytest
 from tests.browser.pages import exported, served, shown
 from tests.browser.test_reading import FAINT, NARROW
 from tests.log_builder import node
-from tests.planning.histories import Working, busy
-from tools.installation.browser import browser
+from tests.planning.histories import RunningPodsWorld, generate_busy_log
+from tools.installation.browser import launch_browser
 
 pytestmark = pytest.mark.browser
 HOSTILE = "<img src=x onerror=document.title='owned'>"
@@ -24,7 +24,7 @@ DROP = """text => {
 @pytest.fixture(scope="module")
 def address(tmp_path_factory):
     folder = tmp_path_factory.mktemp("questions") / "log"
-    with served("--log", asyncio.run(exported(busy(1, pods=60), folder))) as found:
+    with served("--log", asyncio.run(exported(generate_busy_log(1, pods=60), folder))) as found:
         yield found
 
 
@@ -71,7 +71,7 @@ async def test_both_runs_of_a_what_if_are_drawn_side_by_side_and_read_by_keyboar
 
 
 async def test_a_waiting_pod_says_when_it_starts(tmp_path):
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     for number in range(6):
         world.submit("c1", (f"job-{number}", 60, 1000))
@@ -87,7 +87,7 @@ async def test_a_waiting_pod_says_when_it_starts(tmp_path):
 async def test_a_page_of_another_origin_cannot_ask(address):
     """`localhost` is another origin than 127.0.0.1, though of the same machine."""
     ask = "address => { location = `${address}/api/policies`; }"
-    async with browser() as started:
+    async with launch_browser() as started:
         page = await (await started.new_context()).new_page()
         other = address.replace("127.0.0.1", "localhost")
         await page.route("**/blank", lambda route: route.fulfill(body="<title>other</title>"))

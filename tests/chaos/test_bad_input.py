@@ -29,11 +29,11 @@ from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
-from mcs.runtime.control.resyncs import answer_resyncs
+from mcs.runtime.control.resyncs import serve_resync_requests
 from mcs.scheduler.scheduler import Scheduler
 from mcs.settings import SchedulerSettings
 from mcs.testing.nats_server import embedded_server
-from mcs.text.log_lines import LogFormatter, as_json
+from mcs.text.log_lines import LogFormatter, encode_log_line
 from tests.log_builder import delegate, namespace, node, proxy
 from tools.polling import eventually
 
@@ -155,8 +155,8 @@ async def test_bad_observations_are_skipped_and_delay_no_other_cluster_i8(tmp_pa
         good, bad = Cluster(log, "good"), Cluster(log, "bad")
         words = [await good.join(), await bad.join()]
         readers = [
-            PlacementLedger.of_source(log, "good"),
-            PlacementLedger.of_target(log, "good"),
+            PlacementLedger.for_source(log, "good"),
+            PlacementLedger.for_target(log, "good"),
             ClusterStatus(log),
             TargetHeartbeats(log),
         ]
@@ -238,7 +238,7 @@ async def _people_read_it(log, live):
     assert status_view(build_status(state, now_s=0))
     formatter, count = LogFormatter(), 0
     async for stored in chronicle(log, ends):
-        count += len([as_json(line) for line in formatter.lines(stored)])
+        count += len([encode_log_line(line) for line in formatter.format_message(stored)])
     assert count > PODS
 
 
@@ -289,11 +289,11 @@ async def test_a_foreign_decision_stops_no_scheduler_and_no_agent_i8(make, tmp_p
             await log.append([(subject, make())])
         end = (await log.info(Stream.DECISIONS)).last
         scheduler = Scheduler(log, log, SystemClock(), QUICK, draw_id=lambda: "s2")
-        status, placements = ClusterStatus(log), PlacementLedger.of_target(log, "good")
+        status, placements = ClusterStatus(log), PlacementLedger.for_target(log, "good")
         async with working(scheduler.run(), status.run(), placements.run()):
             await eventually(lambda: scheduler.active)
             await eventually(lambda: status.last.sequence > end)
-            await placements.caught_up()
+            await placements.wait_until_caught_up()
             assert scheduler.state.skipped["foreign decision"].count == 2
             assert list(placements.ledger.placements) == ["u1.1"]
 
@@ -308,7 +308,7 @@ async def test_malformed_requests_do_not_stop_later_ones(tmp_path):
             asked.append(channel)
             return channel == "proxy"
 
-        async with working(answer_resyncs(log, "good", ask)):
+        async with working(serve_resync_requests(log, "good", ask)):
             with contextlib.suppress(Unavailable):
                 await eventually(
                     lambda: log.ask("mcs.ctl.good._scheduler.resync", b"x", timeout_s=1)

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from bench.report import median
-from bench.takeover import take_over
+from bench.takeover import measure_takeover
 from tests.chaos.schedulers import active, crashed, other, successor, term_of
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log, check_pods, unfinished
@@ -76,7 +76,7 @@ async def test_a_paused_scheduler_loses_its_term_and_becomes_a_standby(federatio
 async def test_a_standby_takes_over_from_a_killed_scheduler(federation, recorder, capsys):
     before = (await check_log(federation)).terms
 
-    taken = [await take_over(federation, f"round-{number}") for number in range(ROUNDS)]
+    taken = [await measure_takeover(federation, f"round-{number}") for number in range(ROUNDS)]
 
     audit = await settled(federation, recorder, "default")
     assert audit.terms >= before + ROUNDS

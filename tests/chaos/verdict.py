@@ -10,8 +10,8 @@ import json
 
 from mcs.decisions.cycle import schedule
 from mcs.events.decisions import PodDeferred, PodPlaced
-from mcs.kubernetes.pods.proxy import is_proxy
-from mcs.kubernetes.status.scheduled_condition import WAITING
+from mcs.kubernetes.pods.proxy import is_proxy_spec
+from mcs.kubernetes.status.scheduled_condition import WAITING_FOR_CLUSTER
 from mcs.log.reader import Ends
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stream
@@ -122,7 +122,7 @@ async def problems(federation, recorder, traffic, impossible):
     for uid in waiting if not found else ():
         item = await api.get(path(traffic.namespace, records[uid].name))
         # While mcs is away, a pod that may run at home is an ordinary one.
-        reason = WAITING if is_proxy(item["spec"]) else "Unschedulable"
+        reason = WAITING_FOR_CLUSTER if is_proxy_spec(item["spec"]) else "Unschedulable"
         if condition(item, "PodScheduled").get("reason") != reason:
             found.append(f"I2: {records[uid]} does not say that it waits")
     return found

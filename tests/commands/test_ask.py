@@ -17,7 +17,7 @@ from mcs.events.decisions import Policy
 from mcs.events.observations import Phase
 from mcs.names import Keys
 from mcs.query.audit.export import export
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 from tests.log_builder import World, delegate, node, proxy
 from tests.stored_log import StoredLog
 
@@ -48,7 +48,7 @@ def busy(tmp_path_factory):
     """The log of the same clusters, where pods ran for ten minutes; one runs, one waits."""
     world = two_clusters()
     for number in range(21):
-        now = meta_time(world.now_ns / 1e9)
+        now = format_meta_time(world.now_ns / 1e9)
         asked = proxy(f"{number}", name=f"train-{number}", cpu=5000, created=now)
         world.proxies("c1", asked)
         (placed,) = world.cycle()

@@ -14,7 +14,7 @@ from mcs import cli
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.testing.nats_server import embedded_server
-from tests.adapters.archive.exports import export_of
+from tests.adapters.archive.exports import export_to_folder
 from tests.log_builder import World, namespace, node, proxy
 from tests.support.logs import WorldLog
 
@@ -43,7 +43,7 @@ def world():
 
 
 def test_the_documented_query_tells_how_long_pods_waited(world, tmp_path, monkeypatch, capsys):
-    asyncio.run(export_of(WorldLog(world).broker, tmp_path / "log"))
+    asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
     monkeypatch.chdir(tmp_path)
     (query,) = re.findall(r"```sql\n(.*?)```", PAGE.read_text(), re.DOTALL)
 
@@ -82,7 +82,7 @@ async def test_nats_gives_the_same_tables_as_its_export(world, tmp_path):
 
 def test_what_this_version_cannot_read_is_counted(world, tmp_path, capsys):
     world.store("mcs.obs.c1.capacity", b'{"new":')
-    asyncio.run(export_of(WorldLog(world).broker, tmp_path / "log"))
+    asyncio.run(export_to_folder(WorldLog(world).broker, tmp_path / "log"))
 
     assert export("--parquet", tmp_path / "tables", "--log", tmp_path / "log") == 0
     assert "cannot read 1 of the events" in capsys.readouterr().err

@@ -7,17 +7,17 @@ import shutil
 import pytest
 
 from mcs import cli
-from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder
+from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
 from mcs.adapters.nats.event_log import connect
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import NatsServer
 
-C1, C3 = Member(Role.CLUSTER, "c1"), Member(Role.CLUSTER, "c3")
+C1, C3 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c3")
 # Python 3.11 forgets a connection that is made while nats-py is told to stop connecting.
 pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 
-PROCESSES = {Member(role, "default") for role in Role if role is not Role.CLUSTER}
+PROCESSES = {NatsMember(role, "default") for role in NatsRole if role is not NatsRole.CLUSTER}
 
 
 @pytest.fixture(autouse=True)
@@ -62,7 +62,7 @@ def test_a_new_federation_has_credentials_for_everything_that_connects(run, fold
     code, text, _ = run("nats", "init", "c1")
 
     assert code == 0
-    assert set(folder.members()) == {C1, *PROCESSES}
+    assert set(folder.list_members()) == {C1, *PROCESSES}
     assert f"Start nats-server in {folder.server}" in text
 
 
@@ -86,12 +86,12 @@ def test_a_wrong_name_ends_with_a_sentence(run, folder):
     code, _, error = run("nats", "add", "C_3")
 
     assert (code, "'C_3' is not a valid cluster name" in error) == (2, True)
-    assert set(folder.members()) == PROCESSES
+    assert set(folder.list_members()) == PROCESSES
 
 
 def test_a_server_that_cannot_be_reached_leaves_exact_instructions(run, folder):
     run("nats", "init", "c1")
-    (folder.place(Member(Role.ADMIN, "default")) / "url").write_text("tls://127.0.0.1:1")
+    (folder.get_member_path(NatsMember(NatsRole.ADMIN, "default")) / "url").write_text("tls://127.0.0.1:1")
 
     code, text, _ = run("nats", "add", "c3")
 
@@ -114,7 +114,7 @@ def test_the_list_has_each_member_with_the_end_of_its_certificate(run, folder):
 
     _, text, _ = run("nats", "list")
 
-    end = dt.datetime.now(dt.UTC) + LIFE
+    end = dt.datetime.now(dt.UTC) + CERTIFICATE_LIFETIME
     [line] = [line for line in text.splitlines() if "c1" in line]
     assert line.split() == ["cluster", "c1", f"{end:%Y-%m-%d}"]
     assert len(text.splitlines()) == 5
@@ -126,16 +126,16 @@ def test_a_running_server_knows_an_added_cluster_at_once_and_forgets_a_removed_o
 ):
     code, text, _ = run("nats", "add", "c3")
     assert (code, "knows all members" in text) == (0, True)
-    asyncio.run(logged_in(server.url, folder.login(C3).credentials))
-    shutil.copytree(folder.place(C3), tmp_path / "stolen")
-    stolen = CredentialsFolder(tmp_path / "stolen").login(C3).credentials
+    asyncio.run(logged_in(server.url, folder.get_login(C3).credentials))
+    shutil.copytree(folder.get_member_path(C3), tmp_path / "stolen")
+    stolen = CredentialsFolder(tmp_path / "stolen").get_login(C3).credentials
 
     assert run("nats", "remove", "c3")[0] == 0
     with pytest.raises(BadSettings, match="rejected the credentials"):
         asyncio.run(logged_in(server.url, stolen))
 
     assert run("nats", "add", "c3")[0] == 0
-    asyncio.run(logged_in(server.url, folder.login(C3).credentials))
+    asyncio.run(logged_in(server.url, folder.get_login(C3).credentials))
     with pytest.raises(BadSettings, match="rejected the credentials"):
         asyncio.run(logged_in(server.url, stolen))
 

@@ -9,14 +9,14 @@ from rich.console import Console
 from mcs import cli
 from mcs.commands.cli_support import output
 from mcs.query.status.replay_view import ReplayView
-from tests.adapters.archive.exports import export_of
+from tests.adapters.archive.exports import export_to_folder
 from tests.query.test_playback import history
 from tests.support.logs import WorldLog
 
 
 def play(tmp_path, *options):
     """Export a log of an hour, and play it back."""
-    asyncio.run(export_of(WorldLog(history()).broker, tmp_path / "log"))
+    asyncio.run(export_to_folder(WorldLog(history()).broker, tmp_path / "log"))
     with pytest.raises(SystemExit) as end:
         cli.main(["replay", "--follow", "--log", str(tmp_path / "log"), *options])
     assert not end.value.code

@@ -7,14 +7,14 @@ import pytest
 from mcs import cli
 from mcs.events.observations import NodeGone, Verb
 from tests.log_builder import World, node
-from tests.planning.histories import Working
+from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import exported
 
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory):
     """After an hour, a cluster joins, another one is cordoned, and more pods run and wait."""
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000), node("n2", cpu=2000))
     world.submit("c1", ("early", 1800, 1000), ("long", 9999, 1000))
     world.wait(3600)

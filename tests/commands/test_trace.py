@@ -13,7 +13,7 @@ from mcs.app.history import create_history
 from mcs.app.traces import send_batch, send_traces
 from mcs.events.subjects import TICKS
 from mcs.testing.nats_server import embedded_server
-from tests.adapters.archive.exports import export_of
+from tests.adapters.archive.exports import export_to_folder
 from tests.otlp_collector import VARIABLE, collecting
 from tests.query.pods.test_pod_trace import spans_of
 from tests.support.logs import WorldLog
@@ -25,7 +25,7 @@ from tools.process.free_ports import reserve_port
 @pytest.fixture
 def folder(tmp_path):
     """An exported log with the life of one pod."""
-    asyncio.run(export_of(WorldLog(whole_life()).broker, tmp_path / "log"))
+    asyncio.run(export_to_folder(WorldLog(whole_life()).broker, tmp_path / "log"))
     return tmp_path / "log"
 
 

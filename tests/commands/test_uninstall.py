@@ -6,7 +6,7 @@ from mcs.commands.uninstall import uninstall
 from mcs.errors import NotReady
 from mcs.install import uninstall as removal
 from tools.process.free_ports import reserve_port
-from tools.servers.members import Members
+from tools.servers.members import FederationCredentials
 
 
 def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path, monkeypatch):
@@ -16,7 +16,7 @@ def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path
         return list(clusters)
 
     monkeypatch.setattr(removal, "uninstall", removed)
-    folder = Members(tmp_path / "nats", ["c1", "c2"]).folder
+    folder = FederationCredentials(tmp_path / "nats", ["c1", "c2"]).folder
     port = reserve_port().port
     (folder.path / "operators/default/url").write_text(f"tls://127.0.0.1:{port}")
 
@@ -25,4 +25,4 @@ def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path
     assert isinstance(result.exception, NotReady)
     assert "mcs is gone from c2, but the federation does not know it" in str(result.exception)
     assert f"delete {folder.path}" in str(result.exception)
-    assert "c2" in {member.name for member in folder.members()}
+    assert "c2" in {member.name for member in folder.list_members()}

@@ -8,13 +8,13 @@ import pytest
 
 from mcs import cli
 from tests.log_builder import node, proxy
-from tests.planning.histories import Working, busy
+from tests.planning.histories import RunningPodsWorld, generate_busy_log
 from tests.stored_log import exported
 
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory):
-    return exported(busy(1, pods=60), tmp_path_factory.mktemp("log") / "log")
+    return exported(generate_busy_log(1, pods=60), tmp_path_factory.mktemp("log") / "log")
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ def test_each_policy_has_its_column_with_all_other_changes(what_if, log):
 
 
 def test_names_of_resources_stay_text(what_if, tmp_path):
-    world, asks = Working(), {"cpu": 1, "example.com/[red]gpu": 1}
+    world, asks = RunningPodsWorld(), {"cpu": 1, "example.com/[red]gpu": 1}
     world.join("c1", node("n1", more=asks))
     world.proxies("c1", proxy("u1", requests=asks))
     world.wait(60)

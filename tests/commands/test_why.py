@@ -8,12 +8,12 @@ import pytest
 from mcs import cli
 from mcs.events.observations import NodeGone
 from tests.log_builder import node
-from tests.planning.histories import Working
+from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import exported
 
 
 def test_compare_names_the_pods_that_took_the_free_capacity(tmp_path, capsys, monkeypatch):
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=4000), node("n2", cpu=4000), node("n3", cpu=4000))
     world.wait(60)
     world.capacity("c1", NodeGone(name="n3"))

@@ -5,8 +5,8 @@ import contextlib
 from dataclasses import dataclass, field
 from typing import Any
 
-from mcs.kubernetes.pods.proxy import is_gated
-from mcs.names import PodKey, delegate_name
+from mcs.kubernetes.pods.proxy import has_gate
+from mcs.names import PodKey, format_delegate_name
 from tests.containers import views
 from tests.containers.pods import HOME, NAMESPACE, TEMPLATES, pod
 from tools.cluster.api import ApiError
@@ -63,7 +63,7 @@ class Run:
 
     def looks_unlike(self, plain):
         """What people see otherwise than of the plain pod."""
-        shown, gated = [plain.shown, self.shown], is_gated(self.pod["spec"])
+        shown, gated = [plain.shown, self.shown], has_gate(self.pod["spec"])
         if views.waits_for_cluster(self.pod):
             shown = [views.without_status(facts) for facts in shown]
         return views.unexpected(*shown, self.documented + (views.GATED if gated else []))
@@ -122,7 +122,7 @@ async def _read_output(target, *runs):
     """Read what the containers printed, again while that differs: some still print."""
     logs = target.machine.folder / "log" / "pods"
     key = PodKey(NAMESPACE, runs[0].pod["metadata"]["name"])
-    named = f"fieldSelector=metadata.name={delegate_name('source', key)}"
+    named = f"fieldSelector=metadata.name={format_delegate_name('source', key)}"
     delegate = await target.api.items(f"{PODS}?{named}")
 
     def outputs_agree():

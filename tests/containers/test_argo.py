@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from mcs.kubernetes.admission.registration import TIMEOUT_S
+from mcs.kubernetes.admission.registration import WEBHOOK_TIMEOUT_S
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tools.demo.argo_federation import NAMESPACE, ArgoFederation
@@ -141,7 +141,7 @@ async def test_a_step_that_begins_while_no_agent_answers_tries_again(federation)
     agent.pause()
     try:
         await wait_for_container(federation, workflow, "wait", "running")
-        await asyncio.sleep(TIMEOUT_S + 2)  # the API server gives up on the webhook
+        await asyncio.sleep(WEBHOOK_TIMEOUT_S + 2)  # the API server gives up on the webhook
     finally:
         agent.resume()
     check_outputs(await running)

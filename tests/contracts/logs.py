@@ -10,7 +10,7 @@ from mcs.adapters.archive.reader import FolderLog, open_folder
 from mcs.adapters.archive.writer import open_archive
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.jetstream_api import ApiResponse, call_api
-from mcs.adapters.nats.object_store import CHUNKS, STREAM, JetStreamSnapshots
+from mcs.adapters.nats.object_store import CHUNK_PREFIX, STREAM, JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
@@ -81,7 +81,7 @@ class WireWorld(MemoryWorld):
         return self
 
     async def connect(self) -> JetStream:  # type: ignore[override]  # it has the same methods
-        connection = self._nats.client().connect(request_timeout_s=SOON_S)
+        connection = self._nats.create_client().connect(request_timeout_s=SOON_S)
         await connection.connected.wait()
         log = JetStream(connection)
         self._open.push_async_callback(log.close)
@@ -187,7 +187,7 @@ class NatsWorld:
 
     async def lose_snapshots(self) -> None:
         """Delete the content of all snapshots, but keep their names."""
-        answer = await self._api(f"STREAM.PURGE.{STREAM}", {"filter": CHUNKS + ">"})
+        answer = await self._api(f"STREAM.PURGE.{STREAM}", {"filter": CHUNK_PREFIX + ">"})
         assert answer.error is None
 
     async def trim(self, stream: Stream, first: int) -> None:

@@ -5,7 +5,7 @@ import base64
 import pytest
 
 from mcs.errors import Conflict, Invalid
-from mcs.kubernetes.objects.copies import KINDS, content, copy_manifest, copy_patch
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content, build_copy_manifest, build_copy_patch
 from mcs.names import Keys
 from mcs.ports import Patch
 
@@ -19,20 +19,20 @@ def claims(device_class):
 
 
 async def create(api, kind, name="a", **fields):
-    manifest = copy_manifest(fields, KEYS, source="c1", name=name)
-    made = await api.cluster.create(KINDS[kind], manifest, namespace=api.namespace)
+    manifest = build_copy_manifest(fields, KEYS, source="c1", name=name)
+    made = await api.cluster.create(COPY_KINDS_BY_NAME[kind], manifest, namespace=api.namespace)
     return made.metadata
 
 
 async def update(api, kind, metadata, **fields):
-    patch = copy_patch(copy_manifest(fields, KEYS, source="c1", name="a"), metadata)
+    patch = build_copy_patch(build_copy_manifest(fields, KEYS, source="c1", name="a"), metadata)
     return await api.cluster.patch(
-        KINDS[kind], metadata.name, patch, namespace=api.namespace, type=Patch.STRATEGIC
+        COPY_KINDS_BY_NAME[kind], metadata.name, patch, namespace=api.namespace, type=Patch.STRATEGIC
     )
 
 
 async def read(api, kind, metadata):
-    return content(await api.cluster.read(KINDS[kind], metadata.name, namespace=api.namespace))
+    return extract_copy_content(await api.cluster.read(COPY_KINDS_BY_NAME[kind], metadata.name, namespace=api.namespace))
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
@@ -87,7 +87,7 @@ async def test_immutable_content_cannot_be_changed(api, kind, before, after):
 async def test_an_update_fails_if_the_object_was_recreated(api):
     async with api:
         made = await create(api, "Secret", data={"a": ONE})
-        await api.cluster.delete(KINDS["Secret"], made.name, namespace=api.namespace, uid=made.uid)
+        await api.cluster.delete(COPY_KINDS_BY_NAME["Secret"], made.name, namespace=api.namespace, uid=made.uid)
         await create(api, "Secret", data={"a": TWO})
         with pytest.raises(Conflict):
             await update(api, "Secret", made, data={"a": ONE})
@@ -106,7 +106,7 @@ async def test_a_list_includes_the_metadata_of_each_copy(api):
         made = [await create(api, "Secret", name, data={"a": ONE}) for name in ("a", "b")]
 
         listed = await api.cluster.list(
-            KINDS["Secret"], namespace=api.namespace, labels=f"{KEYS.source}=c1"
+            COPY_KINDS_BY_NAME["Secret"], namespace=api.namespace, labels=f"{KEYS.source}=c1"
         )
 
         found = {item.metadata.name: item.metadata for item in listed.items}

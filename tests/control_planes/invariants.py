@@ -69,13 +69,13 @@ async def check_log(federation, *, skipped=0):
     async with _history(federation, audit) as (log, history):
         ends = await Ends.of(log)
         while history.state.decided.sequence < ends.decisions:
-            await history.follow(timeout_s=1.0)
-        await history.observe_to(ends.observations)
+            await history.fold_next_decisions(timeout_s=1.0)
+        await history.fold_observations_up_to(ends.observations)
     state = history.state
     assert audit.cycles, "no cycle was derived again: the check of I4 is empty"
     found = sum(each.count for each in state.skipped.values())
     assert skipped in {found, None}, f"I6: skipped frames {state.skipped}"
-    assert not state.membership.broken(), f"I6: gaps in {state.membership.broken()}"
+    assert not state.membership.list_broken_channels(), f"I6: gaps in {state.membership.list_broken_channels()}"
     return audit
 
 

@@ -48,7 +48,7 @@ class ReplayedLog:
         """Read to the ends that the log had when the test started to read."""
         await self._history.open()
         while self.state.decided.sequence < ends.decisions:
-            await self._history.follow(timeout_s=1.0)
+            await self._history.fold_next_decisions(timeout_s=1.0)
 
     async def close(self):
         await self._history.close()
@@ -58,7 +58,7 @@ class ReplayedLog:
 
         async def check_or_read():
             if not (found := condition(self.state)):
-                await self._history.follow(timeout_s=1.0)
+                await self._history.fold_next_decisions(timeout_s=1.0)
             return found
 
         return await eventually(check_or_read, what=what, timeout_s=timeout_s, interval_s=0)
@@ -86,7 +86,7 @@ def nodes(state, cluster):
 
 def used(state, cluster, node):
     """Requests and number of pods charged to a node, without zeros."""
-    return {name: amount for name, amount in state.inventory.used(cluster, node).items() if amount}
+    return {name: amount for name, amount in state.inventory.get_used(cluster, node).items() if amount}
 
 
 def proxy(state, source, namespace, name):

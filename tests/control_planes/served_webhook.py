@@ -11,14 +11,14 @@ from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.webhook.certificates import CertificateSecret
-from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.webhook import WebhookController
-from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, changes_policy
-from mcs.kubernetes.admission.hints import hint_review
-from mcs.kubernetes.admission.policies import PROXIES_POLICY, policy_binding, proxies_policy
-from mcs.kubernetes.admission.registration import HINTS_PATH, PATH, Url
-from mcs.kubernetes.admission.review import review
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_changes_policy
+from mcs.kubernetes.admission.hints import review_hints
+from mcs.kubernetes.admission.policies import PROXIES_POLICY, build_policy_binding, build_proxies_policy
+from mcs.kubernetes.admission.registration import HINTS_PATH, PODS_PATH, WebhookUrl
+from mcs.kubernetes.admission.review import review_pod
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import Keys
 from tools.cluster.api import ApiError
 from tools.cluster.controlplane import ControlPlane
@@ -48,11 +48,11 @@ class Serving:
     async def answer(self, body):
         pod = json.loads(body)["request"]["object"]["metadata"]
         self.asked.append(pod.get("name") or pod.get("generateName"))
-        return review(body, KEYS, home=self.home, labels=self.labels, away=self.away)
+        return review_pod(body, KEYS, home=self.home, labels=self.labels, away=self.away)
 
     async def hint(self, body):
         self.asked.append("hint")
-        return hint_review(body, KEYS)
+        return review_hints(body, KEYS)
 
     async def is_registered(self, path):
         return await self.registration.is_registered(path)
@@ -60,7 +60,7 @@ class Serving:
     async def start(self):
         self.cluster = self.cluster or await connect(str(self.plane.kubeconfig))
         self.server = WebhookServer(
-            {PATH: self.answer, HINTS_PATH: self.hint},
+            {PODS_PATH: self.answer, HINTS_PATH: self.hint},
             self.is_registered,
             host="127.0.0.1",
             port=self.port,
@@ -75,8 +75,8 @@ class Serving:
             material = await source.load_or_renew()
             await self.server.use(material.certificate, material.key)
             self.port = self.server.url_port
-        self.registration = Registration(
-            self.cluster, KEYS, clock, at=Url(f"https://127.0.0.1:{self.port}"), home=self.home
+        self.registration = WebhookRegistration(
+            self.cluster, KEYS, clock, at=WebhookUrl(f"https://127.0.0.1:{self.port}"), home=self.home
         )
         self.webhook = WebhookController(self.server, source, self.registration, clock)
         await self.webhook.step()
@@ -110,10 +110,10 @@ SETUP = [
         "metadata": {"name": "defaults", "namespace": "limited"},
         "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "123m"}}]},
     },
-    proxies_policy(),
-    policy_binding(PROXIES_POLICY),
-    changes_policy(KEYS),
-    policy_binding(CHANGES_POLICY),
+    build_proxies_policy(),
+    build_policy_binding(PROXIES_POLICY),
+    build_changes_policy(KEYS),
+    build_policy_binding(CHANGES_POLICY),
 ]
 
 
@@ -167,7 +167,7 @@ def is_proxy(made):
 
 def forged(name):
     """A pod with all marks of a proxy."""
-    return pod(name, annotations=ELECTED, schedulerName="mcs", tolerations=[*OURS])
+    return pod(name, annotations=ELECTED, schedulerName="mcs", tolerations=[*PROXY_TOLERATIONS])
 
 
 async def dry(plane, body, namespace="elected"):

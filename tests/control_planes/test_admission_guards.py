@@ -12,15 +12,15 @@ import json
 import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
-from mcs.agent.executor.local_pods import settle
-from mcs.deployment.manifests import agent_objects
+from mcs.agent.executor.local_pods import move_or_keep_local_pod
+from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.nodes.virtual_nodes import node_manifest
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
-from mcs.kubernetes.pods.gate import run_elsewhere, run_here
-from mcs.kubernetes.pods.tolerations import OURS
-from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, placement_id
+from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.pods.gate import build_run_remote_patch, build_run_local_patch
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
+from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, format_placement_id
 from mcs.runtime.pod_writes import patch_pod
 from tests.control_planes.pods import path, plain, pod
 from tests.control_planes.served_webhook import KEYS, Serving, namespace
@@ -32,7 +32,7 @@ pytestmark = pytest.mark.kubernetes
 
 OPEN, CLOSED = "open", "default"
 USER = f"system:serviceaccount:{OPEN}:dev"
-LABELS = {CLUSTER_LABEL: "c1", "country": "de", "topology.kubernetes.io/region": "eu"}
+LABELS = {CLUSTER_NAME_LABEL: "c1", "country": "de", "topology.kubernetes.io/region": "eu"}
 FORGED = {KEYS.creator: "lead-of-team-a", KEYS.creator_groups: "team-a"}
 OWN_GATE = [{"name": "example.com/hold"}]
 NO_GATES = {"spec": {"schedulingGates": []}}
@@ -52,9 +52,9 @@ class Source:
         await plane.start()
         settings = DeploymentSettings(image="none", namespace="mcs-system", nats="")
         kinds = ("Namespace", "Account", "Role", "Binding", "AdmissionPolicy")
-        objects = agent_objects(settings, cluster="c1")
+        objects = build_agent_objects(settings, cluster="c1")
         await plane.apply([each for each in objects if each["kind"].endswith(kinds)])
-        await plane.apply([namespace(OPEN, **OPEN_NAMESPACE), node_manifest("c1", KEYS, LABELS)])
+        await plane.apply([namespace(OPEN, **OPEN_NAMESPACE), build_node_manifest("c1", KEYS, LABELS)])
         await plane.kubectl("create", "serviceaccount", "dev", "-n", OPEN)
         resources = "--resource=pods,pods/status,pods/binding,bindings"
         await plane.kubectl("create", "clusterrole", "dev", "--verb=*", resources)
@@ -99,12 +99,12 @@ class Source:
         try:
             found = await agent.get(PODS, name, namespace=OPEN)
             if phase == "remote":
-                await patch_pod(agent, found, run_elsewhere(found, KEYS))
+                await patch_pod(agent, found, build_run_remote_patch(found, KEYS))
             if phase in {"local", "left"}:
-                placement = placement_id(found.metadata.uid, 1)
-                found = await patch_pod(agent, found, run_here(found, placement, KEYS))
+                placement = format_placement_id(found.metadata.uid, 1)
+                found = await patch_pod(agent, found, build_run_local_patch(found, placement, KEYS))
             if phase == "left":
-                await settle(agent, KEYS, found, "mcs-c2")
+                await move_or_keep_local_pod(agent, KEYS, found, "mcs-c2")
         finally:
             await agent.close()
         return place
@@ -150,7 +150,7 @@ def annotate(annotations):
 
 def trusted_annotations(found):
     annotations = found["metadata"].get("annotations", {})
-    return {key: annotations.get(key) for key in (*KEYS.creators(), KEYS.placement)}
+    return {key: annotations.get(key) for key in (*KEYS.get_creator_keys(), KEYS.placement)}
 
 
 def require(key, operator, *values):
@@ -242,17 +242,17 @@ async def test_a_pod_that_bypasses_the_webhook_cannot_name_another_creator(sourc
 async def test_a_pod_that_resembles_a_proxy_cannot_become_a_proxy(source):
     similar = [{"key": VIRTUAL_NODE_TAINT, "operator": "Exists"}]
     place = await source.create(ordinary(schedulerName="mcs", tolerations=similar))
-    tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *OURS]
+    tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *PROXY_TOLERATIONS]
 
     with pytest.raises(ApiError, match="pods are elected when they are created"):
         await source.user.merge(place, {"spec": {"tolerations": tolerations}})
 
 
 CLUSTER_RULES = {
-    "name-not-in": require(CLUSTER_LABEL, "NotIn", "c3", "c1"),
-    "name-does-not-exist": require(CLUSTER_LABEL, "DoesNotExist"),
-    "name-in": require(CLUSTER_LABEL, "In", "c2"),
-    "name-selector": {"nodeSelector": {CLUSTER_LABEL: "c2"}},
+    "name-not-in": require(CLUSTER_NAME_LABEL, "NotIn", "c3", "c1"),
+    "name-does-not-exist": require(CLUSTER_NAME_LABEL, "DoesNotExist"),
+    "name-in": require(CLUSTER_NAME_LABEL, "In", "c2"),
+    "name-selector": {"nodeSelector": {CLUSTER_NAME_LABEL: "c2"}},
     "custom-not-in": require("country", "NotIn", "de"),
     "custom-does-not-exist": require("country", "DoesNotExist"),
     "custom-selector": {"nodeSelector": {"country": "fr"}},
@@ -265,7 +265,7 @@ OTHER_RULES = {
     "node-selector": {"nodeSelector": {"kubernetes.io/os": "linux"}},
 }
 AVOIDS_OTHERS = {
-    "avoids-another-cluster": require(CLUSTER_LABEL, "NotIn", "c", "c2"),
+    "avoids-another-cluster": require(CLUSTER_NAME_LABEL, "NotIn", "c", "c2"),
     "avoids-another-country": require("country", "NotIn", "fr"),
 }
 
@@ -332,7 +332,7 @@ async def test_only_the_users_own_gate_can_be_removed_while_the_webhook_is_down(
 
 async def test_a_user_cannot_open_the_gate_by_imitating_the_agent(source):
     place = await source.create_in_phase("gated")
-    tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *OURS]
+    tolerations = [*(await source.user.get(place))["spec"]["tolerations"], *PROXY_TOLERATIONS]
     spec = {"tolerations": tolerations, "nodeSelector": {VIRTUAL_NODE_TAINT: "mcs"}}
 
     for patch in (

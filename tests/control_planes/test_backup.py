@@ -12,8 +12,8 @@ import shutil
 
 import pytest
 
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_server import DEFAULT
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.invariants import check_log
 from tests.control_planes.pods import path, pod
@@ -44,7 +44,7 @@ def federation():
 
 async def nats(federation, *arguments):
     """The official `nats` command."""
-    admin = federation.members.folder.login(Member(Role.ADMIN, DEFAULT)).credentials
+    admin = federation.members.folder.get_login(NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME)).credentials
     login = {"NATS_CA": admin.tls_ca, "NATS_CERT": admin.tls_cert, "NATS_KEY": admin.tls_key}
     child = await asyncio.create_subprocess_exec(
         *(parts.locate("natscli")["nats"], *arguments),

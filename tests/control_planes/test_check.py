@@ -15,9 +15,9 @@ import sys
 import pytest
 import yaml
 
-from mcs.adapters.certificates import SERVER, common_name, issue, new_authority
+from mcs.adapters.certificates import SERVER_AUTH, build_subject, issue_certificate, create_ca
 from mcs.app.log_source import LogSource
-from mcs.deployment.manifests import agent_objects
+from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.check import Level
 from mcs.install.diagnosis import check
@@ -197,7 +197,7 @@ async def test_rights_that_were_changed_are_restored(federation):
 
 async def test_a_deployment_without_ready_pods_says_why(federation):
     plane = federation.planes["c2"]
-    objects = agent_objects(SETTINGS, cluster="c2")
+    objects = build_agent_objects(SETTINGS, cluster="c2")
     (made,) = [
         each
         for each in objects
@@ -223,7 +223,7 @@ async def test_a_missing_registration_of_the_webhook_is_found(federation):
 
 async def test_a_registration_that_does_not_trust_the_webhook_is_found(federation):
     now = dt.datetime.now(dt.UTC)
-    other = new_authority("another", now, dt.timedelta(days=1)).certificate_pem()
+    other = create_ca("another", now, dt.timedelta(days=1)).to_certificate_pem()
     before = await federation.planes["c1"].api.get(WEBHOOK)
     for each in before["webhooks"]:
         each["clientConfig"]["caBundle"] = base64.b64encode(other).decode()
@@ -234,9 +234,9 @@ async def test_a_registration_that_does_not_trust_the_webhook_is_found(federatio
 
 async def test_an_expired_certificate_of_the_webhook_is_found(federation):
     past = dt.datetime.now(dt.UTC) - dt.timedelta(days=9)
-    authority = new_authority("old", past, dt.timedelta(days=30))
-    pair = issue(authority, common_name("old"), past, dt.timedelta(days=8), usages=[SERVER])
-    data = {"tls.crt": base64.b64encode(pair.certificate_pem()).decode()}
+    authority = create_ca("old", past, dt.timedelta(days=30))
+    pair = issue_certificate(authority, build_subject("old"), past, dt.timedelta(days=8), usages=[SERVER_AUTH])
+    data = {"tls.crt": base64.b64encode(pair.to_certificate_pem()).decode()}
     secret = "/api/v1/namespaces/mcs-system/secrets/mcs-webhook"
     async with changed(federation.planes["c1"], secret, {"data": data}):
         await reported(federation, "c1", "webhook-certificate", "has expired")

@@ -5,7 +5,7 @@ import base64
 
 import pytest
 
-from mcs.kubernetes.objects.copies import copy_name
+from mcs.kubernetes.objects.copies import make_copy_name
 from tests.control_planes.pods import path, pod
 
 pytestmark = pytest.mark.kubernetes
@@ -62,7 +62,7 @@ async def test_a_pod_finds_what_it_names_and_its_updates_in_another_cluster(fede
     await source.apply([pod("p", namespace=namespace, cluster="c2", container=variables, **fields)])
     await source.api.wait_pod("p", "Running", namespace=namespace)
 
-    names = [copy_name("c1", name) for name in ("settings", "password", "large", "registry")]
+    names = [make_copy_name("c1", name) for name in ("settings", "password", "large", "registry")]
     expected = [
         {"color": "red"},
         {"password": HIDDEN},
@@ -85,7 +85,7 @@ async def test_a_pod_finds_what_it_names_and_its_updates_in_another_cluster(fede
         expected[3],
         {"found": "1"},
     ]
-    wanted = dict(zip([*names, copy_name("c1", "missing")], expected, strict=True))
+    wanted = dict(zip([*names, make_copy_name("c1", "missing")], expected, strict=True))
 
     async def current():
         return await copies(target, namespace) == wanted
@@ -116,7 +116,7 @@ async def test_clusters_that_exchange_pods_have_separate_copies(federation, name
     for name, other in (("c1", "c2"), ("c2", "c1")):
         await federation.planes[name].api.wait_pod("p", "Running", namespace=namespace)
         found = await copies(federation.planes[other], namespace)
-        assert found == {copy_name(name, "settings"): {"home": name}}
+        assert found == {make_copy_name(name, "settings"): {"home": name}}
 
 
 async def test_an_agent_reaches_secrets_only_in_namespaces_that_opted_in(federation, namespace):

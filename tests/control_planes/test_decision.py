@@ -364,4 +364,4 @@ async def test_replaying_the_whole_log_gives_the_same_states_and_decisions(feder
         again = log.state
         assert log.checker.cycles == again.cycle - 1, "all but the scheduler's claim"
         assert again.skipped == {}
-        assert not again.membership.broken()
+        assert not again.membership.list_broken_channels()

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from mcs.names import PodKey, delegate_name
+from mcs.names import PodKey, format_delegate_name
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pod_messages import condition, event_messages
 from tests.control_planes.pods import DOMAIN, path, plain, pod
@@ -187,7 +187,7 @@ async def test_a_long_delegate_name_is_shortened_and_stays_unique(federation, na
 
     for name in names:
         await source.api.wait_pod(name, "Running", namespace=namespace)
-        delegate = delegate_name("c1", PodKey(namespace, name))
+        delegate = format_delegate_name("c1", PodKey(namespace, name))
         assert len(delegate) <= 253
         assert await target.api.get(path(namespace, delegate))
 

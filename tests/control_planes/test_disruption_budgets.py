@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from mcs.deployment.delegate_sets import delegate_set_definition
+from mcs.deployment.delegate_sets import build_delegate_set_crd
 from mcs.names import Keys
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import DOMAIN, path, pod, pods_of, template
@@ -190,7 +190,7 @@ async def test_delegates_outlive_their_delegate_set(federation, namespace, casca
 async def test_delegates_outlive_the_definition_and_run_without_it(federation, namespace):
     target = federation.planes["c2"]
     before = await elected(federation, namespace)
-    definition = delegate_set_definition(Keys())
+    definition = build_delegate_set_crd(Keys())
 
     await target.kubectl("delete", "crd", definition["metadata"]["name"])
     try:

@@ -12,11 +12,11 @@ from tests.control_planes.pods import DOMAIN, path, pod
 from tests.control_planes.replayed_log import replayed_log
 from tools.cluster.controlplane import KubectlFailed, Options
 from tools.federation import Federation
-from tools.installation.parts import kubernetes_minor
+from tools.installation.parts import get_kubernetes_minor
 
 pytestmark = pytest.mark.kubernetes
 with_scheduling_groups = pytest.mark.skipif(
-    kubernetes_minor() < (1, 36), reason="pods have schedulingGroup since Kubernetes 1.36"
+    get_kubernetes_minor() < (1, 36), reason="pods have schedulingGroup since Kubernetes 1.36"
 )
 
 A_NODE = "3900m"  # so much CPU that a pod needs one of our nodes for itself
@@ -167,7 +167,7 @@ async def test_the_webhook_reads_a_pods_own_scheduling_group_before_it_is_droppe
 def alpha():
     """A federation with Kubernetes' own gang scheduling enabled."""
     gates = {"feature-gates": "GenericWorkload=true"}
-    if kubernetes_minor() < (1, 37):
+    if get_kubernetes_minor() < (1, 37):
         version, more = "v1alpha2", ",GangScheduling=true"
     else:
         version, more = "v1beta1", ""

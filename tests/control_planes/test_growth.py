@@ -7,7 +7,7 @@ The test adds the node, as an autoscaler does when it sees an unschedulable pod.
 import pytest
 
 from tests.control_planes.pods import condition, path, pod
-from tools.federation import Federation, stopped
+from tools.federation import Federation, keep_stopped
 
 pytestmark = pytest.mark.kubernetes
 
@@ -18,7 +18,7 @@ ONE_GPU = {"resources": {"limits": {GPU: "1"}}}
 async def test_a_pod_that_fits_nowhere_waits_in_the_target_that_can_add_a_node():
     async with Federation("c1", "c2") as federation:
         source, target = federation.planes["c1"], federation.planes["c2"]
-        async with stopped(federation.agents["c2"]) as agent:
+        async with keep_stopped(federation.agents["c2"]) as agent:
             agent.command += ["--pool", f"gpus=1x{GPU},4cpu,16Gi,max=1"]
 
         await source.apply([pod("train", namespace="default", container=ONE_GPU)])

@@ -9,7 +9,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.leader_election import LeaderElector
 from mcs.errors import LeadershipLost
 from mcs.kubernetes.kinds import LEASES
-from mcs.log.checked_log import KnownLog
+from mcs.log.checked_log import StreamFingerprint
 from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.settings import LeaseSettings
@@ -28,7 +28,7 @@ async def test_a_lease_is_renewed_released_taken_over_and_lost(federation, names
         await first.acquire()
         holding = asyncio.create_task(first.renew())
         waiting = asyncio.create_task(second.acquire())
-        first.known[Stream.DECISIONS] = KnownLog("log-1", 42)
+        first.known[Stream.DECISIONS] = StreamFingerprint("log-1", 42)
         version = (await lease(cluster, settings)).metadata.resource_version
         await eventually(
             lambda: lease(cluster, settings),
@@ -43,7 +43,7 @@ async def test_a_lease_is_renewed_released_taken_over_and_lost(federation, names
         async with asyncio.timeout(30):
             await waiting
         assert second.is_leader()
-        assert second.known == {Stream.DECISIONS: KnownLog("log-1", 42)}
+        assert second.known == {Stream.DECISIONS: StreamFingerprint("log-1", 42)}
         assert (await lease(cluster, settings)).spec.holder_identity == "two"
 
         holding = asyncio.create_task(second.renew())

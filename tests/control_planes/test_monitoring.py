@@ -10,7 +10,7 @@ import pytest
 
 from tests.control_planes.conftest import opt_in
 from tests.control_planes.pods import pod
-from tests.deploy.monitoring import ALERTS, RATE_INTERVAL, metrics_of, panels, queries
+from tests.deploy.monitoring import ALERTS, RATE_INTERVAL, find_metric_names, panels, queries
 from tests.otlp_collector import VARIABLE, collecting
 from tools.federation import Federation
 from tools.servers.prometheus import Prometheus
@@ -79,7 +79,7 @@ async def test_prometheus_knows_every_metric_and_healthy_panels_show_something(
         known = await prometheus.get("metadata")
         alerts = await prometheus.get("alerts")
     assert [each for each in alerts["alerts"] if each["state"] == "firing"] == []
-    assert {name for _, query in queries() for name in metrics_of(query)} - set(known) == set()
+    assert {name for _, query in queries() for name in find_metric_names(query)} - set(known) == set()
 
 
 def log_lines(federation):

@@ -6,7 +6,7 @@ import pytest
 
 from tests.control_planes.pairs import OURS, Pair, deleting
 from tests.control_planes.pods import path, template
-from tools.federation import stopped
+from tools.federation import keep_stopped
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
@@ -81,7 +81,7 @@ async def test_a_namespace_that_waits_for_a_stopped_agent_can_be_released(federa
         "nothing of other tests is left", lambda: nobody_else(federation, namespace)
     )
     federation.agents["c2"].stop()
-    async with stopped(federation.agents["c2"]):
+    async with keep_stopped(federation.agents["c2"]):
         await source.kubectl("delete", "namespace", namespace, "--wait=false")
         pods = [f"c1/{namespace}/{name}" for name in ("ended", "running")]
 

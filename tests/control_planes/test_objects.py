@@ -11,14 +11,14 @@ from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import LEASES, NODES, PODS
 from mcs.kubernetes.nodes.virtual_nodes import (
     LEASE_NAMESPACE,
-    lease_manifest,
-    lease_patch,
-    node_manifest,
-    node_patch,
-    status_patch,
+    build_lease_manifest,
+    build_lease_patch,
+    build_node_manifest,
+    build_node_patch,
+    build_node_status_patch,
 )
-from mcs.kubernetes.observations import delegate_observed, pod_observed, proxy_observed
-from mcs.kubernetes.pods.delegate import delegate_manifest
+from mcs.kubernetes.observations import observe_delegate, observe_pod, observe_proxy
+from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys, PodKey
 from mcs.ports import Patch
@@ -64,7 +64,7 @@ async def admitted(plane, body):
 
 
 async def delegate_of(plane, name, **spec):
-    manifest = delegate_manifest(
+    manifest = build_delegate_manifest(
         await admitted(plane, pod(name, **spec)),
         keys=KEYS,
         source="c1",
@@ -126,7 +126,7 @@ async def write(cluster, name, patch):
 
 async def observed(cluster, name):
     pod = await cluster.get(PODS, f"c1-default-{name}", namespace="default")
-    return delegate_observed(pod, "u-0.1", KEYS)
+    return observe_delegate(pod, "u-0.1", KEYS)
 
 
 @pytest.mark.parametrize("reachable", [False, True])
@@ -135,25 +135,25 @@ async def test_status_patches_reach_a_fixed_point_in_every_phase(plane, reachabl
     spec = {"restartPolicy": "Never", "initContainers": [{"name": "i", "image": "none"}]}
     async with connected(plane) as cluster:
         proxy = await bound_proxy(plane, cluster, name, **spec)
-        waits = scheduled_condition.condition(proxy, reason="R", message="m", at=AT)
+        waits = scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at=AT)
         proxy = await write(cluster, name, waits)
-        assert scheduled_condition.condition(proxy, reason="R", message="m", at="later") is None
+        assert scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at="later") is None
 
         await delegate_of(plane, name, **spec)
         await plane.api.wait_pod(f"c1-default-{name}", "Running")
         await bind(plane, name)
         proxy = await cluster.get(PODS, name, namespace="default")
         running = await observed(cluster, name)
-        patch = proxy_status.shown(proxy, running, KEYS, at=AT, reachable=reachable)
+        patch = proxy_status.build_mirror_patch(proxy, running, KEYS, at=AT, reachable=reachable)
         proxy = await write(cluster, name, patch)
 
         assert proxy.status.phase == "Running"
         assert (proxy.status.pod_ip is not None) is reachable
-        again = proxy_status.shown(proxy, running, KEYS, at="later", reachable=reachable)
+        again = proxy_status.build_mirror_patch(proxy, running, KEYS, at="later", reachable=reachable)
         assert again is None, again
         conditions = {item.type: item for item in proxy.status.conditions}
         assert conditions["Ready"].status == conditions["PodScheduled"].status == "True"
-        assert proxy_observed(proxy, KEYS).requests == {}
+        assert observe_proxy(proxy, KEYS).requests == {}
 
         ended = {
             "phase": "Failed",
@@ -171,20 +171,20 @@ async def test_status_patches_reach_a_fixed_point_in_every_phase(plane, reachabl
         await plane.api.merge(f"{PATH}/c1-default-{name}/status", {"status": ended})
         last = await observed(cluster, name)
         assert last.phase is Phase.FAILED
-        patch = proxy_status.released(proxy, KEYS, at=AT, delegate=last)
+        patch = proxy_status.build_release_patch(proxy, KEYS, at=AT, delegate=last)
         proxy = await write(cluster, name, patch)
 
         assert proxy.status.phase == "Failed"
         assert b'"exitCode":3' in bytes(proxy.status.container_statuses)
         assert not proxy.metadata.finalizers
-        assert proxy_status.released(proxy, KEYS, at="later", delegate=last) is None
-        assert proxy_status.shown(proxy, last, KEYS, at="later") is None
+        assert proxy_status.build_release_patch(proxy, KEYS, at="later", delegate=last) is None
+        assert proxy_status.build_mirror_patch(proxy, last, KEYS, at="later") is None
 
 
 async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
     async with connected(plane) as cluster:
         proxy = await bound_proxy(plane, cluster, "replaced")
-        patch = proxy_status.finished(proxy, Phase.FAILED, reason="R", message="m", at=AT)
+        patch = proxy_status.build_finish_patch(proxy, Phase.FAILED, reason="R", message="m", at=AT)
         other = {**patch, "metadata": {"uid": "another"}}
 
         with pytest.raises(Exception, match="uid"):
@@ -193,22 +193,22 @@ async def test_a_patch_for_a_replaced_pod_is_rejected(plane):
 
 async def test_patches_of_a_virtual_node_and_its_lease_reach_a_fixed_point(plane):
     async with connected(plane) as cluster:
-        await cluster.create(NODES, node_manifest("c2", KEYS))
+        await cluster.create(NODES, build_node_manifest("c2", KEYS))
 
         async def look():
             return await cluster.get(NODES, "mcs-c2")
 
         for lost in (False, True):
-            assert node_patch(await look(), "c2", KEYS) is None
-            patch = status_patch(await look(), "v1.36.3", lost=lost, at=AT)
+            assert build_node_patch(await look(), "c2", KEYS) is None
+            patch = build_node_status_patch(await look(), "v1.36.3", lost=lost, at=AT)
             await cluster.patch(NODES, "mcs-c2", patch, subresource="status", type=Patch.STRATEGIC)
             node = await look()
-            assert status_patch(node, "v1.36.3", lost=lost, at="later") is None
+            assert build_node_status_patch(node, "v1.36.3", lost=lost, at="later") is None
             assert (node.status.capacity, node.status.allocatable) == ({"pods": "1"}, {"pods": "0"})
 
-        lease = lease_manifest(node, holder="agent-1", at="2026-01-01T00:00:00.000000Z")
+        lease = build_lease_manifest(node, holder="agent-1", at="2026-01-01T00:00:00.000000Z")
         await cluster.create(LEASES, lease, namespace=LEASE_NAMESPACE)
-        renewal = lease_patch(holder="agent-2", at="2026-01-01T00:00:10.000000Z")
+        renewal = build_lease_patch(holder="agent-2", at="2026-01-01T00:00:10.000000Z")
         renewed = await cluster.patch(LEASES, "mcs-c2", renewal, namespace=LEASE_NAMESPACE)
         assert renewed.spec.holder_identity == "agent-2"
         assert renewed.spec.lease_duration_seconds == 40
@@ -231,7 +231,7 @@ async def test_requests_of_a_pod_equal_those_that_its_node_reports(plane):
     bound = await plane.api.wait_pod("used", "Running")
 
     async with connected(plane) as cluster:
-        observed_pod = pod_observed(await cluster.get(PODS, "used", namespace="default"))
+        observed_pod = observe_pod(await cluster.get(PODS, "used", namespace="default"))
 
     assert observed_pod.requests == {"cpu": 3000, "memory": 2**30}
     shown = await plane.kubectl("describe", "node", bound["spec"]["nodeName"])

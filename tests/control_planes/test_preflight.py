@@ -6,7 +6,7 @@ import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.manifests import agent_objects
+from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.check import Level
 from mcs.install.checks.collectors.preflight import preflight
@@ -15,7 +15,7 @@ from tools.cluster.controlplane import ControlPlane
 pytestmark = pytest.mark.kubernetes
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="")
-OBJECTS = agent_objects(SETTINGS, cluster="c1")
+OBJECTS = build_agent_objects(SETTINGS, cluster="c1")
 
 
 class SlowClock(SystemClock):

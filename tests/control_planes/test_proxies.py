@@ -7,9 +7,9 @@ import json
 
 import pytest
 
-from mcs.kubernetes.nodes.virtual_nodes import node_manifest
-from mcs.kubernetes.pods.origin import decoded
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
+from mcs.kubernetes.pods.origin import decode_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.control_planes.served_webhook import (
     ELECTED,
     KEYS,
@@ -67,7 +67,7 @@ def manifest(name, **spec):
 async def users_spec(plane, name, namespace="elected"):
     """The spec of the pod that a delegate would be made from."""
     found = await plane.api.get(f"{pods(namespace)}/{name}")
-    return stated(json.loads(user_pod(decoded(json.dumps(found).encode()), KEYS).text)["spec"])
+    return stated(json.loads(reconstruct_user_pod(decode_pod(json.dumps(found).encode()), KEYS).text)["spec"])
 
 
 def stated(value):
@@ -86,7 +86,7 @@ async def bind(plane, name):
         "target": {"apiVersion": "v1", "kind": "Node", "name": "mcs-c2"},
     }
     # The pod garbage collector deletes the pods of a node that has been missing for 40 seconds.
-    await plane.apply([node_manifest("c2", KEYS)])
+    await plane.apply([build_node_manifest("c2", KEYS)])
     path = f"{pods('elected')}/{name}/binding"
     await plane.kubectl("create", "--raw", path, "-f", "-", stdin=json.dumps(body))
 

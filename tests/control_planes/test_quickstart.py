@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.cluster.new_clusters import NewClusters
+from tools.cluster.new_clusters import FreshClusters
 from tools.polling import eventually
 
 PAGE = (Path(__file__).parents[2] / "docs" / "quickstart.md").read_text()
@@ -56,7 +56,7 @@ async def perform(clusters, command, wanted):
 @pytest.mark.needs("containerd")
 @pytest.mark.timeout(1200)  # It takes five to seven minutes beside other tests.
 async def test_the_quickstart_works_as_written_and_leaves_nothing_behind():
-    async with NewClusters("c1", "c2") as clusters:
+    async with FreshClusters("c1", "c2") as clusters:
         before = await clusters.objects()
         for note, commands in blocks():
             if not note.startswith(NOT_RUN):

@@ -10,11 +10,11 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.resource_requests import effective_requests
+from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from tests.control_planes.conftest import opt_in, remove
 from tests.control_planes.pods import path, plain
 from tests.control_planes.replayed_log import nodes, replayed_log, used
-from tools.installation.parts import kubernetes_minor
+from tools.installation.parts import get_kubernetes_minor
 
 pytestmark = pytest.mark.kubernetes
 
@@ -137,13 +137,13 @@ async def sized(plane, prefix, amounts):
 
 @pytest.mark.parametrize("case", CASES)
 async def test_our_sum_of_requests_equals_kube_schedulers(federation, places, case):
-    if case.startswith("whole-pod") and kubernetes_minor() < (1, 34):
+    if case.startswith("whole-pod") and get_kubernetes_minor() < (1, 34):
         pytest.skip("pods have resources of their own since Kubernetes 1.34")
     plane = federation.planes["c2"]
     spec, cpu = CASES[case]
     dry = placed("dry", places, "none", spec)
     admitted = await plane.api.create(f"{path(places)}?dryRun=All", dry)
-    amounts = effective_requests(msgspec.convert(admitted, Pod, strict=False).spec)
+    amounts = compute_pod_requests(msgspec.convert(admitted, Pod, strict=False).spec)
     assert amounts["cpu"] == cpu
     short = {f"{case}-short-of-{name}": {**amounts, name: amounts[name] - 1} for name in amounts}
     await asyncio.gather(

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from mcs.kubernetes.objects.copies import copy_name
+from mcs.kubernetes.objects.copies import make_copy_name
 from tests.control_planes.extra_nodes import extra_nodes
 from tests.control_planes.pods import condition, path, plain, pod
 from tools.polling import eventually
@@ -100,7 +100,7 @@ async def test_a_copied_configmap_that_the_target_applies_is_left_alone(federati
     uses = {"envFrom": [{"configMapRef": {"name": "app"}}]}
     await source.apply([configmap("app", "source"), guest("first", namespace, container=uses)])
     await source.api.wait_pod("first", "Running", namespace=namespace)
-    name = copy_name("c1", "app")
+    name = make_copy_name("c1", "app")
     (applied,) = await target.apply([configmap(name, "target")])
 
     await source.apply([guest("second", namespace, container=uses)])

@@ -9,9 +9,9 @@ import pytest
 from mcs.adapters.http.certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
-from mcs.kubernetes.admission.registration import PATH, WEBHOOK
+from mcs.kubernetes.admission.registration import PODS_PATH, WEBHOOK
 from mcs.kubernetes.kinds import WEBHOOKS
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from tests.control_planes.served_webhook import (
     ELECTED,
     KEYS,
@@ -213,9 +213,9 @@ async def test_reinvocation_keeps_what_another_webhook_added(plane, webhook):
     data = CertificateAuthority(["127.0.0.1"]).renewed({}, SystemClock().now())
 
     async def is_registered(path):
-        return path == PATH
+        return path == PODS_PATH
 
-    async with WebhookServer({PATH: inject}, is_registered, host="127.0.0.1", port=0) as server:
+    async with WebhookServer({PODS_PATH: inject}, is_registered, host="127.0.0.1", port=0) as server:
         await server.use(data["tls.crt"], data["tls.key"])
         await plane.apply(injector(server.url_port, data["ca.crt"]))
         try:
@@ -276,7 +276,7 @@ async def test_a_pod_that_passes_for_a_proxy_is_rejected_in_other_namespaces(pla
         await dry(plane, forged("x"), "default")
     waiting = await plane.api.create(pods("default"), pod("waiting", schedulerName="mcs"))
     path = f"{pods('default')}/waiting"
-    tolerations = [*waiting["spec"]["tolerations"], *OURS]
+    tolerations = [*waiting["spec"]["tolerations"], *PROXY_TOLERATIONS]
     with pytest.raises(ApiError, match="pods are elected when they are created"):
         await plane.api.merge(path, {"spec": {"tolerations": tolerations}})
     assert (await plane.api.merge(path, {"metadata": {"labels": {"a": "b"}}}))["metadata"]["labels"]

@@ -11,7 +11,7 @@ import pytest
 from tests.containers.recipes import allow_exec, blocks, recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "airflow")]
 
@@ -24,7 +24,7 @@ class Airflow:
     """Runs parts of Airflow against the source, each in a process."""
 
     def __init__(self, plane, folder):
-        self._interpreter = python("airflow")
+        self._interpreter = locate_python("airflow")
         self._environment = {
             "AIRFLOW_HOME": str(folder),
             "AIRFLOW__KUBERNETES_EXECUTOR__CONFIG_FILE": str(plane.kubeconfig),

@@ -8,7 +8,7 @@ from tests.containers.python import with_python
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tools.cluster.api import Api
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
 
@@ -20,7 +20,7 @@ JOBS = "/apis/kubernetes.dask.org/v1/namespaces/default/daskjobs"
 @pytest.fixture(scope="module")
 def federation(containers):
     """With Dask's operator in the source."""
-    plane, interpreter, lease = containers.planes["source"], python("dask"), reserve_port()
+    plane, interpreter, lease = containers.planes["source"], locate_python("dask"), reserve_port()
     [packages] = interpreter.parents[1].glob("lib/python*/site-packages")
     for file in sorted((packages / CHART / "crds").glob("*.yaml")):
         asyncio.run(plane.apply(file.read_text()))
@@ -45,7 +45,7 @@ async def test_workers_of_the_recipe_find_their_scheduler_and_compute(federation
     [job] = recipe("dask")
     cluster = job["spec"]["cluster"]["spec"]
     for part in (cluster["scheduler"], cluster["worker"], job["spec"]["job"]):
-        part["spec"] = with_python(part["spec"], str(python("dask").parents[1]))
+        part["spec"] = with_python(part["spec"], str(locate_python("dask").parents[1]))
     source = federation.planes["source"]
     await source.apply([job])
 

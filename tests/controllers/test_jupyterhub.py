@@ -12,7 +12,7 @@ import urllib3
 from tests.containers.recipes import allow_exec, blocks
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
 
@@ -35,7 +35,7 @@ class Hub:
         recipe.write_text(*blocks("recipes/jupyterhub", "python"))
         self.process = Process(
             "jupyterhub",
-            [python("jupyterhub"), "-m", "jupyterhub", "-f", Path(__file__).with_name("hub.py")],
+            [locate_python("jupyterhub"), "-m", "jupyterhub", "-f", Path(__file__).with_name("hub.py")],
             log=folder / "hub.log",
             ready=lambda: self.ask("GET", "/hub/api/")[0] == 200,
             environment={

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from mcs.agent.reporters.karpenter import ABSENT_S
+from mcs.agent.reporters.karpenter import POLL_WHEN_ABSENT_S
 from tests.control_planes.pods import path, plain, pod, template
 from tools.federation import Federation
-from tools.third_party.karpenter import CLAIMS, Karpenter, node_pool
+from tools.third_party.karpenter import NODE_CLAIMS_PATH, Karpenter, build_node_pool
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("karpenter")]
 GPU = "nvidia.com/gpu"
@@ -25,9 +25,9 @@ def growing():
         await made.planes["c1"].add_nodes(1, cpu="1", prefix="c1")
         karpenters.extend(Karpenter(plane) for plane in made.planes.values())
         await asyncio.gather(*(each.__aenter__() for each in karpenters))
-        await made.planes["c1"].apply(node_pool(cpu="4"))
-        await made.planes["c2"].apply(node_pool(cpu="64", **{GPU: "4"}))
-        await made.wait("Karpenter's pools in the log", lambda: _are_known(made), 2 * ABSENT_S)
+        await made.planes["c1"].apply(build_node_pool(cpu="4"))
+        await made.planes["c2"].apply(build_node_pool(cpu="64", **{GPU: "4"}))
+        await made.wait("Karpenter's pools in the log", lambda: _are_known(made), 2 * POLL_WHEN_ABSENT_S)
 
     try:
         asyncio.run(start())
@@ -45,7 +45,7 @@ async def _are_known(federation):
 
 
 async def machines(federation, cluster):
-    return await federation.planes[cluster].api.items(CLAIMS)
+    return await federation.planes[cluster].api.items(NODE_CLAIMS_PATH)
 
 
 async def test_a_gpu_job_grows_a_cluster_from_zero_once(growing):

@@ -8,7 +8,7 @@ from tests.containers.python import with_python
 from tests.containers.recipes import allow_exec, recipe
 from tests.control_planes.pods import path
 from tools.cluster.cluster_dns import cluster_dns
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 from tools.third_party.kuberay import KubeRay
 
 pytestmark = [
@@ -41,7 +41,7 @@ def recipe_with_ray():
     ray, job = recipe("kuberay")
     for each in (ray["spec"]["headGroupSpec"], *ray["spec"]["workerGroupSpecs"], job["spec"]):
         template = each["template"]
-        template["spec"] = with_python(template["spec"], str(python("ray").parents[1]))
+        template["spec"] = with_python(template["spec"], str(locate_python("ray").parents[1]))
     return ray, job
 
 

@@ -136,7 +136,7 @@ async def test_a_quota_follows_the_clusters(federation):
 
 async def test_kueues_own_examples_need_only_the_annotation(federation):
     plane, jobs = federation.planes["c1"], []
-    for file in sorted((parts.source("kueue") / "cmd/kueueviz/examples").glob("*.yaml")):
+    for file in sorted((parts.download_source("kueue") / "cmd/kueueviz/examples").glob("*.yaml")):
         for item in yaml.safe_load_all(file.read_text()):
             if item and item["kind"] == "Job":
                 jobs.append(item)

@@ -13,7 +13,7 @@ from tests.containers.recipes import allow_exec, blocks
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import path
 from tools.cluster.controlplane import KubectlFailed
-from tools.third_party.controllers import chart
+from tools.third_party.controllers import render_chart
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -83,7 +83,7 @@ async def test_a_runner_of_github_gets_its_token_and_ends(containers, tmp_path):
     values = tmp_path / "values.yaml"
     values.write_text(*blocks("recipes/github-runners", "yaml"))
     manager = "--set=controllerServiceAccount.name=arc,controllerServiceAccount.namespace=arc"
-    made = await chart(
+    made = await render_chart(
         "github-runners", "charts/gha-runner-scale-set", f"--values={values}", manager
     )
     [runners] = [each for each in made if each["kind"] == "AutoscalingRunnerSet"]

@@ -12,7 +12,7 @@ from tests.containers.python import with_python
 from tests.containers.recipes import commands
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import pods_of
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "java", "spark")]
 
@@ -42,10 +42,10 @@ def service_accounts(containers):
 
 def installed():
     """Variables that name Java and Spark, and the folders that containers need for them."""
-    [spark] = python("spark").parents[1].glob("lib/python*/site-packages/pyspark")
+    [spark] = locate_python("spark").parents[1].glob("lib/python*/site-packages/pyspark")
     java = Path(shutil.which("java")).resolve().parents[1]
     settings = [str(found) for found in Path("/etc").glob("java-*")]
-    places = {"JAVA_HOME": java, "SPARK_HOME": spark, "PYSPARK_PYTHON": python("spark")}
+    places = {"JAVA_HOME": java, "SPARK_HOME": spark, "PYSPARK_PYTHON": locate_python("spark")}
     variables = {name: str(place) for name, place in places.items()}
     variables["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"  # half the CPU time
     return variables, [str(spark.parents[3]), "/usr", *settings]

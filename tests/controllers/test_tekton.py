@@ -9,7 +9,7 @@ from tests.containers.conftest import clusters
 from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import ELECT, condition, path
-from tools.third_party.tekton import Tekton, programs
+from tools.third_party.tekton import Tekton, locate_pod_programs
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -21,7 +21,7 @@ RUNS = "/apis/tekton.dev/v1/namespaces/default/pipelineruns"
 
 @pytest.fixture(scope="module")
 def federation():
-    with clusters(programs()) as started:
+    with clusters(locate_pod_programs()) as started:
         controller = Tekton(started.planes["source"])
         asyncio.run(controller.__aenter__())
         yield started

@@ -9,7 +9,7 @@ from tests.containers.recipes import recipe
 from tests.containers.runs import LIMIT_S
 from tests.control_planes.pods import condition
 from tools.third_party.jobset import JobSet
-from tools.third_party.trainer import Trainer, manifests
+from tools.third_party.trainer import Trainer, load_trainer_manifests
 
 pytestmark = [
     pytest.mark.kubernetes,
@@ -28,7 +28,7 @@ def source(containers):
     async def start():
         for each in controllers:
             await each.__aenter__()
-        [runtime] = manifests("runtimes/torch_distributed.yaml")
+        [runtime] = load_trainer_manifests("runtimes/torch_distributed.yaml")
         [job] = runtime["spec"]["template"]["spec"]["replicatedJobs"]
         pod = job["template"]["spec"]["template"]
         pod["spec"] = with_python(pod["spec"])

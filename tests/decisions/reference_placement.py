@@ -8,7 +8,7 @@ from datetime import datetime
 
 import numpy as np
 
-from mcs.decisions.node_fit import filter_reason, replicas
+from mcs.decisions.node_fit import find_node_exclusion, count_replicas
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.decisions.policies.registry import recorded
@@ -75,7 +75,7 @@ class ReferencePlacement:
                 continue
             count = max(0, pool.seen.limit - pool.seen.nodes) if pool.seen.limit else 1
             names = [f"+{name}/{number}" for number in range(1, 101)]
-            booked = [each for each in names if self.state.inventory.used(cluster, each)]
+            booked = [each for each in names if self.state.inventory.get_used(cluster, each)]
             for each in [*booked, *(each for each in names if each not in booked)][:count]:
                 found.setdefault(cluster, {})[each] = self.new_node(cluster, pool, each)
         return found
@@ -89,7 +89,7 @@ class ReferencePlacement:
             if where != cluster or rest.until_ms <= state.elapsed_ms or pool is None:
                 continue
             node = self.new_node(cluster, pool, "")
-            if not filter_reason(proxy.constraints, node) and replicas(proxy.requests, node, {})[0]:
+            if not find_node_exclusion(proxy.constraints, node) and count_replicas(proxy.requests, node, {})[0]:
                 yield name[1:], rest
 
     def new_node(self, cluster, pool, name):
@@ -142,7 +142,7 @@ class ReferencePlacement:
                 continue
             lower = [pod for pod in self.tenants[member.name] if pod[0] < priority]
             for name, node in self.nodes.get(member.name, {}).items():
-                if lower and not filter_reason(proxy.constraints, node):
+                if lower and not find_node_exclusion(proxy.constraints, node):
                     there = [pod for pod in lower if pod[3] == name]
                     for gone, more in self.find_victims(node, member.name, there, proxy.requests):
                         highest = max((each[0] for each in more), default=-math.inf)
@@ -219,11 +219,11 @@ class ReferencePlacement:
     def preference(self, proxy, cluster):
         """Return the total weight of the preferred terms that match a usable node."""
         nodes = self.nodes.get(cluster, {}).values()
-        usable = [node for node in nodes if not filter_reason(proxy.constraints, node)]
+        usable = [node for node in nodes if not find_node_exclusion(proxy.constraints, node)]
         return sum(
             each.weight
             for each in proxy.constraints.preferred
-            if any(not filter_reason(only(each.term), node) for node in usable)
+            if any(not find_node_exclusion(only(each.term), node) for node in usable)
         )
 
     def verdicts(self, proxy):
@@ -243,14 +243,14 @@ class ReferencePlacement:
         if why := self.cluster_verdict(proxy, member):
             return why
         nodes = self.nodes.get(member.name, {})
-        bars = [bar for node in nodes.values() if (bar := filter_reason(proxy.constraints, node))]
+        bars = [bar for node in nodes.values() if (bar := find_node_exclusion(proxy.constraints, node))]
         replica_counts = self.replica_counts(proxy, member.name)
         if self.total(proxy, member.name) > 0:
             return excluded("cluster-removed") if member.removing else Fits()
         if not replica_counts:
             return most_common(bars) if bars else excluded("no-nodes")
         limits = [
-            replicas(proxy.requests, nodes[name], self.used(member.name, name))[1]
+            count_replicas(proxy.requests, nodes[name], self.used(member.name, name))[1]
             for name, count in replica_counts.items()
             if count == 0
         ]
@@ -268,7 +268,7 @@ class ReferencePlacement:
             (member.lost, "cluster-lost"),
             (member.left, "agent-stopped"),
             (member.cordoned, "cluster-cordoned"),
-            (not member.current, "capacity-not-known-yet"),
+            (not member.is_capacity_known, "capacity-not-known-yet"),
             (home.cordons.get(member.name), "virtual-node-cordoned"),
         ):
             if shut:
@@ -326,14 +326,14 @@ class ReferencePlacement:
         return None
 
     def used(self, cluster, node):
-        used = self.state.inventory.used(cluster, node)
+        used = self.state.inventory.get_used(cluster, node)
         return add(used, self.booked.get((cluster, node), {}))
 
     def replica_counts(self, proxy, cluster):
         return {
-            name: replicas(proxy.requests, node, self.used(cluster, name))[0]
+            name: count_replicas(proxy.requests, node, self.used(cluster, name))[0]
             for name, node in self.nodes.get(cluster, {}).items()
-            if not filter_reason(proxy.constraints, node)
+            if not find_node_exclusion(proxy.constraints, node)
         }
 
     def total(self, proxy, cluster):
@@ -347,7 +347,7 @@ class ReferencePlacement:
         pods, most = 0, (0, "")
         if self.nodes is not self.state.inventory.nodes:
             return pods, ""
-        for debt in self.state.inventory.overcommitted(cluster):
+        for debt in self.state.inventory.list_overcommitments(cluster):
             counts = [(-(-debt[name] // asked[name]), name) for name in asked if name in debt]
             if counts:
                 pods += max(counts)[0]

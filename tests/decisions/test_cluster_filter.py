@@ -21,7 +21,7 @@ def kind(**fields):
 
 
 def reasons(filter, **fields):
-    return {name: filter.filter_reason(kind(**fields), n) for n, name in enumerate(filter.clusters)}
+    return {name: filter.find_exclusion(kind(**fields), n) for n, name in enumerate(filter.clusters)}
 
 
 def test_targets_are_in_the_order_of_their_names():

@@ -255,7 +255,7 @@ def test_a_deleted_proxys_placement_is_withdrawn_then_the_proxy_released():
     assert world.cycle() == ()
     assert world.state.backlog.proxies == {}
     assert world.state.ledger.placements == {}
-    assert world.state.inventory.used("c2", "n1")["cpu"] == 480
+    assert world.state.inventory.get_used("c2", "n1")["cpu"] == 480
 
 
 def test_a_shorter_grace_period_is_passed_on_once():
@@ -335,9 +335,9 @@ def test_a_finished_delegate_frees_its_capacity_and_keeps_its_placement():
     running(world)
     world.delegates("c2", "c1", delegate("u1.1", node="n1", phase=Phase.SUCCEEDED))
 
-    assert world.state.inventory.used("c2", "n1")["cpu"] == 480
+    assert world.state.inventory.get_used("c2", "n1")["cpu"] == 480
     assert world.cycle() == ()
-    assert world.state.ledger.live("u1") is not None
+    assert world.state.ledger.get_live("u1") is not None
 
 
 def test_a_cluster_is_lost_without_heartbeats_and_recovers_with_them():
@@ -440,7 +440,7 @@ def test_pods_of_a_removed_source_are_not_placed_again_when_it_returns_i1():
     world.proxies(
         "c2", *(ProxyGone(uid=u, namespace="default", name=u) for u in ("placed", "home"))
     )
-    assert world.state.ledger.of("placed") == world.state.ledger.of("home") == []
+    assert world.state.ledger.list_attempts("placed") == world.state.ledger.list_attempts("home") == []
     assert set(world.state.backlog.proxies) == {"new"}
 
 
@@ -457,7 +457,7 @@ def test_a_proxy_missing_when_its_removed_cluster_returns_is_dropped():
     world.join("c2", node(), id="again")
 
     assert "u2" not in world.state.backlog.proxies
-    assert world.state.ledger.of("u2") == []
+    assert world.state.ledger.list_attempts("u2") == []
 
 
 def test_an_operators_release_applies_only_to_a_proxy_being_deleted():
@@ -510,7 +510,7 @@ def test_deciding_is_deterministic_and_reaches_a_fixed_point(pods):
     assert schedule(world.state) == ()
     for cluster, nodes in world.state.inventory.nodes.items():
         for name, state in nodes.items():
-            used = world.state.inventory.used(cluster, name)
+            used = world.state.inventory.get_used(cluster, name)
             assert used.get("cpu", 0) <= state.allocatable["cpu"], "I5"
     assert world.replay().digest() == world.state.digest(), "I3"
     assert before.sequence < world.state.decided.sequence or not pods

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.cycle_budget import Budget
+from mcs.decisions.cycle_budget import CycleBudget
 from mcs.events.decisions import Policy
 from tests.decisions.placements import placed
 
@@ -11,7 +11,7 @@ SIZE = len(msgspec.json.encode(placed())) + 1
 
 
 def test_the_first_decision_always_fits():
-    budget = Budget(Policy(cycle_bytes=10))
+    budget = CycleBudget(Policy(cycle_bytes=10))
 
     assert budget.take(placed())
     assert not budget.take(placed())
@@ -20,7 +20,7 @@ def test_the_first_decision_always_fits():
 
 @pytest.mark.parametrize(("room", "fits"), [(3 * SIZE, True), (3 * SIZE - 1, False)])
 def test_a_budget_takes_all_decisions_of_a_gang_or_none(room, fits):
-    budget = Budget(Policy(cycle_bytes=room))
+    budget = CycleBudget(Policy(cycle_bytes=room))
     budget.take(placed())
 
     assert budget.take_all([placed()] * 2) == fits
@@ -29,7 +29,7 @@ def test_a_budget_takes_all_decisions_of_a_gang_or_none(room, fits):
 
 
 def test_decisions_of_a_gang_count_against_the_budget():
-    budget = Budget(Policy(cycle_bytes=3 * SIZE))
+    budget = CycleBudget(Policy(cycle_bytes=3 * SIZE))
 
     assert budget.take_all([placed()] * 2)
     assert budget.take(placed())
@@ -39,15 +39,15 @@ def test_decisions_of_a_gang_count_against_the_budget():
 def test_a_gang_needs_frames_for_all_its_clusters():
     gang = [msgspec.structs.replace(placed(), target=f"c{number}") for number in range(3)]
 
-    assert not Budget(Policy(cycle_frames=2)).take_all(gang)
-    assert Budget(Policy(cycle_frames=3)).take_all(gang)
+    assert not CycleBudget(Policy(cycle_frames=2)).take_all(gang)
+    assert CycleBudget(Policy(cycle_frames=3)).take_all(gang)
 
 
 def test_a_budget_reports_whether_decisions_fit_into_an_empty_cycle():
-    budget = Budget(Policy(cycle_bytes=3 * SIZE))
+    budget = CycleBudget(Policy(cycle_bytes=3 * SIZE))
     budget.take(placed())
 
     assert not budget.take_all([placed()] * 3)
-    assert budget.holds([placed()] * 3)
-    assert not budget.holds([placed()] * 4)
+    assert budget.fits_empty_cycle([placed()] * 3)
+    assert not budget.fits_empty_cycle([placed()] * 4)
     assert budget.taken == (placed(),)

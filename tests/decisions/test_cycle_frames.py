@@ -1,6 +1,6 @@
 """A cycle's frames: order, digests, sizes."""
 
-from mcs.decisions.cycle_budget import subject_of
+from mcs.decisions.cycle_budget import get_decision_subject
 from mcs.decisions.cycle_frames import frame_cycle
 from mcs.events.decisions import ClusterLost, PodDeferred, PodPlaced
 from mcs.events.event import LogPosition
@@ -67,4 +67,4 @@ def test_large_cycles_are_split_between_events():
 
 
 def test_decisions_about_clusters_have_the_global_subject():
-    assert subject_of(ClusterLost(cluster="c1")) == "mcs.dec._._"
+    assert get_decision_subject(ClusterLost(cluster="c1")) == "mcs.dec._._"

@@ -4,19 +4,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.decisions.delegate_reconciler import (
-    Create,
-    Creation,
+    CreateDelegatePod,
+    CreationState,
     DelegateView,
-    Delete,
-    Nothing,
-    Report,
-    Wait,
+    DeleteDelegatePod,
+    NoStep,
+    ReportDelegateGone,
+    WaitForChange,
     reconcile,
 )
 from mcs.events.observations import DelegateGone, DelegateObserved, DelegateRejected, End, Phase
 from mcs.kubernetes.kinds import Metadata, Pod, PodSpec, PodStatus
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, Placement, Stage
+from mcs.projections.placement import Intent, Placement, PlacementStage
 from tests.decisions.placements import ID, gone, observed, placed, released, withdrawn
 
 UNSEEN = DelegateView()
@@ -47,21 +47,21 @@ def delegate(node=None, deleting=False, grace_s=None, phase="Pending") -> Pod:
 def test_a_wanted_delegate_that_was_never_seen_is_created():
     step = reconcile(folded(placed()), UNSEEN)
 
-    assert step == Create()
+    assert step == CreateDelegatePod()
 
 
 def test_a_create_with_an_unknown_outcome_is_awaited_even_after_a_withdrawal():
-    sight = DelegateView(creation=Creation.OPEN)
+    sight = DelegateView(creation=CreationState.OPEN)
 
-    assert isinstance(reconcile(folded(placed()), sight), Wait)
-    assert isinstance(reconcile(folded(placed(), withdrawn()), sight), Wait)
+    assert isinstance(reconcile(folded(placed()), sight), WaitForChange)
+    assert isinstance(reconcile(folded(placed(), withdrawn()), sight), WaitForChange)
 
 
 def test_a_placement_withdrawn_before_its_delegate_existed_is_reported():
     for event in withdrawn(), withdrawn(unstarted_only=True), released():
         step = reconcile(folded(placed(), event), UNSEEN)
 
-        assert isinstance(step, Report)
+        assert isinstance(step, ReportDelegateGone)
         assert step.event.end is End.NEVER_CREATED
         assert (step.event.placement, step.event.name) == (ID, "c1-default-a")
 
@@ -69,7 +69,7 @@ def test_a_placement_withdrawn_before_its_delegate_existed_is_reported():
 def test_a_withdrawal_of_a_trimmed_placement_reports_an_unknown_end():
     step = reconcile(folded(withdrawn()), UNSEEN)
 
-    assert isinstance(step, Report)
+    assert isinstance(step, ReportDelegateGone)
     assert step.event.end is End.UNKNOWN
 
 
@@ -77,39 +77,39 @@ def test_the_observer_reports_the_end_of_an_observed_delegate():
     for phase in Phase:
         record = folded(placed(), observed(phase=phase, node="n1"))
 
-        assert isinstance(reconcile(record, UNSEEN), Wait)
-    assert isinstance(reconcile(folded(placed()), DelegateView(left=True)), Wait)
-    assert isinstance(reconcile(folded(placed()), DelegateView(reported=True)), Wait)
+        assert isinstance(reconcile(record, UNSEEN), WaitForChange)
+    assert isinstance(reconcile(folded(placed()), DelegateView(left=True)), WaitForChange)
+    assert isinstance(reconcile(folded(placed()), DelegateView(reported=True)), WaitForChange)
 
 
 def test_a_created_delegate_not_yet_in_view_is_not_created_again():
-    assert isinstance(reconcile(folded(placed()), DelegateView(creation=Creation.MADE)), Wait)
+    assert isinstance(reconcile(folded(placed()), DelegateView(creation=CreationState.MADE)), WaitForChange)
 
 
 def test_a_created_delegate_that_vanished_unseen_is_reported_gone():
-    step = reconcile(folded(placed()), DelegateView(creation=Creation.LOST))
+    step = reconcile(folded(placed()), DelegateView(creation=CreationState.LOST))
 
-    assert isinstance(step, Report)
+    assert isinstance(step, ReportDelegateGone)
     assert step.event.end is End.UNKNOWN
 
 
 def test_a_delegate_placed_before_the_cluster_was_removed_is_not_created():
     record = folded(placed())
 
-    assert isinstance(reconcile(record, UNSEEN, removed=5), Wait)
-    assert isinstance(reconcile(record, UNSEEN, removed=0), Create)
+    assert isinstance(reconcile(record, UNSEEN, removed=5), WaitForChange)
+    assert isinstance(reconcile(record, UNSEEN, removed=0), CreateDelegatePod)
 
 
 def test_a_delegate_of_an_unknown_placement_is_kept():
     record = folded(observed(node="n1"))
 
-    assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), Wait)
+    assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), WaitForChange)
 
 
 def test_a_withdrawn_delegate_is_deleted_with_the_proxys_grace_period():
     step = reconcile(folded(placed(), withdrawn(grace_s=5)), DelegateView(pod=delegate("n1")))
 
-    assert step == Delete(
+    assert step == DeleteDelegatePod(
         placement=ID, namespace="default", name="c1-default-a", uid="u-delegate", grace_s=5
     )
 
@@ -118,24 +118,24 @@ def test_a_late_delegate_of_an_ended_placement_is_deleted():
     for event in withdrawn(), withdrawn(unstarted_only=True), released():
         record = folded(placed(), event, gone(End.NEVER_CREATED))
 
-        assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), Delete)
+        assert isinstance(reconcile(record, DelegateView(pod=delegate("n1"))), DeleteDelegatePod)
 
 
 def test_a_conditional_withdrawal_deletes_only_an_unstarted_and_unchanged_delegate():
     record = folded(placed(), observed(), withdrawn(unstarted_only=True))
 
-    assert isinstance(reconcile(record, DelegateView(pod=delegate("n1", phase="Running"))), Wait)
+    assert isinstance(reconcile(record, DelegateView(pod=delegate("n1", phase="Running"))), WaitForChange)
     step = reconcile(record, DelegateView(pod=delegate("n1")))
-    assert isinstance(step, Delete)
+    assert isinstance(step, DeleteDelegatePod)
     assert (step.uid, step.resource_version) == ("u-delegate", "7")
 
 
 def test_a_second_deletion_can_only_shorten_the_grace_period():
     going = DelegateView(pod=delegate("n1", deleting=True, grace_s=30))
 
-    assert isinstance(reconcile(folded(placed(), withdrawn()), going), Wait)
-    assert isinstance(reconcile(folded(placed(), withdrawn(grace_s=30)), going), Wait)
-    assert isinstance(reconcile(folded(placed(), withdrawn(grace_s=0)), going), Delete)
+    assert isinstance(reconcile(folded(placed(), withdrawn()), going), WaitForChange)
+    assert isinstance(reconcile(folded(placed(), withdrawn(grace_s=30)), going), WaitForChange)
+    assert isinstance(reconcile(folded(placed(), withdrawn(grace_s=0)), going), DeleteDelegatePod)
 
 
 histories = st.lists(
@@ -169,7 +169,7 @@ sights = st.builds(
             grace_s=st.sampled_from([None, 0, 30]),
         ),
     ),
-    creation=st.sampled_from(Creation),
+    creation=st.sampled_from(CreationState),
     left=st.booleans(),
     reported=st.booleans(),
 )
@@ -181,10 +181,10 @@ def test_a_delegate_is_created_at_most_once_and_only_when_asked_for(history, sig
 
     step = reconcile(record, sight, removed=removed)
 
-    if isinstance(step, Create):
+    if isinstance(step, CreateDelegatePod):
         assert sight == DelegateView()
         assert record.intent is Intent.WANTED
-        assert record.stage is Stage.DECIDED
+        assert record.stage is PlacementStage.DECIDED
         assert record.decided > 0
         assert record.decided >= removed
 
@@ -195,7 +195,7 @@ def test_a_delegate_is_deleted_only_by_a_decision_that_names_it(history, sight, 
 
     step = reconcile(record, sight, removed=removed)
 
-    if isinstance(step, Delete):
+    if isinstance(step, DeleteDelegatePod):
         assert record.intent is not Intent.WANTED
         assert step.uid == sight.pod.metadata.uid
         if record.intent is Intent.WITHDRAWN_IF_UNSTARTED and not record.stage.over:
@@ -208,13 +208,13 @@ def test_a_delegate_is_deleted_only_by_a_decision_that_names_it(history, sight, 
 def test_an_end_is_reported_once_and_never_for_an_existing_delegate(history, sight, removed):
     step = reconcile(folded(*history), sight, removed=removed)
 
-    if isinstance(step, Report):
+    if isinstance(step, ReportDelegateGone):
         assert sight.pod is None
         assert not sight.reported
         assert not sight.left
-        assert sight.creation is not Creation.OPEN
+        assert sight.creation is not CreationState.OPEN
         assert isinstance(step.event, DelegateGone)
-        assert isinstance(reconcile(folded(*history, step.event), sight), Nothing)
+        assert isinstance(reconcile(folded(*history, step.event), sight), NoStep)
 
 
 @given(histories, sights)
@@ -222,4 +222,4 @@ def test_an_observed_delegate_is_never_created_again(history, sight):
     record = folded(placed(), *history)
 
     if any(isinstance(e, DelegateObserved | DelegateGone | DelegateRejected) for e in history):
-        assert not isinstance(reconcile(record, sight), Create)
+        assert not isinstance(reconcile(record, sight), CreateDelegatePod)

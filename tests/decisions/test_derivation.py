@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.derivation import Derivation, claim_problem, derivation, derive
+from mcs.decisions.derivation import Reproducibility, find_claim_problem, get_reproducibility, recompute_cycle
 from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import SCHEMA, DecisionFrame
 from mcs.projections.decision_folds import fold_decision
@@ -46,8 +46,8 @@ def test_a_cycle_is_recomputed_byte_for_byte(score, target):
     _, subject, data, frame = made.decisions[-1]
 
     assert frame.events[0].target == target
-    assert derivation(before, frame) is Derivation.DECIDED
-    assert derive(before, frame).messages == ((subject, data),)
+    assert get_reproducibility(before, frame) is Reproducibility.DECIDED
+    assert recompute_cycle(before, frame).messages == ((subject, data),)
 
 
 def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
@@ -56,10 +56,10 @@ def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
     _, _, _, frame = made.decisions[-1]
     older = PolicyActivated(rules=RULES, schema=2, version="t", policy=Policy())
     fold_decision(made.state, older, made.state.decided.sequence)
-    assert derivation(made.state, frame) is Derivation.FOREIGN_RULES
+    assert get_reproducibility(made.state, frame) is Reproducibility.FOREIGN_RULES
 
     fold_decision(made.state, activated(), made.state.decided.sequence)
-    assert derivation(made.state, frame) is Derivation.DECIDED
+    assert get_reproducibility(made.state, frame) is Reproducibility.DECIDED
 
 
 def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
@@ -67,7 +67,7 @@ def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
     before = made.replay()
     made.mark()
 
-    (message,) = derive(before, made.decisions[-1][3]).messages
+    (message,) = recompute_cycle(before, made.decisions[-1][3]).messages
 
     assert message == made.decisions[-1][1:3]
 
@@ -75,37 +75,37 @@ def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
 def test_the_frame_of_a_claim_is_recomputed_except_for_the_claim():
     _, subject, data, frame = World().decisions[0]
 
-    assert derivation(State(), frame) is Derivation.CLAIMED
-    assert derive(State(), frame).messages == ((subject, data),)
+    assert get_reproducibility(State(), frame) is Reproducibility.CLAIMED
+    assert recompute_cycle(State(), frame).messages == ((subject, data),)
 
 
 @pytest.mark.parametrize("newer", [{"rules": RULES + 1}, {"schema": SCHEMA + 1}])
 def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
     state = world().state
     frame = claim(activated(**newer))
-    assert derivation(state, frame) is Derivation.FOREIGN_RULES
+    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
 
     state.rules, state.schema = newer.get("rules", RULES), newer.get("schema", SCHEMA)
     mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
-    assert derivation(state, mark) is Derivation.FOREIGN_RULES
+    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
 
 
 def test_decisions_under_a_newer_versions_policy_cannot_be_recomputed():
     state, greenest = world().state, Policy(score="greenest")
     frame = claim(activated(policy=greenest))
-    assert derivation(state, frame) is Derivation.FOREIGN_RULES
+    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
 
     state.policy = greenest
     mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
-    assert derivation(state, mark) is Derivation.FOREIGN_RULES
-    assert derivation(state, claim(activated())) is Derivation.CLAIMED
+    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
+    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
 
 
 def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
     state = world().state
     state.rules = RULES + 1
 
-    assert derivation(state, claim(activated())) is Derivation.CLAIMED
+    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
 
 
 @pytest.mark.parametrize(
@@ -128,8 +128,8 @@ def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
     ],
 )
 def test_invalid_claims_are_reported(frame, problem):
-    assert claim_problem(world().state, frame) == problem
+    assert find_claim_problem(world().state, frame) == problem
 
 
 def test_the_first_claim_must_activate_a_policy():
-    assert claim_problem(State(), claim(term=1)) == "the first claim activates no policy"
+    assert find_claim_problem(State(), claim(term=1)) == "the first claim activates no policy"

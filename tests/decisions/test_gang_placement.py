@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.decisions.gang_placement import GangMember, MemberPlacement, anchor, needed, place_gang
+from mcs.decisions.gang_placement import GangMember, MemberPlacement, choose_group_cluster, count_needed_members, place_gang
 
 
 class Nodes:
@@ -18,21 +18,21 @@ class Nodes:
     def __init__(self, clusters):
         self.free = {name: dict(nodes) for name, nodes in clusters.items()}
 
-    def replicas(self, shape, cluster):
+    def count_replicas(self, shape, cluster):
         return sum(left // shape for left in self.free[cluster].values())
 
-    def best(self, shape, clusters):
-        open_ = [name for name in clusters if self.replicas(shape, name) > 0]
-        return min(open_, key=lambda name: (-self.replicas(shape, name), name), default="")
+    def choose_cluster(self, shape, clusters):
+        open_ = [name for name in clusters if self.count_replicas(shape, name) > 0]
+        return min(open_, key=lambda name: (-self.count_replicas(shape, name), name), default="")
 
-    def book(self, shape, cluster):
+    def reserve(self, shape, cluster):
         nodes = self.free[cluster]
         node = min(nodes, key=lambda name: (-nodes[name], name))
         assert nodes[node] >= shape, "booked where there is no room"
         nodes[node] -= shape
         return node
 
-    def unbook(self, shape, cluster, node):
+    def cancel_reservation(self, shape, cluster, node):
         self.free[cluster][node] += shape
 
 
@@ -184,12 +184,12 @@ def test_an_empty_gang_fits():
 def test_only_the_members_missing_from_the_group_size_are_placed_together(
     size, placed, waiting, expected
 ):
-    assert needed(size, placed=placed, waiting=waiting) == expected
+    assert count_needed_members(size, placed=placed, waiting=waiting) == expected
 
 
 def test_later_members_follow_the_majority():
-    assert anchor({}) == ""
-    assert anchor({"c1": 1, "c3": 2, "c2": 2}) == "c2"
+    assert choose_group_cluster({}) == ""
+    assert choose_group_cluster({"c1": 1, "c3": 2, "c2": 2}) == "c2"
 
 
 def test_a_cluster_is_counted_for_each_shape_not_for_each_member():
@@ -198,11 +198,11 @@ def test_a_cluster_is_counted_for_each_shape_not_for_each_member():
     class Counted(Nodes):
         asked = 0
 
-        def replicas(self, shape, cluster):
+        def count_replicas(self, shape, cluster):
             self.asked += 1
-            return super().replicas(shape, cluster)
+            return super().count_replicas(shape, cluster)
 
-        def best(self, shape, clusters):
+        def choose_cluster(self, shape, clusters):
             return next(iter(clusters), "")
 
     room = Counted({"c1": {"n1": 100}})

@@ -167,7 +167,7 @@ def test_capacity_used_by_others_is_not_free_for_a_group():
     world.proxies("c1", *[member(number) for number in range(3)])
 
     assert targets(world.cycle()) == []
-    assert world.state.inventory.used("c2", "n1") == {"cpu": 200, "pods": 1}
+    assert world.state.inventory.get_used("c2", "n1") == {"cpu": 200, "pods": 1}
 
 
 def test_a_release_before_the_deletion_does_not_remove_a_member():

@@ -151,7 +151,7 @@ def test_a_delegate_on_its_new_node_leaves_the_prospective_one():
     world.capacity("c2", new)
 
     assert placed(world, gpus("u3")) == {}
-    assert world.state.inventory.used("c2", "real")[GPU] == 8
+    assert world.state.inventory.get_used("c2", "real")[GPU] == 8
 
 
 def test_a_delegate_on_its_new_node_changes_no_other_prospective_one():
@@ -210,7 +210,7 @@ def test_a_pool_that_refuses_a_node_backs_off_for_longer_each_time():
 
     world.tick(50)
     assert places(world.cycle()) == {"u2": ("c2", "+a100/1")}
-    world.state.rest(PoolKey("c2", "a100"), "again")
+    world.state.back_off(PoolKey("c2", "a100"), "again")
     assert world.state.rests.known["c2/+a100/"].wait_ms == 80_000
 
 
@@ -218,7 +218,7 @@ def test_a_pool_back_off_ends_with_the_first_pod_on_a_new_node():
     world = federation(c2=[pool()], c3=[pool(limit=1)])
     placed(world, gpus("early", 8))
     refused(world)
-    assert world.state.rests.pools(world.state.elapsed_ms)
+    assert world.state.rests.get_active_pools(world.state.elapsed_ms)
     world.delegates("c2", "c1", delegate("early.1", node="new"))
 
     assert not world.state.rests.known
@@ -266,7 +266,7 @@ def test_the_scale_up_delay_gives_running_pods_time_to_end():
     assert places(world.cycle()) == {"u1": ("c2", "+a100/1")}
 
 
-def test_when_a_cluster_grows_depends_on_no_earlier_look_i4():
+def test_the_time_of_a_scale_up_does_not_depend_on_cached_results_i4():
     world = World(Policy(grow_after_s=3, max_gap_s=1000, lost_after_s=10_000))
     world.now_ns += 500_000_000  # log time begins between two seconds
     world.join("c1", pool())
@@ -276,7 +276,7 @@ def test_when_a_cluster_grows_depends_on_no_earlier_look_i4():
         assert schedule(world.state) == schedule(restore(dump(world.state)))
         world.cycle()
 
-    assert world.state.ledger.live("u1") is not None
+    assert world.state.ledger.get_live("u1") is not None
 
 
 def test_a_snapshot_has_the_pools():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.node_fit import filter_reason, replicas
+from mcs.decisions.node_fit import find_node_exclusion, count_replicas
 from mcs.events.constraints import Constraints, Requirement, Taint, Term, Toleration
 from mcs.projections.nodes import NodeState
 from tests.log_builder import excluded
@@ -42,7 +42,7 @@ TAINT = Taint(key="team", value="a", effect="NoSchedule")
     ],
 )
 def test_a_taint_excludes_a_node_unless_tolerated(toleration, tolerated):
-    reason = filter_reason(Constraints(tolerations=(toleration,)), node(taints=(TAINT,)))
+    reason = find_node_exclusion(Constraints(tolerations=(toleration,)), node(taints=(TAINT,)))
 
     assert reason == (None if tolerated else excluded("untolerated-taint", "team"))
 
@@ -50,7 +50,7 @@ def test_a_taint_excludes_a_node_unless_tolerated(toleration, tolerated):
 def test_a_prefer_no_schedule_taint_excludes_no_node():
     taint = Taint(key="team", effect="PreferNoSchedule")
 
-    assert filter_reason(Constraints(), node(taints=(taint,))) is None
+    assert find_node_exclusion(Constraints(), node(taints=(taint,))) is None
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_a_prefer_no_schedule_taint_excludes_no_node():
     ],
 )
 def test_readiness_cordon_and_selector_exclude_a_node(fields, reason):
-    assert filter_reason(Constraints(selector={"disk": "ssd"}), node(**fields)) == reason
+    assert find_node_exclusion(Constraints(selector={"disk": "ssd"}), node(**fields)) == reason
 
 
 @pytest.mark.parametrize(
@@ -90,15 +90,15 @@ def test_each_affinity_operator_matches_the_right_nodes(operator, values, key, h
     requirement = Requirement(key=key, operator=operator, values=values)
     constraints = Constraints(affinity=(Term(labels=(requirement,)),))
 
-    assert filter_reason(constraints, node()) == (None if holds else AFFINITY)
+    assert find_node_exclusion(constraints, node()) == (None if holds else AFFINITY)
 
 
 def test_one_term_is_enough_and_an_empty_one_matches_nothing():
     name = Term(fields=(Requirement(key="metadata.name", operator="In", values=("n1",)),))
 
-    assert filter_reason(Constraints(affinity=(Term(), name)), node()) is None
-    assert filter_reason(Constraints(affinity=(Term(),)), node()) == AFFINITY
-    assert filter_reason(Constraints(affinity=()), node()) == AFFINITY
+    assert find_node_exclusion(Constraints(affinity=(Term(), name)), node()) is None
+    assert find_node_exclusion(Constraints(affinity=(Term(),)), node()) == AFFINITY
+    assert find_node_exclusion(Constraints(affinity=()), node()) == AFFINITY
 
 
 @pytest.mark.parametrize(
@@ -115,4 +115,4 @@ def test_one_term_is_enough_and_an_empty_one_matches_nothing():
     ],
 )
 def test_replicas_are_limited_by_the_scarcest_resource(requests, used, expected):
-    assert replicas(requests, node(), used) == expected
+    assert count_replicas(requests, node(), used) == expected

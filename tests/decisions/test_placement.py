@@ -5,8 +5,8 @@ import random
 import msgspec
 import pytest
 
-from mcs.decisions.cycle_budget import Budget
-from mcs.decisions.placement import place
+from mcs.decisions.cycle_budget import CycleBudget
+from mcs.decisions.placement import place_pods
 from mcs.events.constraints import (
     Constraints,
     Dependency,
@@ -39,8 +39,8 @@ SCORES = (
 
 def agree(state):
     """Check that both placements give the same events for a state."""
-    budget = Budget(UNBOUNDED)
-    assert place(state, budget)
+    budget = CycleBudget(UNBOUNDED)
+    assert place_pods(state, budget)
     plain = ReferencePlacement(state)
 
     placed = {e.uid: (e.target, e.node) for e in budget.taken if isinstance(e, PodPlaced)}
@@ -193,9 +193,9 @@ def test_a_decision_that_was_not_folded_has_no_effect():
     world = World()
     world.join("c1", node(cpu=400))
     world.proxies("c1", proxy("u1"), proxy("u2"), proxy("u3"))
-    twice = [Budget(UNBOUNDED), Budget(UNBOUNDED)]
+    twice = [CycleBudget(UNBOUNDED), CycleBudget(UNBOUNDED)]
     for budget in twice:
-        place(world.state, budget)
+        place_pods(world.state, budget)
 
     assert twice[0].taken == twice[1].taken
     assert [type(event) for event in twice[0].taken] == [PodPlaced, PodPlaced, PodDeferred]

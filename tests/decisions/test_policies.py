@@ -161,7 +161,7 @@ FEDERATION = federation(c1=(3, 1000, 400), c2=(30, 100_000, 9_000), c3=(7, 1000,
         ("9*cheapest+prefer:c1", ["c1", "c3", "c2"]),
     ],
 )
-def test_the_order_of_clusters(text, expected):
+def test_each_policy_ranks_the_clusters_as_documented(text, expected):
     assert order(text, FEDERATION, {"cpu": 100}) == expected
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.decisions import preemption
-from mcs.decisions.derivation import derive
+from mcs.decisions.derivation import recompute_cycle
 from mcs.events.constraints import Dependency, Group
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
 from mcs.events.observations import DelegateGone, End, NodePoolObserved, ObjectObserved
@@ -122,7 +122,7 @@ def test_preemption_is_preferred_to_scaling_up():
     world = federation([*full(0, 0, 0, 0), pool])
     assert placed(world, urgent()) == {"u": ("c1", ("p2", "p3"))}
     assert placed(world, urgent("v", name="")) == {"v": ("c1", ())}
-    assert world.state.inventory.pool_for("v.1") == "more"
+    assert world.state.inventory.get_pool_to_scale_up("v.1") == "more"
 
 
 def test_a_group_preempts_for_all_members_or_for_none():
@@ -157,8 +157,8 @@ def test_a_pod_for_which_none_was_preempted_goes_on_to_another_cluster():
 def test_an_older_scheduler_ignores_priorities():
     """Its decisions on the log of a newer scheduler therefore cannot be recomputed."""
     world = federation(())
-    assert world.state.outdates(SCHEMA_WITH_PRIORITIES - 1)
-    assert not world.state.outdates(SCHEMA_WITH_PRIORITIES)
+    assert world.state.is_schema_outdated(SCHEMA_WITH_PRIORITIES - 1)
+    assert not world.state.is_schema_outdated(SCHEMA_WITH_PRIORITIES)
 
 
 def test_a_pod_that_cannot_preempt_is_deferred_with_a_reason():
@@ -206,7 +206,7 @@ def test_relocation_does_not_depend_on_earlier_cycles_without_decisions(monkeypa
     assert [type(event) for event in world.cycle()] == [PlacementWithdrawn] * 2
 
     *_, (_, subject, data, frame) = world.decisions
-    assert derive(before, frame).messages == ((subject, data),)
+    assert recompute_cycle(before, frame).messages == ((subject, data),)
 
 
 def test_unschedulable_high_priority_pods_do_not_block_relocation(monkeypatch):

@@ -5,23 +5,23 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.decisions.proxy_reconciler import (
-    Bind,
-    Collect,
+    BindProxy,
+    CollectResults,
     DeleteProxy,
-    Explain,
-    Finish,
-    Release,
-    Results,
-    Show,
-    View,
-    reflect,
+    ExplainWaiting,
+    FinishProxy,
+    ReleaseProxy,
+    ResultsState,
+    ShowDelegateStatus,
+    ProxyView,
+    reconcile_proxy,
 )
 from mcs.events.decisions import Insufficient
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Gate, Metadata, Pod, PodSpec, PodStatus
 from mcs.names import Keys
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Intent, Stage
+from mcs.projections.placement import Intent, PlacementStage
 from tests.decisions.placements import (
     UID,
     deferred,
@@ -60,11 +60,11 @@ def latest(*events):
     ledger = Ledger()
     for number, event in enumerate(events, start=1):
         ledger.apply(event, sequence=number)
-    return ledger.latest(UID)
+    return ledger.get_latest(UID)
 
 
 def steps(pod, *events, **view):
-    return reflect(View(proxy=pod, latest=latest(*events) if events else None, **view), KEYS)
+    return reconcile_proxy(ProxyView(proxy=pod, latest=latest(*events) if events else None, **view), KEYS)
 
 
 def test_a_proxy_is_unchanged_until_its_delegate_exists():
@@ -73,7 +73,7 @@ def test_a_proxy_is_unchanged_until_its_delegate_exists():
 
 
 def test_a_proxy_is_bound_and_shown_once_its_delegate_has_started():
-    assert steps(proxy(), placed(), RUNNING) == (Bind(NODE), Show(RUNNING, urgent=True))
+    assert steps(proxy(), placed(), RUNNING) == (BindProxy(NODE), ShowDelegateStatus(RUNNING, urgent=True))
 
 
 def test_a_proxy_stays_unbound_and_shows_its_delegate_before_that_has_started():
@@ -99,17 +99,17 @@ def test_a_delegate_that_a_kubelet_refused_does_not_end_its_proxy():
 
 
 def test_a_bound_proxy_is_not_bound_again():
-    assert steps(proxy(NODE), placed(), RUNNING) == (Show(RUNNING, urgent=True),)
+    assert steps(proxy(NODE), placed(), RUNNING) == (ShowDelegateStatus(RUNNING, urgent=True),)
 
 
 def test_a_conditional_withdrawal_that_came_too_late_changes_nothing():
     events = placed(), withdrawn(unstarted_only=True), RUNNING
 
-    assert steps(proxy(), *events) == (Bind(NODE), Show(RUNNING, urgent=True))
+    assert steps(proxy(), *events) == (BindProxy(NODE), ShowDelegateStatus(RUNNING, urgent=True))
 
 
 def test_a_withdrawn_placements_proxy_is_not_bound():
-    assert Bind(NODE) not in steps(proxy(), placed(), observed(node="n1"), withdrawn())
+    assert BindProxy(NODE) not in steps(proxy(), placed(), observed(node="n1"), withdrawn())
 
 
 def test_an_older_attempts_observations_are_ignored():
@@ -132,7 +132,7 @@ def test_a_proxy_bound_to_another_node_is_failed():
 def test_a_rejection_is_shown_with_the_api_servers_message():
     (step,) = steps(proxy(), placed(), rejected(message="exceeded quota: small"))
 
-    assert (type(step), step.reason) == (Explain, "DelegateRejected")
+    assert (type(step), step.reason) == (ExplainWaiting, "DelegateRejected")
     assert "c2" in step.message
     assert "exceeded quota: small" in step.message
 
@@ -155,7 +155,7 @@ def test_a_proxy_being_deleted_shows_its_delegates_last_status_unless_released_s
     ended = observed(phase=Phase.FAILED, node="n1", deleting=True)
 
     assert steps(proxy(NODE, "Running", deleting=30), placed(), withdrawn(), ended) == (
-        Show(ended, urgent=False),
+        ShowDelegateStatus(ended, urgent=False),
     )
 
 
@@ -175,19 +175,19 @@ def test_a_proxy_being_deleted_shows_its_delegates_last_status_unless_released_s
 def test_a_vanished_delegate_fails_its_proxy_unless_it_was_withdrawn_or_had_ended(events, fails):
     found = steps(proxy(NODE, "Running"), placed(), *events)
 
-    assert any(isinstance(step, Finish) and step.phase is Phase.FAILED for step in found) is fails
+    assert any(isinstance(step, FinishProxy) and step.phase is Phase.FAILED for step in found) is fails
 
 
 def test_a_delegate_that_ended_without_an_observed_status_ends_its_proxy():
     (step,) = steps(proxy(NODE, "Running"), placed(), RUNNING, gone(End.SUCCEEDED))
 
-    assert (type(step), step.phase) == (Finish, Phase.SUCCEEDED)
+    assert (type(step), step.phase) == (FinishProxy, Phase.SUCCEEDED)
 
 
 def test_an_end_observed_before_the_delegates_deletion_is_shown():
     assert steps(proxy(), placed(), SUCCEEDED, gone(End.SUCCEEDED)) == (
-        Bind(NODE),
-        Show(SUCCEEDED, urgent=True),
+        BindProxy(NODE),
+        ShowDelegateStatus(SUCCEEDED, urgent=True),
     )
 
 
@@ -196,16 +196,16 @@ def test_an_end_observed_before_the_delegates_deletion_is_shown():
     [(SUCCEEDED,), (observed(phase=Phase.FAILED, node="n1"),), (RUNNING, gone(End.SUCCEEDED))],
 )
 def test_a_proxy_does_not_end_before_its_results_reach_the_source(ended):
-    due = Results(due=True)
+    due = ResultsState(due=True)
 
-    assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (Collect(),)
+    assert steps(proxy(NODE, "Running"), placed(), *ended, results=due) == (CollectResults(),)
     assert steps(proxy(NODE, "Running"), placed(), RUNNING, results=due) == (
-        Show(RUNNING, urgent=True),
+        ShowDelegateStatus(RUNNING, urgent=True),
     )
 
 
 def test_a_success_without_its_results_is_a_failure():
-    lost = Results(lost="the cluster is lost")
+    lost = ResultsState(lost="the cluster is lost")
     failed = observed(phase=Phase.FAILED, node="n1")
 
     (step,) = steps(proxy(NODE, "Running"), placed(), SUCCEEDED, results=lost)
@@ -213,12 +213,12 @@ def test_a_success_without_its_results_is_a_failure():
     assert (step.phase, step.reason) == (Phase.FAILED, "ResultsLost")
     assert "the cluster is lost" in step.message
     assert steps(proxy(NODE, "Running"), placed(), failed, results=lost) == (
-        Show(failed, urgent=True),
+        ShowDelegateStatus(failed, urgent=True),
     )
 
 
 def test_a_proxy_released_before_its_results_arrived_did_not_succeed():
-    due = Results(due=True)
+    due = ResultsState(due=True)
 
     (step,) = steps(proxy(NODE, "Running"), placed(), SUCCEEDED, released=released(), results=due)
     assert (step.delegate, step.end) == (None, End.UNKNOWN)
@@ -229,19 +229,19 @@ def test_a_proxy_released_before_its_results_arrived_did_not_succeed():
 
 def test_a_phase_never_returns_to_an_earlier_one():
     assert steps(proxy(NODE, "Failed"), placed(), RUNNING) == ()
-    assert steps(proxy(NODE, "Succeeded"), placed(), SUCCEEDED) == (Show(SUCCEEDED, urgent=True),)
+    assert steps(proxy(NODE, "Succeeded"), placed(), SUCCEEDED) == (ShowDelegateStatus(SUCCEEDED, urgent=True),)
 
 
 def test_a_lost_clusters_waiting_proxies_are_bound_so_that_eviction_reaches_them():
     for events in (placed(),), (placed(), observed()), (placed(), withdrawn(unstarted_only=True)):
-        assert steps(proxy(), *events, lost={"c2"}) == (Bind(NODE),)
+        assert steps(proxy(), *events, lost={"c2"}) == (BindProxy(NODE),)
     assert steps(proxy(), placed(), lost={"c3"}) == ()
 
 
 def test_a_lost_clusters_proxies_show_what_was_last_seen():
     for seen in RUNNING, SUCCEEDED:
         assert steps(proxy(NODE, "Running"), placed(), seen, lost={"c2"}) == (
-            Show(seen, urgent=True),
+            ShowDelegateStatus(seen, urgent=True),
         )
 
 
@@ -261,7 +261,7 @@ def test_a_release_shows_the_delegates_end_and_completes_a_deletion(pod, events,
     (step,) = steps(pod, placed(), *events, released=released())
 
     seen = [event for event in events if isinstance(event, DelegateObserved)]
-    assert step == Release(seen[0] if seen else None, end, "proxy deleted", delete)
+    assert step == ReleaseProxy(seen[0] if seen else None, end, "proxy deleted", delete)
 
 
 def test_a_released_proxy_with_other_finalizers_is_left_alone():
@@ -300,7 +300,7 @@ views = {
     "lost": st.sampled_from([frozenset(), frozenset({"c2"})]),
     "released": st.sampled_from([None, released()]),
     "deferred": st.sampled_from([None, deferred()]),
-    "results": st.sampled_from([Results(), Results(due=True)]),
+    "results": st.sampled_from([ResultsState(), ResultsState(due=True)]),
 }
 
 
@@ -309,7 +309,7 @@ def test_a_proxy_is_bound_only_to_a_delegate_that_started_or_is_unseen(pod, hist
     found = steps(pod, placed(), *history, **view)
     record = latest(placed(), *history)
 
-    if any(isinstance(step, Bind) for step in found):
+    if any(isinstance(step, BindProxy) for step in found):
         assert not pod.spec.node_name
         assert not pod.spec.scheduling_gates
         assert not pod.metadata.deletion_timestamp
@@ -320,7 +320,7 @@ def test_a_proxy_is_bound_only_to_a_delegate_that_started_or_is_unseen(pod, hist
 @given(pods, histories, st.fixed_dictionaries(views))
 def test_a_proxy_is_released_or_deleted_only_by_a_decision(pod, history, view):
     for step in steps(pod, placed(), *history, **view):
-        if isinstance(step, Release):
+        if isinstance(step, ReleaseProxy):
             assert view["released"] is not None
         if isinstance(step, DeleteProxy):
             assert view["evicted"]
@@ -333,9 +333,9 @@ def test_a_proxy_never_runs_or_ends_before_its_delegate(pod, history, view):
     ended_before = pod.status.phase in {Phase.SUCCEEDED, Phase.FAILED}
 
     for step in steps(pod, placed(), *history, **view):
-        if isinstance(step, Show):
+        if isinstance(step, ShowDelegateStatus):
             assert isinstance(step.delegate, DelegateObserved)
             assert not ended_before or step.delegate.phase == pod.status.phase
-        if isinstance(step, Finish):
+        if isinstance(step, FinishProxy):
             assert not ended_before
-            assert record.stage is Stage.GONE or step.reason == "BoundElsewhere"
+            assert record.stage is PlacementStage.GONE or step.reason == "BoundElsewhere"

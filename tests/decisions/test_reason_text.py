@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.reason_text import format_deferral, reason_text, verdict_text
+from mcs.decisions.reason_text import format_deferral, format_reason, format_verdict
 from mcs.events.decisions import (
     BeyondBudget,
     Cause,
@@ -43,14 +43,14 @@ from tests.log_builder import excluded
     ],
 )
 def test_each_verdict_has_the_expected_text(verdict, words):
-    assert verdict_text(verdict) == words
+    assert format_verdict(verdict) == words
 
 
 def test_every_reason_has_its_own_text():
-    words = [reason_text(each) for enum in (Exclusion, Cause) for each in enum]
+    words = [format_reason(each) for enum in (Exclusion, Cause) for each in enum]
 
     assert all(text.replace(" ", "").isalpha() for text in words)
-    assert reason_text(Cause.PROXY_DELETED) == "proxy deleted"
+    assert format_reason(Cause.PROXY_DELETED) == "proxy deleted"
 
 
 def test_a_pod_pinned_to_an_unknown_cluster_is_shown_the_known_clusters():

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.rejections import name_taken, of_error, of_namespace
+from mcs.decisions.rejections import reject_name_taken, reject_for_error, check_namespace
 from mcs.errors import AlreadyExists, Busy, Conflict, Forbidden, Invalid, NotFound, Unreachable
 from mcs.kubernetes.kinds import Metadata, Namespace
 from mcs.projections.placement import Placement
@@ -35,7 +35,7 @@ TERMINATING = (
     ],
 )
 def test_a_definite_error_is_a_rejection_with_the_api_servers_message(error, reason):
-    event = of_error(PLACEMENT, error)
+    event = reject_for_error(PLACEMENT, error)
 
     assert (event.reason, event.message) == (reason, error.message)
     assert (event.placement, event.namespace, event.name) == ("u.1", "default", "c1-default-a")
@@ -45,7 +45,7 @@ def test_a_definite_error_is_a_rejection_with_the_api_servers_message(error, rea
     "error", [Unreachable("gone"), Busy("later"), Conflict("quota moved"), AlreadyExists("there")]
 )
 def test_a_temporary_error_is_not_a_rejection(error):
-    assert of_error(PLACEMENT, error) is None
+    assert reject_for_error(PLACEMENT, error) is None
 
 
 def test_a_namespace_accepts_delegates_only_with_the_label():
@@ -53,12 +53,12 @@ def test_a_namespace_accepts_delegates_only_with_the_label():
         return Namespace(metadata=Metadata(name="default", labels=labels))
 
     opened = {"from.multicluster-scheduler/c1": "enabled"}
-    assert of_namespace(PLACEMENT, named({"multicluster-scheduler": "enabled"} | opened)) is None
-    assert of_namespace(PLACEMENT, named(None)).reason == "NamespaceNotOptedIn"
-    assert of_namespace(PLACEMENT, named({"multicluster-scheduler": "no"})).reason == (
+    assert check_namespace(PLACEMENT, named({"multicluster-scheduler": "enabled"} | opened)) is None
+    assert check_namespace(PLACEMENT, named(None)).reason == "NamespaceNotOptedIn"
+    assert check_namespace(PLACEMENT, named({"multicluster-scheduler": "no"})).reason == (
         "NamespaceNotOptedIn"
     )
-    assert of_namespace(PLACEMENT, None).reason == "NamespaceMissing"
+    assert check_namespace(PLACEMENT, None).reason == "NamespaceMissing"
 
 
 def test_a_namespace_accepts_pods_of_its_own_cluster_and_of_those_that_it_names():
@@ -66,13 +66,13 @@ def test_a_namespace_accepts_pods_of_its_own_cluster_and_of_those_that_it_names(
         metadata=Metadata(name="default", labels={"multicluster-scheduler": "enabled"})
     )
 
-    rejection = of_namespace(PLACEMENT, closed)
+    rejection = check_namespace(PLACEMENT, closed)
 
     assert rejection.reason == "SourceNotAccepted"
     command = "kubectl label namespace default from.multicluster-scheduler/c1=enabled"
     assert rejection.message.endswith(command)
-    assert of_namespace(msgspec.structs.replace(PLACEMENT, source="c2"), closed) is None
+    assert check_namespace(msgspec.structs.replace(PLACEMENT, source="c2"), closed) is None
 
 
 def test_a_name_used_by_another_pod_is_a_rejection():
-    assert name_taken(PLACEMENT).reason == "NameTaken"
+    assert reject_name_taken(PLACEMENT).reason == "NameTaken"

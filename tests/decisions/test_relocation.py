@@ -12,7 +12,7 @@ from mcs.events.decisions import (
     PolicyActivated,
 )
 from mcs.events.observations import DelegateDelayed, End, Phase
-from mcs.names import virtual_node
+from mcs.names import format_virtual_node_name
 from mcs.projections.decision_folds import fold_decision
 from mcs.projections.ledger import Ledger
 from mcs.projections.state import RULES
@@ -135,7 +135,7 @@ def test_a_pod_that_a_kubelet_refused_is_placed_again(world):
     placed(world, proxy())
     refused = {"phase": Phase.FAILED, "started": False, "problem": "OutOfcpu", "requests": {}}
     world.delegates("c2", "c1", delegate("u1.1", node="n1", **refused))
-    assert world.state.inventory.used("c2", "n1").get("cpu", 0) == 0
+    assert world.state.inventory.get_used("c2", "n1").get("cpu", 0) == 0
 
     (withdrawal,) = world.cycle()
     assert withdrawal.unstarted_only
@@ -259,7 +259,7 @@ def at_home(world, **seen):
 def test_an_unbound_local_pod_moves_to_a_cluster_in_which_it_fits(world):
     (withdrawal,) = at_home(world)
 
-    assert (withdrawal.unstarted_only, withdrawal.node) == (True, virtual_node("c2"))
+    assert (withdrawal.unstarted_only, withdrawal.node) == (True, format_virtual_node_name("c2"))
     assert world.state.backlog.proxies["u1"].pinned_to == "c2"
 
 
@@ -275,7 +275,7 @@ def test_a_local_pod_withdrawn_by_an_older_scheduler_moves_after_the_upgrade(wor
 
     (withdrawal,) = world.cycle()
 
-    assert withdrawal.node == virtual_node("c2")
+    assert withdrawal.node == format_virtual_node_name("c2")
     assert world.cycle() == ()
 
 
@@ -289,7 +289,7 @@ def test_an_agent_that_reads_a_trimmed_log_knows_where_a_pod_goes(world):
             ledger = Ledger()
             ledger.apply(restated[0])
 
-    assert ledger.placements["u1.1"].node == virtual_node("c2")
+    assert ledger.placements["u1.1"].node == format_virtual_node_name("c2")
 
 
 def test_a_group_stays_local_once_a_member_is_bound(world):

@@ -12,8 +12,8 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.text.cluster_verdicts import verdicts_of
-from mcs.text.phrases import plain
+from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
+from mcs.text.phrases import to_plain_text
 from tests.log_builder import World, node, pod, proxy
 
 
@@ -26,7 +26,7 @@ def world_of_two(*proxies, **fields):
 
 
 def verdict(world, cluster, uid="u1"):
-    return next(row for row in verdicts_of(world.state, uid) if row.cluster == cluster)
+    return next(row for row in explain_verdicts_in_queue_order(world.state, uid) if row.cluster == cluster)
 
 
 def cordoned(world):
@@ -85,7 +85,7 @@ def test_the_verdict_about_an_excluded_cluster_is_based_on_its_cause(happens, fi
 
     row = verdict(world, "c2")
 
-    assert plain(row.words).startswith(text)
+    assert to_plain_text(row.words).startswith(text)
     assert list(row.basis.facts) == facts
     assert row.basis.bookings == ()
 
@@ -124,7 +124,7 @@ def test_the_verdict_about_capacity_is_based_on_one_node_and_its_pods():
     fits, lacks = verdict(world, "c1", "u1"), verdict(world, "c1", "u2")
 
     assert fits.basis.facts == (("node", "c1", "n2"), ("charge", "c1/a"))
-    assert plain(lacks.words).endswith("the best of 2 nodes (n1) has 500m free")
+    assert to_plain_text(lacks.words).endswith("the best of 2 nodes (n1) has 500m free")
     assert lacks.basis.facts == (("node", "c1", "n1"),)
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import click
 
-from simulator.campaign import silenced
+from simulator.campaign import suppress_logging
 from simulator.plan_generator import generate_plan
 from simulator.runner import run
 from tests.defects.table import DEFECTS
@@ -47,7 +47,7 @@ def caught(defect, seed):
     plan = generate_plan(seed)
     if defect.is_in_nats_adapter and not plan.adapter:
         return ""  # Most plans do not run the adapter, and skipping them shortens a search.
-    with silenced(), defect.switched_on():
+    with suppress_logging(), defect.switched_on():
         return run(plan).invariant
 
 
@@ -73,7 +73,7 @@ def _in_process(name, seed, hashes):
 
 def _print_result(name, seed):
     """Print the result of a run with a defect; the same run prints the same."""
-    with silenced(), DEFECTS[name].switched_on():
+    with suppress_logging(), DEFECTS[name].switched_on():
         result = run(generate_plan(int(seed)))
     click.echo(f"{result.digest} {result.failure}")
 

@@ -5,7 +5,7 @@ from mcs.agent.executor.creations import DelegateCreator
 from mcs.agent.feedback.proxy_views import ProxyViews
 from mcs.agent.virtual_nodes.controller import VirtualNodeController
 from mcs.decisions import delegate_reconciler, proxy_reconciler
-from mcs.kubernetes.observations import proxy_observed
+from mcs.kubernetes.observations import observe_proxy
 from mcs.kubernetes.pods import gate
 from mcs.kubernetes.status import proxy_status
 from tests.defects.defect import Defect, Edit
@@ -21,12 +21,12 @@ OF_CLUSTERS = (
         ("I1", "I7"),
         (
             Edit(
-                delegate_reconciler._absent,
+                delegate_reconciler._reconcile_absent,
                 "if placement.stage is not PlacementStage.DECIDED or view.left or view.reported:",
                 "if view.reported:",
             ),
             Edit(
-                delegate_reconciler._absent,
+                delegate_reconciler._reconcile_absent,
                 "if view.creation is CreationState.MADE:",
                 "if False:",
             ),
@@ -42,7 +42,7 @@ OF_CLUSTERS = (
         ("I7",),
         (
             Edit(
-                proxy_status.shown,
+                proxy_status.build_mirror_patch,
                 "build_status_patch(proxy, annotations=annotations, changes=changes)",
                 "build_status_patch(\n        proxy, annotations=annotations, changes=changes, "
                 "let_go=keys.finalizer\n    )",
@@ -54,7 +54,7 @@ OF_CLUSTERS = (
         ("I7",),
         (
             Edit(
-                proxy_reconciler.reflect,
+                proxy_reconciler.reconcile_proxy,
                 "if proxy.metadata.deletion_timestamp:\n        return _show(view, latest)",
                 "if proxy.metadata.deletion_timestamp:\n"
                 "        return (ReleaseProxy(None, End.UNKNOWN, 'deleted', True),)",
@@ -75,14 +75,14 @@ OF_CLUSTERS = (
     Defect(
         "a proxy that runs elsewhere can get a node at home",
         ("I1", "I7"),
-        (Edit(gate.run_elsewhere, '"nodeSelector": selector', '"nodeSelector": {}'),),
+        (Edit(gate.build_run_remote_patch, '"nodeSelector": selector', '"nodeSelector": {}'),),
     ),
     Defect(
         "a proxy shows its first delegate, not the last",
         ("I2",),
         (
             Edit(
-                ProxyViews.of,
+                ProxyViews.build_view,
                 "latest = self._ledger.get_latest(uid)",
                 "latest = next(iter(self._ledger.list_attempts(uid)), None)",
             ),
@@ -106,7 +106,7 @@ OF_CLUSTERS = (
         ("I7",),
         (
             Edit(
-                proxy_reconciler.reflect,
+                proxy_reconciler.reconcile_proxy,
                 "if view.evicted:",
                 "if view.evicted or (latest is not None and latest.target in view.lost):",
             ),
@@ -128,7 +128,7 @@ OF_CLUSTERS = (
     Defect(
         "a delegate does not wait for its copies",
         ("I2",),
-        (Edit(DelegateCreator._prepared, "if not prepared:", "if False:"),),
+        (Edit(DelegateCreator._prepare_manifest, "if not prepared:", "if False:"),),
     ),
     Defect(
         "copies in use are deleted",
@@ -143,7 +143,7 @@ OF_CLUSTERS = (
         ("I10",),
         (
             Edit(
-                DelegateCreator._namespace,
+                DelegateCreator._check_namespace,
                 "known = self._namespaces",
                 "import logging\n"
                 "        logging.getLogger('mcs.agent').warning('%s', " + READ_SECRET + ")\n"
@@ -154,7 +154,7 @@ OF_CLUSTERS = (
     Defect(
         "an observer publishes whole pods",
         ("I10",),
-        (Edit(proxy_observed, "else user.digest", "else user.text"),),
+        (Edit(observe_proxy, "else user.digest", "else user.text"),),
     ),
     Defect(
         "an executor writes a Secret into a pod",

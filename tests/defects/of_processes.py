@@ -1,6 +1,6 @@
 """Defects in how processes read and append to the log."""
 
-from mcs.adapters.nats.consumer import Consumer
+from mcs.adapters.nats.consumer import PullConsumer
 from mcs.adapters.nats.reader import JetStreamReader
 from mcs.agent.agent import Agent
 from mcs.agent.observer.delegates import DelegateReporter
@@ -18,22 +18,22 @@ OF_PROCESSES = (
         ("I1", "I2", "I3", "I6"),
         (
             Edit(
-                Consumer._receive,
+                PullConsumer._receive,
                 "number != self._delivered + 1 or sequence <= self.position",
                 "sequence <= self.position",
             ),
-            Edit(Consumer._receive, "sequence != self.position + 1", "sequence <= self.position"),
-            Edit(Consumer._receive_heartbeat, "!= self._delivered", "== -1"),
+            Edit(PullConsumer._receive, "sequence != self.position + 1", "sequence <= self.position"),
+            Edit(PullConsumer._receive_heartbeat, "!= self._delivered", "== -1"),
         ),
     ),
     Defect(
         "a reader does not notice what a silence swallowed",
         ("I2", "I6"),
         (
-            Edit(Consumer._receive_heartbeat, "!= self._delivered", "== -1"),
-            Edit(Consumer._receive_heartbeat, "max(last, self.claimed_last) >", "0 >"),
-            Edit(Consumer._receive, "number != self._delivered + 1 or ", ""),
-            Edit(JetStreamReader._compare, "if waits and", "if False and"),
+            Edit(PullConsumer._receive_heartbeat, "!= self._delivered", "== -1"),
+            Edit(PullConsumer._receive_heartbeat, "max(last, self.claimed_last) >", "0 >"),
+            Edit(PullConsumer._receive, "number != self._delivered + 1 or ", ""),
+            Edit(JetStreamReader._compare_with_leader, "if waits and", "if False and"),
         ),
     ),
     Defect(
@@ -106,7 +106,7 @@ OF_PROCESSES = (
                 "(LeadershipLost, AppendRejected, LogLost)",
             ),
             Edit(
-                Agent._term,
+                Agent._run_term,
                 "except* (LeadershipLost, Unavailable, ClusterError)",
                 "except* (LeadershipLost, McsError)",
             ),
@@ -117,7 +117,7 @@ OF_PROCESSES = (
         ("I2", "I5", "I6"),
         (
             Edit(
-                Publisher._insist,
+                Publisher._append_with_retry,
                 "except (Uncertain, Unavailable) as error:",
                 "except Uncertain:\n                return 0\n"
                 "            except Unavailable as error:",
@@ -140,7 +140,7 @@ OF_PROCESSES = (
         ("I9",),
         (
             Edit(
-                PlacementLedger.of_source,
+                PlacementLedger.for_source,
                 'subjects.observation("*", subjects.delegate_channel(cluster))',
                 '"mcs.obs.>"',
             ),

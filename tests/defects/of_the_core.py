@@ -10,7 +10,7 @@ from mcs.decisions import (
     withdrawals,
 )
 from mcs.decisions.capacity import node_columns
-from mcs.decisions.capacity.scores import Scores
+from mcs.decisions.capacity.scores import ClusterScores
 from mcs.events import codec
 from mcs.projections import decision_folds, observation_folds
 from mcs.projections.backlog import Backlog
@@ -27,7 +27,7 @@ OF_THE_CORE = (
         ("I5",),
         (
             Edit(
-                decision_folds._place,
+                decision_folds._fold_placements,
                 "state.inventory.charge(event.placement, *place, event.requests, booking=True)",
                 "pass",
             ),
@@ -36,14 +36,14 @@ OF_THE_CORE = (
     Defect(
         "the pods of one cycle ignore each other's bookings",
         ("I5",),
-        (Edit(Scores.book, "self._columns.reserve(cluster, node, requests, sign)", "pass"),),
+        (Edit(ClusterScores.reserve, "self._columns.reserve(cluster, node, requests, sign)", "pass"),),
     ),
     Defect(
         "an ended delegate keeps its capacity",
         ("I2", "I5"),
         (
             Edit(
-                observation_folds._delegate,
+                observation_folds._fold_delegate,
                 "_record_run(state, placement)\n                state.inventory.discharge",
                 "_record_run(state, placement)\n                (lambda _: None)",
             ),
@@ -59,7 +59,7 @@ OF_THE_CORE = (
         ("I5",),
         (
             Edit(
-                node_columns.offered,
+                node_columns.get_allocatable,
                 "node.allocatable.get(resource, DEFAULT_PODS if resource == PODS else 0)",
                 "1000 if resource == PODS else node.allocatable.get(resource, 0)",
             ),
@@ -68,14 +68,14 @@ OF_THE_CORE = (
     Defect(
         "a cordoned node accepts pods",
         ("I5",),
-        (Edit(node_fit.filter_reason, "if node.cordoned:", "if False:"),),
+        (Edit(node_fit.find_node_exclusion, "if node.cordoned:", "if False:"),),
     ),
     Defect(
         "an incomplete gang is placed",
         ("I5",),
         (
             Edit(
-                gang_placement.needed,
+                gang_placement.count_needed_members,
                 "return short if short <= waiting else None",
                 "return min(short, waiting)",
             ),
@@ -139,7 +139,7 @@ OF_THE_CORE = (
     Defect(
         "a resync keeps nodes and pods that it did not report",
         ("I5",),
-        (Edit(observation_folds._complete, "state.inventory.sweep(source, resync)", "pass"),),
+        (Edit(observation_folds._fold_resync_completed, "state.inventory.sweep(source, resync)", "pass"),),
     ),
     Defect(
         "a resync whose start was stored twice never completes",
@@ -154,7 +154,7 @@ OF_THE_CORE = (
     Defect(
         "a released delegate that never ran keeps its capacity",
         ("I2", "I5"),
-        (Edit(Inventory.unbook, "self.discharge(key)", "pass"),),
+        (Edit(Inventory.cancel_reservation, "self.discharge(key)", "pass"),),
     ),
     Defect(
         "a frame is accepted on another cluster's subject",
@@ -213,7 +213,7 @@ OF_THE_CORE = (
         ("I4", "I7"),
         (
             Edit(
-                cycle._cluster,
+                cycle._decide_cluster,
                 "state.elapsed_ms - member.last_seen_ms",
                 "__import__('asyncio').get_running_loop().time() * 1000 - member.last_seen_ms",
             ),
@@ -224,7 +224,7 @@ OF_THE_CORE = (
         ("I2",),
         (
             Edit(
-                EquivalenceClass.outdated,
+                EquivalenceClass.list_outdated,
                 "if each.reasons != reasons]",
                 "if not each.reasons]",
             ),
@@ -246,7 +246,7 @@ OF_THE_CORE = (
         ("I2",),
         (
             Edit(
-                withdrawals._end_of_placement,
+                withdrawals._decide_placement_end,
                 "if placement.stuck and placement.refused",
                 "if False and placement.refused",
             ),
@@ -268,7 +268,7 @@ OF_THE_CORE = (
         ("I2",),
         (
             Edit(
-                withdrawals._end_of_proxy,
+                withdrawals._decide_proxy_end,
                 "if not (proxy.deleting or proxy.gone):",
                 "if not proxy.gone:",
             ),
@@ -279,7 +279,7 @@ OF_THE_CORE = (
         ("I7",),
         (
             Edit(
-                withdrawals._end_of_proxy, "live = state.ledger.get_live(proxy.uid)", "live = None"
+                withdrawals._decide_proxy_end, "live = state.ledger.get_live(proxy.uid)", "live = None"
             ),
         ),
     ),
@@ -297,6 +297,6 @@ OF_THE_CORE = (
     Defect(
         "placements of a removed cluster are never released",
         ("I2",),
-        (Edit(withdrawals._end_of_placement, "if placement.releasable:", "if False:"),),
+        (Edit(withdrawals._decide_placement_end, "if placement.releasable:", "if False:"),),
     ),
 )

@@ -37,7 +37,7 @@ class Scene:
             place=("cluster2", "cluster2-n1"),
             elected=True,
         )
-        self.line = LogFormatter().lines(Stored(7, "mcs.obs.c1.proxy", 0, b"{"))[0]
+        self.line = LogFormatter().format_message(Stored(7, "mcs.obs.c1.proxy", 0, b"{"))[0]
         self.watcher.tail.append(self.line)
 
 

@@ -34,7 +34,7 @@ def queries():
     ]
 
 
-def metrics_of(expression):
+def find_metric_names(expression):
     """Return the names of the metrics in a query, without the `_bucket` suffix of histograms."""
     return {re.sub("_bucket$", "", name) for name in re.findall(r"\bmcs_\w+", expression)}
 

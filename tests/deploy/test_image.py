@@ -62,7 +62,7 @@ def test_every_locked_package_has_one_version_and_hashes(lock):
     assert "://" not in (LOCKS / lock).read_text()
 
 
-def test_the_build_installs_nothing_that_is_not_locked():
+def test_image_build_installs_only_locked_packages():
     installs = re.findall(r"pip (?:--python \S+ )?(?:install|wheel|download) [^&\n]*", DOCKERFILE)
 
     assert len(installs) == 4

@@ -7,7 +7,7 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from tests.deploy.monitoring import DASHBOARD, find_label_names, metrics_of, panels, queries, rules
+from tests.deploy.monitoring import DASHBOARD, find_label_names, find_metric_names, panels, queries, rules
 from tests.test_docs import DOCS, HEADING, code, sections, slug, table
 
 PROMETHEUS_LABELS = {"instance", "le"}
@@ -24,7 +24,7 @@ def test_every_query_uses_metrics_and_labels_that_are_documented():
     metrics = read_documented_metrics()
 
     for title, query in queries():
-        known = set().union(*(metrics[name] for name in metrics_of(query)))
+        known = set().union(*(metrics[name] for name in find_metric_names(query)))
         assert find_label_names(query) <= known | PROMETHEUS_LABELS, title
 
 

@@ -14,9 +14,9 @@ import yaml
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_objects import nats_objects
-from mcs.deployment.nats_server import DEFAULT
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_objects import build_nats_objects
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import AppendRejected, BadSettings, LogError
 from mcs.install.nats_reload import _servers, reload_nats
 from mcs.ports import Stream
@@ -33,8 +33,8 @@ pytestmark = [pytest.mark.live, IGNORE_LEAKED_CONNECTION]
 FOLDER = Path(__file__).parents[2] / "deploy" / "nats"
 DEC = Stream.DECISIONS
 TIMEOUT_S = 60.0
-ADMIN, SCHEDULER = Member(Role.ADMIN, DEFAULT), Member(Role.SCHEDULER, DEFAULT)
-C1 = Member(Role.CLUSTER, "c1")
+ADMIN, SCHEDULER = NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME), NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME)
+C1 = NatsMember(NatsRole.CLUSTER, "c1")
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def nats(tmp_path):
 
 
 def log_in(folder, member, url):
-    return connect(url, credentials=folder.login(member).credentials)
+    return connect(url, credentials=folder.get_login(member).credentials)
 
 
 def jetstream_config(monitor_port):
@@ -67,7 +67,7 @@ async def test_generated_config_supports_the_streams_and_syncs_every_write(nats)
 
 
 def test_nats_statefulset_mounts_the_generated_secret_and_the_data_volume(nats):
-    documents = nats_objects()
+    documents = build_nats_objects()
     [pod] = [d["spec"]["template"]["spec"] for d in documents if d["kind"] == "StatefulSet"]
     secret = json.loads((nats.server / "secret.json").read_text())
     [container] = pod["containers"]
@@ -100,7 +100,7 @@ def is_map(value):
 
 
 def test_network_policy_exposes_only_the_client_port(nats):
-    documents = nats_objects()
+    documents = build_nats_objects()
     for found in (documents, values(nats)["extraResources"]):
         (policy,) = [each["spec"] for each in found if each["kind"] == "NetworkPolicy"]
 
@@ -223,7 +223,7 @@ async def read_until(reader, last):
 
 
 async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(tmp_path, nats):
-    nats.update(dt.datetime.now(dt.UTC), add=[Member(Role.OPERATOR, "zoe")])
+    nats.update(dt.datetime.now(dt.UTC), add=[NatsMember(NatsRole.OPERATOR, "zoe")])
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)
         for server in servers:
@@ -233,7 +233,7 @@ async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(t
         await eventually(
             lambda: _servers(nats, servers[0].url), accept=lambda found: len(found) == 3
         )
-        nats.update(dt.datetime.now(dt.UTC), add=[Member(Role.OPERATOR, "ann")])
+        nats.update(dt.datetime.now(dt.UTC), add=[NatsMember(NatsRole.OPERATOR, "ann")])
         with pytest.raises(BadSettings, match="another list of members"):
             await reload_nats(nats)
         for number in range(3):
@@ -249,7 +249,7 @@ async def test_reload_succeeds_only_when_all_three_servers_have_the_new_member(t
 
 async def test_member_certificate_cannot_join_the_nats_cluster_as_a_server(tmp_path, nats):
     """A server that joined with a member's certificate could write as any member."""
-    place = nats.place(C1)
+    place = nats.get_member_path(C1)
     async with AsyncExitStack() as stack:
         servers = cluster_of_three(tmp_path, nats)
         conf = json.loads((tmp_path / "nats-2.conf").read_text())

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from tests.deploy.monitoring import ALERTS, rules
-from tools.servers.prometheus import promtool
+from tools.servers.prometheus import run_promtool
 
 pytestmark = pytest.mark.needs("prometheus")
 
@@ -110,4 +110,4 @@ def test_every_alert_fires_only_for_its_failure(tmp_path):
     settings = {"rule_files": [str(ALERTS)], "evaluation_interval": "30s", "tests": tests}
     file.write_text(yaml.safe_dump(settings))
 
-    assert "SUCCESS" in promtool("test", "rules", file)
+    assert "SUCCESS" in run_promtool("test", "rules", file)

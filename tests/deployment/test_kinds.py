@@ -2,8 +2,8 @@
 
 import yaml
 
-from mcs.deployment.kinds import kind_of
-from mcs.deployment.manifests import agent_objects, result_manifests
+from mcs.deployment.kinds import derive_kind
+from mcs.deployment.manifests import build_agent_objects, render_result_manifests
 from mcs.deployment.workloads import DeploymentSettings
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
@@ -11,11 +11,11 @@ SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", 
 
 def test_derived_kinds_have_the_api_paths_of_kubernetes():
     objects = [
-        *agent_objects(SETTINGS, cluster="c1"),
-        *yaml.safe_load_all(result_manifests(["ml"])),
+        *build_agent_objects(SETTINGS, cluster="c1"),
+        *yaml.safe_load_all(render_result_manifests(["ml"])),
     ]
 
-    assert {kind_of(each).path("NS") for each in objects} == {
+    assert {derive_kind(each).path("NS") for each in objects} == {
         "/api/v1/namespaces",
         "/api/v1/namespaces/NS/serviceaccounts",
         "/api/v1/namespaces/NS/services",

@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from mcs import IMAGE
 from mcs.commands.manifests import manifests
-from mcs.deployment.manifests import agent_manifests, scheduler_manifests, to_yaml, ui_objects
+from mcs.deployment.manifests import render_agent_manifests, render_scheduler_manifests, to_yaml, build_ui_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.query.cache.log_cache import INDEXED, KEPT_BYTES, SAMPLED_BYTES
 
@@ -46,7 +46,7 @@ def container(text, command):
     ],
 )
 def test_the_role_for_configmaps_and_secrets_has_no_binding_in_the_manifests(roles, verbs):
-    text = agent_manifests(SETTINGS, cluster="c1", roles=roles)
+    text = render_agent_manifests(SETTINGS, cluster="c1", roles=roles)
 
     found = cluster_role(text, "mcs-copies")["rules"]
     assert verbs == [
@@ -57,7 +57,7 @@ def test_the_role_for_configmaps_and_secrets_has_no_binding_in_the_manifests(rol
 
 
 def test_the_agent_manifests_contain_the_expected_kinds():
-    text = agent_manifests(SETTINGS, cluster="c1")
+    text = render_agent_manifests(SETTINGS, cluster="c1")
 
     assert sorted(set(kinds(text))) == [
         "ClusterRole",
@@ -78,7 +78,7 @@ def test_the_agent_manifests_contain_the_expected_kinds():
 
 
 def test_a_target_only_cluster_registers_only_the_eviction_and_result_webhooks():
-    text = agent_manifests(SETTINGS, cluster="c1", roles=("target",))
+    text = render_agent_manifests(SETTINGS, cluster="c1", roles=("target",))
 
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
     assert [hook["rules"][0]["resources"] for hook in registered["webhooks"]] == [
@@ -90,7 +90,7 @@ def test_a_target_only_cluster_registers_only_the_eviction_and_result_webhooks()
 
 
 def test_the_scheduler_has_no_rbac_permissions_and_no_token():
-    text = scheduler_manifests(SETTINGS)
+    text = render_scheduler_manifests(SETTINGS)
 
     assert kinds(text) == [
         "Namespace",
@@ -105,8 +105,8 @@ def test_the_scheduler_has_no_rbac_permissions_and_no_token():
 
 @pytest.mark.parametrize("clients", [[], ["10.0.0.0/28"]])
 def test_network_policies_open_only_declared_ports_and_limit_the_webhook_to_api_servers(clients):
-    agent = agent_manifests(SETTINGS, cluster="c1", api_servers=clients)
-    for text in (agent, scheduler_manifests(SETTINGS)):
+    agent = render_agent_manifests(SETTINGS, cluster="c1", api_servers=clients)
+    for text in (agent, render_scheduler_manifests(SETTINGS)):
         policies = [each["spec"] for each in of_kind(text, "NetworkPolicy")]
         for process in of_kind(text, "Deployment"):
             template = process["spec"]["template"]
@@ -123,7 +123,7 @@ def test_network_policies_open_only_declared_ports_and_limit_the_webhook_to_api_
 
 
 def test_cert_manager_replaces_the_cert_controller():
-    text = agent_manifests(SETTINGS, cluster="c1", own_certificate=False)
+    text = render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False)
 
     (registered,) = of_kind(text, "MutatingWebhookConfiguration")
     injected = registered["metadata"]["annotations"]["cert-manager.io/inject-ca-from"]
@@ -132,13 +132,13 @@ def test_cert_manager_replaces_the_cert_controller():
 
 
 def test_the_manifests_omit_the_ca_bundle_that_the_cert_controller_sets():
-    (webhook,) = of_kind(agent_manifests(SETTINGS, cluster="c1"), "MutatingWebhookConfiguration")
+    (webhook,) = of_kind(render_agent_manifests(SETTINGS, cluster="c1"), "MutatingWebhookConfiguration")
 
     assert "caBundle" not in webhook["webhooks"][0]["clientConfig"]
 
 
 def test_each_process_has_its_own_service_account_and_roles():
-    text = agent_manifests(SETTINGS, cluster="c1")
+    text = render_agent_manifests(SETTINGS, cluster="c1")
     accounts = {
         each["spec"]["template"]["spec"]["serviceAccountName"]
         for each in of_kind(text, "Deployment")
@@ -152,9 +152,9 @@ def test_each_process_has_its_own_service_account_and_roles():
         assert binding["subjects"] == [account]
 
 
-@pytest.mark.parametrize("make", [scheduler_manifests, None])
+@pytest.mark.parametrize("make", [render_scheduler_manifests, None])
 def test_pods_run_without_privileges(make):
-    text = make(SETTINGS) if make else agent_manifests(SETTINGS, cluster="c1")
+    text = make(SETTINGS) if make else render_agent_manifests(SETTINGS, cluster="c1")
 
     for found in of_kind(text, "Deployment"):
         spec = found["spec"]["template"]["spec"]
@@ -167,7 +167,7 @@ def test_pods_run_without_privileges(make):
 
 def test_all_processes_except_the_cert_controller_connect_to_nats():
     place = {"name": "MCS_NATS", "value": "nats://nats:4222"}
-    agent, scheduler = agent_manifests(SETTINGS, cluster="c1"), scheduler_manifests(SETTINGS)
+    agent, scheduler = render_agent_manifests(SETTINGS, cluster="c1"), render_scheduler_manifests(SETTINGS)
 
     assert place in container(agent, "agent")["env"]
     assert place in container(scheduler, "scheduler")["env"]
@@ -177,7 +177,7 @@ def test_all_processes_except_the_cert_controller_connect_to_nats():
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_the_disruption_budget_lets_a_drain_evict_one_pod_at_a_time(replicas):
     settings = msgspec.structs.replace(SETTINGS, replicas=replicas)
-    for text in (scheduler_manifests(settings), agent_manifests(settings, cluster="c1")):
+    for text in (render_scheduler_manifests(settings), render_agent_manifests(settings, cluster="c1")):
         (budget,) = of_kind(text, "PodDisruptionBudget")
         selected = budget["spec"]["selector"]["matchLabels"].items()
         found = [
@@ -200,7 +200,7 @@ def test_the_default_image_has_the_version_of_mcs():
 
 def test_a_service_monitor_finds_the_metrics():
     settings = DeploymentSettings(image="i", namespace="ns", nats="n", service_monitor=True)
-    text = scheduler_manifests(settings)
+    text = render_scheduler_manifests(settings)
 
     (monitor,) = of_kind(text, "ServiceMonitor")
     (service,) = of_kind(text, "Service")
@@ -217,11 +217,11 @@ def test_every_environment_variable_is_an_option_of_the_command():
     commands = {"agent": agent.agent, "scheduler": scheduler.scheduler, "ui": ui.ui}
     commands["cert-controller"] = cert_controller.cert_controller
     for text in (
-        agent_manifests(SETTINGS, cluster="c1", own_certificate=False),
-        agent_manifests(SETTINGS, cluster="c1", roles=("target",)),
-        agent_manifests(SETTINGS, cluster="c1", roles=("source",)),
-        scheduler_manifests(SETTINGS),
-        to_yaml(ui_objects(SETTINGS)),
+        render_agent_manifests(SETTINGS, cluster="c1", own_certificate=False),
+        render_agent_manifests(SETTINGS, cluster="c1", roles=("target",)),
+        render_agent_manifests(SETTINGS, cluster="c1", roles=("source",)),
+        render_scheduler_manifests(SETTINGS),
+        to_yaml(build_ui_objects(SETTINGS)),
     ):
         for found in of_kind(text, "Deployment"):
             (container,) = found["spec"]["template"]["spec"]["containers"]
@@ -275,7 +275,7 @@ def test_the_manifests_omit_the_fields_that_the_cert_controller_sets():
     """Otherwise Helm 4 would refuse every upgrade, because of field ownership conflicts."""
 
     def clients(**options):
-        text = agent_manifests(SETTINGS, cluster="c1", **options)
+        text = render_agent_manifests(SETTINGS, cluster="c1", **options)
         (found,) = of_kind(text, "MutatingWebhookConfiguration")
         return [each["clientConfig"] for each in found["webhooks"]]
 
@@ -286,7 +286,7 @@ def test_the_manifests_omit_the_fields_that_the_cert_controller_sets():
 
 def test_the_web_ui_is_one_pod_that_is_reachable_only_by_port_forwarding():
     """The web UI listens on loopback, and the NetworkPolicy opens only the metrics port."""
-    text = to_yaml(ui_objects(msgspec.structs.replace(SETTINGS, replicas=3, nats_secret="s")))
+    text = to_yaml(build_ui_objects(msgspec.structs.replace(SETTINGS, replicas=3, nats_secret="s")))
 
     assert kinds(text) == ["Namespace", "ServiceAccount", "Deployment", "NetworkPolicy"]
     (deployment,) = of_kind(text, "Deployment")

@@ -4,22 +4,22 @@ import msgspec
 import pytest
 
 from mcs.deployment.nats_accounts import (
-    LOG,
+    LOG_ACCOUNT,
     REQUESTS_ACCOUNT,
-    Member,
-    Role,
+    NatsMember,
+    NatsRole,
     build_accounts,
     build_server_settings,
 )
 from mcs.errors import BadName
 
 MEMBERS = [
-    Member(Role.CLUSTER, "c1"),
-    Member(Role.CLUSTER, "c2"),
-    Member(Role.SCHEDULER, "one"),
-    Member(Role.OPERATOR, "alice"),
-    Member(Role.AUDITOR, "bob"),
-    Member(Role.ADMIN, "admin"),
+    NatsMember(NatsRole.CLUSTER, "c1"),
+    NatsMember(NatsRole.CLUSTER, "c2"),
+    NatsMember(NatsRole.SCHEDULER, "one"),
+    NatsMember(NatsRole.OPERATOR, "alice"),
+    NatsMember(NatsRole.AUDITOR, "bob"),
+    NatsMember(NatsRole.ADMIN, "admin"),
 ]
 
 
@@ -39,21 +39,21 @@ def test_each_member_logs_in_to_one_account_by_the_name_in_its_certificate():
     assert users == {
         "c1.cluster.mcs": "c1",
         "c2.cluster.mcs": "c2",
-        "one.scheduler.mcs": LOG,
-        "admin.admin.mcs": LOG,
+        "one.scheduler.mcs": LOG_ACCOUNT,
+        "admin.admin.mcs": LOG_ACCOUNT,
         "alice.operator.mcs": "OPERATORS",
         "bob.auditor.mcs": "AUDITORS",
     }
 
 
 def test_all_clusters_have_the_same_permissions_except_for_their_names():
-    mine = {subject.replace("c1", "NAME") for subject in imported("c1", LOG)}
-    assert mine == {subject.replace("c2", "NAME") for subject in imported("c2", LOG)}
+    mine = {subject.replace("c1", "NAME") for subject in imported("c1", LOG_ACCOUNT)}
+    assert mine == {subject.replace("c2", "NAME") for subject in imported("c2", LOG_ACCOUNT)}
     assert imported("c1", REQUESTS_ACCOUNT) == {"mcs.ctl.*.c1.*"}
 
 
 def test_adding_a_cluster_leaves_the_log_account_and_other_clusters_unchanged():
-    before, after = build_accounts(MEMBERS), build_accounts([*MEMBERS, Member(Role.CLUSTER, "c3")])
+    before, after = build_accounts(MEMBERS), build_accounts([*MEMBERS, NatsMember(NatsRole.CLUSTER, "c3")])
     assert {name for name in after if after[name] != before.get(name)} == {REQUESTS_ACCOUNT, "c3"}
 
 
@@ -63,9 +63,9 @@ def test_the_order_of_members_does_not_matter():
 
 @pytest.mark.parametrize("name", ["LOG", "a.b", "*", ""])
 def test_a_member_name_that_is_not_a_dns_label_is_refused(name):
-    for role in Role:
+    for role in NatsRole:
         with pytest.raises(BadName):
-            build_accounts([Member(role, name)])
+            build_accounts([NatsMember(role, name)])
 
 
 def test_the_settings_are_json_and_have_no_secret():

@@ -1,10 +1,10 @@
 """The Kubernetes objects that run a single nats-server."""
 
-from mcs.deployment.nats_objects import CHECKSUM_ANNOTATION, nats_objects
+from mcs.deployment.nats_objects import CHECKSUM_ANNOTATION, build_nats_objects
 
 
 def found(kind, **options):
-    (each,) = [each for each in nats_objects(**options) if each["kind"] == kind]
+    (each,) = [each for each in build_nats_objects(**options) if each["kind"] == kind]
     return each
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from mcs.deployment.manifests import agent_manifests
+from mcs.deployment.manifests import render_agent_manifests
 from mcs.deployment.rbac import build_agent_rbac
 from mcs.deployment.rights import PermissionScope, list_agent_permissions
 from mcs.deployment.workloads import DeploymentSettings
@@ -61,7 +61,7 @@ def test_the_manifests_grant_exactly_the_permissions_in_the_table():
 
 def test_every_write_permission_outside_opted_in_namespaces_is_restricted():
     settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
-    manifests = yaml.safe_load_all(agent_manifests(settings, cluster="c1"))
+    manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1"))
     policies = {
         each["metadata"]["name"]: each["spec"]["matchConstraints"]["resourceRules"]
         for each in manifests

@@ -3,14 +3,14 @@
 import pytest
 import yaml
 
-from mcs.deployment.manifests import agent_manifests, scheduler_manifests
+from mcs.deployment.manifests import render_agent_manifests, render_scheduler_manifests
 from mcs.deployment.workloads import DeploymentSettings
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="nats://nats:4222")
 
 
 @pytest.mark.parametrize(
-    "text", [agent_manifests(SETTINGS, cluster="c1"), scheduler_manifests(SETTINGS)]
+    "text", [render_agent_manifests(SETTINGS, cluster="c1"), render_scheduler_manifests(SETTINGS)]
 )
 def test_probes_allow_two_minutes_to_start_and_thirty_seconds_to_respond(text):
     objects = [each for each in yaml.safe_load_all(text) if each and each["kind"] == "Deployment"]

@@ -205,7 +205,7 @@ def _run_and_end(world):
     world.tick(1, times=3)
     world.mark()
     _change(world)
-    u1, u2 = (world.state.ledger.latest(uid) for uid in ("u1", "u2"))
+    u1, u2 = (world.state.ledger.get_latest(uid) for uid in ("u1", "u2"))
     done = delegate("u1.1", node=u1.node, phase=Phase.SUCCEEDED, requests={})
     pulled = KubernetesEvent(reason="Pulled", message="image there")
     reported = DelegateReported(placement="u1.1", events=(pulled,))
@@ -228,7 +228,7 @@ def _run_and_end(world):
 def _fail_and_mend(world):
     world.proxies("c1", proxy("u8", pinned_to="c2"), proxy("u9", cpu=50), proxy("u10", cpu=50))
     world.cycle()
-    u8 = world.state.ledger.latest("u8")
+    u8 = world.state.ledger.get_latest("u8")
     said = {"placement": u8.id, "namespace": "default", "name": "d"}
     rejected = DelegateRejected(reason="QuotaExceeded", message="too much", **said)
     world.delegates("c2", "c1", rejected)
@@ -265,7 +265,7 @@ def _lose_and_remove(world):
     world.command(id="2", verb=Verb.UNCORDON, cluster="c1", by="alice")
     world.proxies("c1", proxy("u11", cpu=10), proxy("u12", cpu=10, pinned_to="c2"))
     world.cycle()
-    u11 = world.state.ledger.latest("u11")
+    u11 = world.state.ledger.get_latest("u11")
     world.delegates(u11.target, "c1", delegate("u11.1", problem="0/2 nodes"))
     for _ in range(4):
         world.tick(4)

@@ -134,7 +134,7 @@ async def test_the_chains_hold_over_what_is_not_understood(history):
     await reading.open()
     end = sum(stream is Stream.DECISIONS for stream, _ in newer.log)
     while reading.state.decided.sequence < end:
-        assert await reading.follow(timeout_s=60)
+        assert await reading.fold_next_decisions(timeout_s=60)
     await reading.close()
 
     assert set(reading.unknown) == {"placement.doubted"}
@@ -165,9 +165,9 @@ async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so
 @pytest.mark.parametrize(
     ("make", "cluster"),
     [
-        (PlacementLedger.of_target, "c1"),
-        (PlacementLedger.of_target, "c2"),
-        (PlacementLedger.of_source, "c1"),
+        (PlacementLedger.for_target, "c1"),
+        (PlacementLedger.for_target, "c2"),
+        (PlacementLedger.for_source, "c1"),
     ],
 )
 async def test_executors_and_feedback_go_on(history, make, cluster):
@@ -179,7 +179,7 @@ async def test_executors_and_feedback_go_on(history, make, cluster):
                 broker.streams[stream].add(stored.subject, stored.data, stored.time_ns)
         followed = make(broker.connect(), cluster)
         async with at_work(followed), asyncio.timeout(60):
-            await followed.caught_up()
+            await followed.wait_until_caught_up()
         ledgers.append(followed)
 
     before, after = ledgers
@@ -193,8 +193,8 @@ def test_views_show_the_rest(history):
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     teller, before = LogFormatter(), LogFormatter()
 
-    shown = [line for _, stored in newer.log for line in teller.lines(stored)]
-    known = [line for _, stored in history for line in before.lines(stored)]
+    shown = [line for _, stored in newer.log for line in teller.format_message(stored)]
+    known = [line for _, stored in history for line in before.format_message(stored)]
 
     assert sum(line.event is not None for line in shown) == sum(
         line.event is not None for line in known

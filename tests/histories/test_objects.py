@@ -11,17 +11,17 @@ import msgspec
 import pytest
 from cryptography import x509
 
-from mcs.adapters.certificates import alternative_names, issued_by
+from mcs.adapters.certificates import get_alternative_names, is_issued_by
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.leader_election import LeaderElector
-from mcs.deployment.nats_accounts import Member, Role
-from mcs.deployment.nats_server import DEFAULT
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
+from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.kubernetes.kinds import LEASES, NAMESPACES, ManagedMetadata, Pod
 from mcs.kubernetes.objects import copies
-from mcs.kubernetes.observations import delegate_observed, proxy_observed
-from mcs.kubernetes.pods.delegate_sets import DelegateSet, delegate_sets
-from mcs.kubernetes.pods.origin import decoded
+from mcs.kubernetes.observations import observe_delegate, observe_proxy
+from mcs.kubernetes.pods.delegate_sets import DelegateSet, get_delegate_set_kind
+from mcs.kubernetes.pods.origin import decode_pod
 from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.settings import LeaseSettings
@@ -38,7 +38,7 @@ def objects(path):
 
 
 def pod(manifest) -> Pod:
-    return decoded(json.dumps(manifest).encode())
+    return decode_pod(json.dumps(manifest).encode())
 
 
 def told(event):
@@ -49,15 +49,15 @@ def told(event):
 def test_agents_report_the_same_about_a_pod_of_an_earlier_version(path):
     found, (proxy, delegate) = objects(path), json.loads(path.read_text())["events"]
 
-    assert told(proxy_observed(pod(found["proxy"]), KEYS)) == proxy
-    assert told(delegate_observed(pod(found["delegate"]), delegate["placement"], KEYS)) == delegate
+    assert told(observe_proxy(pod(found["proxy"]), KEYS)) == proxy
+    assert told(observe_delegate(pod(found["delegate"]), delegate["placement"], KEYS)) == delegate
     assert found["delegate"]["metadata"]["annotations"][KEYS.key("updated")] == proxy["digest"]
 
 
 @every
 def test_copies_and_delegate_sets_of_an_earlier_version_are_known(path):
     found = objects(path)
-    named = copies.decoded(found["delegate"]["metadata"]["annotations"][KEYS.copies])
+    named = copies.decode_copies_annotation(found["delegate"]["metadata"]["annotations"][KEYS.copies])
     metadata = msgspec.convert(found["copy"]["metadata"], ManagedMetadata)
 
     assert [(each.kind, each.name) for each in named] == [
@@ -65,9 +65,9 @@ def test_copies_and_delegate_sets_of_an_earlier_version_are_known(path):
         ("Secret", "token"),
     ]
     assert copies.is_copy(metadata, KEYS, source="cluster1", name="settings")
-    assert metadata.name == copies.copy_name("cluster1", "settings")
+    assert metadata.name == copies.make_copy_name("cluster1", "settings")
     mine = found["delegate set"]
-    assert mine["apiVersion"] == delegate_sets(KEYS).api
+    assert mine["apiVersion"] == get_delegate_set_kind(KEYS).api
     assert msgspec.convert(mine, DelegateSet).spec.replicas == 0
 
 
@@ -94,14 +94,14 @@ def test_members_keep_the_credentials_of_an_earlier_version(path, tmp_path):
     for name, text in json.loads(path.read_text()).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    folder, c1 = CredentialsFolder(tmp_path), Member(Role.CLUSTER, "c1")
+    folder, c1 = CredentialsFolder(tmp_path), NatsMember(NatsRole.CLUSTER, "c1")
     authority = x509.load_pem_x509_certificate((tmp_path / "ca.crt").read_bytes())
-    members = folder.members()
+    members = folder.list_members()
 
-    assert set(members) == {c1, Member(Role.SCHEDULER, DEFAULT), Member(Role.OPERATOR, DEFAULT)}
-    assert folder.login(c1).url == "tls://127.0.0.1:4222"
+    assert set(members) == {c1, NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME), NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)}
+    assert folder.get_login(c1).url == "tls://127.0.0.1:4222"
     configured = (folder.server / "nats.conf").read_text()
     for certificate in members.values():
-        assert issued_by(certificate, authority)
-        (user,) = alternative_names(certificate).get_values_for_type(x509.DNSName)
+        assert is_issued_by(certificate, authority)
+        (user,) = get_alternative_names(certificate).get_values_for_type(x509.DNSName)
         assert f'"{user}"' in configured

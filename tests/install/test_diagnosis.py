@@ -10,7 +10,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.app.log_source import OPERATOR, LogSource
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.events import subjects
 from mcs.install.checks.check import Level
 from mcs.install.diagnosis import check
@@ -19,8 +19,8 @@ from tests.log_builder import World, node
 
 pytestmark = pytest.mark.live
 
-ADMIN, SCHEDULER = Member(Role.ADMIN, "default"), Member(Role.SCHEDULER, "default")
-AGENTS = [Member(Role.CLUSTER, name) for name in ("c1", "c2")]
+ADMIN, SCHEDULER = NatsMember(NatsRole.ADMIN, "default"), NatsMember(NatsRole.SCHEDULER, "default")
+AGENTS = [NatsMember(NatsRole.CLUSTER, name) for name in ("c1", "c2")]
 
 
 class Served:
@@ -32,7 +32,7 @@ class Served:
 
     @contextlib.asynccontextmanager
     async def connected(self, member=ADMIN):
-        log = await connect(self.url, credentials=self.folder.login(member).credentials)
+        log = await connect(self.url, credentials=self.folder.get_login(member).credentials)
         try:
             yield log
         finally:

@@ -13,7 +13,7 @@ import pytest
 import urllib3
 import yaml
 
-from tools.cluster.new_clusters import NewClusters
+from tools.cluster.new_clusters import FreshClusters
 from tools.process.free_ports import reserve_port
 
 pytestmark = [
@@ -37,7 +37,7 @@ OF_EACH = "{range .items[*]}{.metadata.uid} {.metadata.generation}{end}"
 
 @pytest.fixture(scope="module")
 def clusters():
-    made = NewClusters("c1", "c2")
+    made = FreshClusters("c1", "c2")
     asyncio.run(made.__aenter__())
     yield made
     asyncio.run(made.__aexit__(None, None, None))

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.kinds import kind_of
+from mcs.deployment.kinds import derive_kind
 from mcs.errors import BadSettings, NotReady
 from mcs.install.nats import find_server, install_server
 from mcs.install.ownership import (
@@ -52,7 +52,7 @@ async def test_an_object_of_another_owner_stops_the_installation(site):
     mine = manifest("ConfigMap", "settings", "default")
     theirs = manifest("Service", "mcs-agent", "default", ownerReferences=[OWNER])
     for each in (mine, theirs):
-        await site.api.create(kind_of(each), each, namespace="default")
+        await site.api.create(derive_kind(each), each, namespace="default")
 
     await check_owners(site, [mine, manifest("ConfigMap", "new", "default")])
     with pytest.raises(NotReady, match="Service default/mcs-agent of Platform prod"):
@@ -86,7 +86,7 @@ async def test_workloads_of_others_are_not_deleted_with_the_namespace_of_mcs(sit
     await create_namespaces(site, ["mcs-system"])
     for name in ("mcs-agent", "grafana"):
         made = manifest("Deployment", name, "mcs-system")
-        await site.api.create(kind_of(made), made, namespace="mcs-system")
+        await site.api.create(derive_kind(made), made, namespace="mcs-system")
 
     with pytest.raises(BadSettings, match="has Deployment mcs-system/grafana, which"):
         await check_namespaces(site, ["mcs-system"])

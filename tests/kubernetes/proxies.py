@@ -3,8 +3,8 @@
 import copy
 import json
 
-from mcs.kubernetes.admission.elected_pods import PodAdmission, mutate
-from mcs.kubernetes.pods.origin import decoded
+from mcs.kubernetes.admission.elected_pods import PodAdmission, admit_pod
+from mcs.kubernetes.pods.origin import decode_pod
 from mcs.names import Keys
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -16,7 +16,7 @@ ELECTED = {KEYS.elect: ""}
 def admitted(pod, **request):
     """Return the pod, as a dict, with the webhook's patch for this `request` applied."""
     before = copy.deepcopy(pod)
-    answer = mutate(pod, KEYS, **request)
+    answer = admit_pod(pod, KEYS, **request)
     assert isinstance(answer, PodAdmission), answer
     assert pod == before
     return patched(pod, list(answer.operations), Patch.JSON)
@@ -24,4 +24,4 @@ def admitted(pod, **request):
 
 def as_read(pod):
     """Decode a pod as an agent does when it reads the pod from an API server."""
-    return decoded(json.dumps(pod).encode())
+    return decode_pod(json.dumps(pod).encode())

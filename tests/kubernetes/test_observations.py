@@ -15,15 +15,15 @@ from mcs.events.observations import (
 from mcs.kubernetes.admission.elected_pods import Creator
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.observations import (
-    delegate_observed,
+    observe_delegate,
     find_node_pool,
-    node_observed,
-    pod_observed,
-    proxy_deleted,
-    proxy_observed,
-    virtual_node_observed,
+    observe_node,
+    observe_pod,
+    observe_proxy_deletion,
+    observe_proxy,
+    observe_virtual_node,
 )
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted
 from tests.kubernetes.proxies import as_read as as_read_proxy
 
@@ -53,7 +53,7 @@ def test_a_node_is_observed_with_the_fields_for_placement():
         taints=[{"key": "gpu", "effect": "NoSchedule"}, {"key": "x", "value": "y", "effect": "E"}],
     )
 
-    observed = node_observed(seen, KEYS)
+    observed = observe_node(seen, KEYS)
 
     assert observed == NodeObserved(
         name="n1",
@@ -71,7 +71,7 @@ def test_a_node_is_observed_with_the_fields_for_placement():
 def test_a_node_is_ready_only_if_its_ready_condition_is_true(status):
     conditions = [{"type": "Ready", "status": status}] if status else []
 
-    assert node_observed(node(conditions=conditions), KEYS).ready is False
+    assert observe_node(node(conditions=conditions), KEYS).ready is False
 
 
 @pytest.mark.parametrize(
@@ -92,11 +92,11 @@ def test_pools_are_read_from_labels(labels, expected):
 def test_virtual_nodes_are_not_observed_as_capacity():
     virtual = {"virtual-kubelet.io/provider": "mcs", KEYS.target: "c2"}
 
-    assert node_observed(node(labels=virtual), KEYS) is None
-    assert virtual_node_observed(node(labels=virtual, unschedulable=True), KEYS) == (
+    assert observe_node(node(labels=virtual), KEYS) is None
+    assert observe_virtual_node(node(labels=virtual, unschedulable=True), KEYS) == (
         VirtualNodeObserved(target="c2", cordoned=True)
     )
-    assert virtual_node_observed(node(labels={KEYS.target: "c2"}), KEYS) is None
+    assert observe_virtual_node(node(labels={KEYS.target: "c2"}), KEYS) is None
 
 
 CONTAINERS = [{"name": "c", "resources": {"requests": {"cpu": "200m"}}}]
@@ -120,7 +120,7 @@ def pod(*, labels=None, annotations=None, deleted=None, status=None, **spec):
 
 
 def test_a_bound_pod_uses_its_node():
-    assert pod_observed(pod(nodeName="n1", status={"phase": "Running"})) == PodObserved(
+    assert observe_pod(pod(nodeName="n1", status={"phase": "Running"})) == PodObserved(
         uid="u-1", namespace="default", name="a", node="n1", requests={"cpu": 200}
     )
 
@@ -128,7 +128,7 @@ def test_a_bound_pod_uses_its_node():
 def test_a_terminating_pod_still_uses_its_node():
     seen = pod(nodeName="n1", deleted={"deletionTimestamp": "2026-01-01T00:00:00Z"})
 
-    assert pod_observed(seen) is not None
+    assert observe_pod(seen) is not None
 
 
 DELEGATE = {KEYS.proxy_uid: "u-0", KEYS.attempt: "1", KEYS.source: "c1"}
@@ -144,7 +144,7 @@ DELEGATE = {KEYS.proxy_uid: "u-0", KEYS.attempt: "1", KEYS.source: "c1"}
     ids=["unbound", "succeeded", "failed"],
 )
 def test_pods_without_capacity_use_are_not_observed(unused):
-    assert pod_observed(unused) is None
+    assert observe_pod(unused) is None
 
 
 def proxy(*, annotations=None, labels=None, status=None, **spec):
@@ -175,14 +175,14 @@ def test_a_proxy_is_observed_as_its_user_wrote_it():
         "schedulingGates": [{"name": "g"}],
     }
 
-    observed = proxy_observed(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS)
+    observed = observe_proxy(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS)
 
     assert observed == ProxyObserved(
         uid="u-1",
         namespace="default",
         name="a",
         created="2026-01-01T00:00:00Z",
-        digest=user_pod(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS).digest,
+        digest=reconstruct_user_pod(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS).digest,
         requests={"cpu": 310},
         constraints=Constraints(selector={"gpu": "yes"}),
         priority=7,
@@ -196,19 +196,19 @@ def test_a_proxy_is_observed_with_its_authenticated_creator():
     made = {"metadata": {"annotations": ELECTED}, "spec": {"containers": CONTAINERS}}
     for name in ("ann@example.com", "x" * 300):
         seen = as_read_proxy(admitted(made, creator=Creator(username=name), home="c1"))
-        assert proxy_observed(seen, KEYS).user == name[:256]
+        assert observe_proxy(seen, KEYS).user == name[:256]
 
 
 def test_whitespace_around_a_pinned_cluster_name_is_ignored():
     for typed in ("c2", " c2 ", "c2\n"):
-        assert proxy_observed(proxy(annotations={KEYS.clustername: typed}), KEYS).pinned_to == "c2"
+        assert observe_proxy(proxy(annotations={KEYS.clustername: typed}), KEYS).pinned_to == "c2"
 
 
 def test_no_environment_argument_or_annotation_is_in_an_observation_i10():
     hidden = {"args": ["hunter2"], "env": [{"name": "A", "value": "hunter2"}]}
     shown = proxy(annotations={"note": "hunter2"}, containers=[{"name": "c", **hidden}])
 
-    observed = proxy_observed(shown, KEYS)
+    observed = observe_proxy(shown, KEYS)
 
     assert observed.digest
     assert b"hunter2" not in msgspec.json.encode(observed)
@@ -228,7 +228,7 @@ def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotation
     # This simulates a client that bypassed the webhook.
     made["spec"] |= spec
 
-    observed = proxy_observed(as_read_proxy(made), KEYS)
+    observed = observe_proxy(as_read_proxy(made), KEYS)
 
     assert problem in observed.problem
     assert len(msgspec.json.encode(observed)) < 1000
@@ -237,7 +237,7 @@ def test_a_proxy_that_no_cluster_can_run_is_observed_with_the_problem(annotation
 def test_the_observed_annotations_of_a_delegate_are_limited_in_size():
     notes = {f"note-{number:02}": "x" * 1000 for number in range(99)}
 
-    observed = delegate_observed(proxy(annotations=notes), "u.1", KEYS)
+    observed = observe_delegate(proxy(annotations=notes), "u.1", KEYS)
 
     assert 30 < len(observed.annotations) < 33
 
@@ -245,10 +245,10 @@ def test_the_observed_annotations_of_a_delegate_are_limited_in_size():
 def test_a_proxys_group_is_observed_if_it_is_valid():
     stated = {KEYS.group: "g", KEYS.group_size: "3", KEYS.group_placement: "spread"}
 
-    assert proxy_observed(proxy(annotations=stated), KEYS).group == Group(
+    assert observe_proxy(proxy(annotations=stated), KEYS).group == Group(
         name="g", size=3, spread=True
     )
-    assert proxy_observed(proxy(annotations={KEYS.group_size: "none"}), KEYS).group is None
+    assert observe_proxy(proxy(annotations={KEYS.group_size: "none"}), KEYS).group is None
 
 
 def test_writes_of_mcs_do_not_change_the_observation():
@@ -257,7 +257,7 @@ def test_writes_of_mcs_do_not_change_the_observation():
         status={"phase": "Running", "conditions": [READY]},
     )
 
-    assert proxy_observed(after, KEYS) == proxy_observed(proxy(), KEYS)
+    assert observe_proxy(after, KEYS) == observe_proxy(proxy(), KEYS)
 
 
 def test_an_unbound_local_pod_is_observed_with_its_pinning_and_dependencies():
@@ -266,22 +266,22 @@ def test_an_unbound_local_pod_is_observed_with_its_pinning_and_dependencies():
     metadata = {"name": "a", "namespace": "default", "uid": "u-1", "annotations": notes}
     spec = {"containers": CONTAINERS, "volumes": [claim]}
 
-    observed = proxy_observed(as_read_proxy({"metadata": metadata, "spec": spec}), KEYS)
+    observed = observe_proxy(as_read_proxy({"metadata": metadata, "spec": spec}), KEYS)
 
     assert observed.pinned_to == "c1"
     assert observed.dependencies == (Dependency(kind="PersistentVolumeClaim", name="data"),)
 
 
 def test_an_ended_proxy_is_observed_as_ended():
-    assert proxy_observed(proxy(status={"phase": "Failed"}), KEYS).ended
+    assert observe_proxy(proxy(status={"phase": "Failed"}), KEYS).ended
 
 
 def test_a_deletion_is_observed_with_its_grace_period():
     deleted = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
 
     expected = ProxyDeleting(uid="u-1", namespace="default", name="a", grace_s=30)
-    assert proxy_deleted(pod(deleted=deleted, nodeName="mcs-c2")) == expected
-    assert proxy_deleted(pod()) is None
+    assert observe_proxy_deletion(pod(deleted=deleted, nodeName="mcs-c2")) == expected
+    assert observe_proxy_deletion(pod()) is None
 
 
 def test_a_delegate_is_observed_with_its_placement():
@@ -292,7 +292,7 @@ def test_a_delegate_is_observed_with_its_placement():
         status={"phase": "Running", "podIP": "10.0.0.1", "qosClass": "Burstable"},
     )
 
-    observed = delegate_observed(seen, "u-0.1", KEYS)
+    observed = observe_delegate(seen, "u-0.1", KEYS)
 
     assert (observed.placement, observed.uid, observed.node) == ("u-0.1", "u-1", "n1")
     assert (observed.phase, observed.requests) == (Phase.RUNNING, {"cpu": 200})
@@ -308,33 +308,33 @@ def test_an_unscheduled_delegate_has_its_reason():
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     seen = pod(labels=DELEGATE, status={"conditions": [{**condition, "message": "0/3 nodes"}]})
 
-    observed = delegate_observed(seen, "u-0.1", KEYS)
+    observed = observe_delegate(seen, "u-0.1", KEYS)
 
     assert (observed.problem, observed.phase, observed.requests) == (
         "0/3 nodes",
         Phase.PENDING,
         {"cpu": 200},
     )
-    assert delegate_observed(pod(labels=DELEGATE), "u-0.1", KEYS).problem == ""
+    assert observe_delegate(pod(labels=DELEGATE), "u-0.1", KEYS).problem == ""
 
 
 def test_a_delegate_with_a_nominated_node_has_no_start_problem():
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     status = {"conditions": [{**condition, "message": "0/3 nodes"}], "nominatedNodeName": "n1"}
 
-    assert delegate_observed(pod(labels=DELEGATE, status=status), "u-0.1", KEYS).problem == ""
+    assert observe_delegate(pod(labels=DELEGATE, status=status), "u-0.1", KEYS).problem == ""
 
 
 def test_a_delegate_with_a_foreign_scheduling_gate_has_a_start_problem():
     gated = {"schedulingGates": [{"name": "kueue.x-k8s.io/admission"}]}
 
-    observed = delegate_observed(pod(labels=DELEGATE, **gated), "u-0.1", KEYS)
+    observed = observe_delegate(pod(labels=DELEGATE, **gated), "u-0.1", KEYS)
 
     assert observed.problem == "held there by scheduling gate kueue.x-k8s.io/admission"
 
 
 def test_an_ended_delegate_uses_nothing():
-    observed = delegate_observed(
+    observed = observe_delegate(
         pod(labels=DELEGATE, nodeName="n1", status={"phase": "Succeeded"}), "u-0.1", KEYS
     )
 
@@ -343,4 +343,4 @@ def test_an_ended_delegate_uses_nothing():
 
 def test_an_unrecognized_pod_phase_is_observed_as_unknown():
     seen = pod(labels=DELEGATE, status={"phase": "New"})
-    assert delegate_observed(seen, "u-0.1", KEYS).phase is Phase.UNKNOWN
+    assert observe_delegate(seen, "u-0.1", KEYS).phase is Phase.UNKNOWN

@@ -10,7 +10,7 @@ from mcs.events import codec
 from mcs.events.decisions import SchedulerHeartbeat
 from mcs.events.event import LogPosition
 from mcs.events.frames import digest
-from mcs.log.checked_log import SECOND_LOOK_S, CheckedLog, KnownLog
+from mcs.log.checked_log import RECHECK_DELAY_S, CheckedLog, StreamFingerprint
 from mcs.ports import Stream
 from tests.support.clocks import HandClock, turns
 from tests.support.members import Log
@@ -26,7 +26,7 @@ class Bench(Log):
     async def check(self):
         """Run a check, and advance the clock far enough for the recheck after a loss."""
         checking = asyncio.create_task(self.logs.check())
-        await self.hand.advance(SECOND_LOOK_S)
+        await self.hand.advance(RECHECK_DELAY_S)
         await checking
 
     async def read(self, stream):
@@ -44,8 +44,8 @@ async def test_the_first_check_records_the_identity_and_end_of_each_stream():
 
     (stored,) = bench.broker.streams[Stream.DECISIONS].messages
     assert bench.logs.known == {
-        Stream.OBSERVATIONS: KnownLog("memory-observations"),
-        Stream.DECISIONS: KnownLog(
+        Stream.OBSERVATIONS: StreamFingerprint("memory-observations"),
+        Stream.DECISIONS: StreamFingerprint(
             "memory-decisions",
             1,
             digest(stored.subject, stored.data),
@@ -227,7 +227,7 @@ async def test_periodic_checks_survive_an_outage_and_detect_a_loss():
 
     bench.connection.mend()
     bench.broker.lose_tail(Stream.DECISIONS, 0)
-    await bench.hand.advance(5 + SECOND_LOOK_S)
+    await bench.hand.advance(5 + RECHECK_DELAY_S)
     with pytest.raises(LogLost):
         await watching
 
@@ -255,7 +255,7 @@ async def test_nothing_is_appended_to_a_log_that_lost_known_messages(stream):
     known = dict(bench.logs.known)
 
     appending = asyncio.create_task(bench.logs.append([("mcs.obs.c1.cluster", b"after")]))
-    await bench.hand.advance(SECOND_LOOK_S)
+    await bench.hand.advance(RECHECK_DELAY_S)
     with pytest.raises(LogLost, match=f"{stream} ends at 2"):
         await appending
     assert b"after" not in [m.data for m in bench.broker.streams[Stream.OBSERVATIONS].messages]
@@ -347,6 +347,6 @@ async def test_a_loss_is_reported_only_if_a_second_check_confirms_it(caplog):
     await turns()
     decisions.add(last.subject, last.data, last.time_ns)
 
-    await bench.hand.advance(SECOND_LOOK_S)
+    await bench.hand.advance(RECHECK_DELAY_S)
     await checking
     assert "repeating the check" in caplog.text

@@ -13,7 +13,7 @@ from mcs.events.decisions import (
     PolicyActivated,
     SchedulerHeartbeat,
 )
-from mcs.log.cluster_status import ClusterStatus, Removal
+from mcs.log.cluster_status import ClusterStatus, ClusterRemoval
 from tests.support.members import Log, running
 from tools.polling import eventually
 
@@ -41,7 +41,7 @@ async def test_a_removal_clears_the_lost_status_and_records_its_position():
     sequence = log.decide(ClusterRemoved(cluster="c2"), based_on=17)
     async with read(log) as cluster_status:
         assert cluster_status.lost == set()
-        assert cluster_status.removed == {"c2": Removal(sequence=sequence, based_on=17)}
+        assert cluster_status.removed == {"c2": ClusterRemoval(sequence=sequence, based_on=17)}
 
 
 async def test_handlers_are_called_for_events_about_clusters_only():

@@ -130,14 +130,14 @@ class Trimming:
 async def test_a_caller_can_wait_until_a_sequence_is_handled():
     log = Log()
     async with observations(log) as reading:
-        waiting = asyncio.create_task(reading.consumer.reached(2))
+        waiting = asyncio.create_task(reading.consumer.wait_for_sequence(2))
         log.observe("c1", "capacity", gone("a"))
         await eventually(lambda: reading.consumer.position == 1)
         assert not waiting.done()
 
         log.observe("c1", "capacity", gone("b"))
         await waiting
-        await reading.consumer.reached(1)
+        await reading.consumer.wait_for_sequence(1)
 
 
 async def test_an_unreadable_frame_is_skipped_and_counted(caplog):

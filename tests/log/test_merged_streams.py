@@ -40,7 +40,7 @@ async def folded(broker, made, **options):
     await streams.open()
     async with asyncio.timeout(60):
         while streams.state.decided.sequence < len(made.decisions):
-            await streams.follow(timeout_s=60)
+            await streams.fold_next_decisions(timeout_s=60)
     await streams.close()
     return streams
 
@@ -104,9 +104,9 @@ async def test_a_batch_of_folded_observations_is_limited_in_bytes(monkeypatch):
     streams = MergedStreams(served(made).connect(), State())
     await streams.open()
     monkeypatch.setattr("mcs.log.merged_streams.SLICE_BYTES", len(made.observations[-1][3]) + 1)
-    counts = [await streams.observe(timeout_s=60, limit=100)]
+    counts = [await streams.fold_next_observations(timeout_s=60, limit=100)]
     while streams.state.observed.sequence < len(made.observations):
-        counts.append(await streams.observe(timeout_s=60, limit=100))
+        counts.append(await streams.fold_next_observations(timeout_s=60, limit=100))
     await streams.close()
 
     assert counts[-1] in {1, 2}

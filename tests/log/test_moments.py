@@ -7,7 +7,7 @@ from mcs.log.moments import MomentKind, MomentQuery, find, parse_moment
 from mcs.log.reader import Ends, fold
 from mcs.ports import Stored, Stream
 from mcs.projections.state import State
-from mcs.text.amounts import iso_time
+from mcs.text.amounts import format_iso_time
 from tests.log_builder import World, node, proxy
 from tests.support.logs import WorldLog
 
@@ -32,7 +32,7 @@ def history():
 
 def stored(world, sequence, *, later_ns=0):
     """The time of an observation, as a user types it."""
-    return iso_time(world.observations[sequence - 1][2] + later_ns)
+    return format_iso_time(world.observations[sequence - 1][2] + later_ns)
 
 
 async def at(world, text, now_s=NOW_S):

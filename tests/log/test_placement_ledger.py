@@ -17,7 +17,7 @@ from tools.polling import eventually
 @contextlib.asynccontextmanager
 async def read(followed):
     async with running(followed):
-        await followed.caught_up()
+        await followed.wait_until_caught_up()
         yield followed.ledger
 
 
@@ -31,7 +31,7 @@ def record_placements(log):
 async def test_a_target_follows_its_own_placements():
     log = Log()
     record_placements(log)
-    async with read(PlacementLedger.of_target(log.broker.connect(), "c2")) as ledger:
+    async with read(PlacementLedger.for_target(log.broker.connect(), "c2")) as ledger:
         assert list(ledger.placements) == [ID]
         assert ledger.placements[ID].phase is Phase.RUNNING
 
@@ -39,14 +39,14 @@ async def test_a_target_follows_its_own_placements():
 async def test_a_placement_has_the_newest_digest_of_its_pod():
     log = Log()
     log.decide(placed(), updated("d2"), target="c2", source="c1")
-    async with read(PlacementLedger.of_target(log.broker.connect(), "c2")) as ledger:
+    async with read(PlacementLedger.for_target(log.broker.connect(), "c2")) as ledger:
         assert ledger.placements[ID].digest == "d2"
 
 
 async def test_a_source_follows_all_placements_of_its_proxies():
     log = Log()
     record_placements(log)
-    async with read(PlacementLedger.of_source(log.broker.connect(), "c1")) as ledger:
+    async with read(PlacementLedger.for_source(log.broker.connect(), "c1")) as ledger:
         assert [placement.target for placement in ledger.placements.values()] == ["c2", "c3"]
 
 
@@ -54,7 +54,7 @@ async def test_the_sources_of_placements_are_known_from_decisions_and_observatio
     log = Log()
     record_placements(log)
     log.observe("c2", delegate_channel("c9"), observed(7))
-    ledger = PlacementLedger.of_target(log.broker.connect(), "c2")
+    ledger = PlacementLedger.for_target(log.broker.connect(), "c2")
     async with read(ledger) as folded:
         assert ledger.sources == {"c1", "c9"}
         assert {each.source for each in folded.placements.values()} == {"c1", "c9"}
@@ -62,7 +62,7 @@ async def test_the_sources_of_placements_are_known_from_decisions_and_observatio
 
 async def test_handlers_are_called_after_each_event_was_folded():
     log, calls = Log(), []
-    followed = PlacementLedger.of_target(log.broker.connect(), "c2")
+    followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     followed.subscribe(lambda _stored, event, placement: calls.append((event, placement.decided)))
     async with read(followed):
         sequence = log.decide(placed(), target="c2", source="c1")
@@ -79,14 +79,14 @@ def test_buffered_observations_without_a_decision_expire_and_free_the_buffer(mon
     async def scenario():
         log = Log()
         log.broker = MemoryBroker(VirtualClock())
-        followed = PlacementLedger.of_source(log.broker.connect(), "c1")
+        followed = PlacementLedger.for_source(log.broker.connect(), "c1")
         async with read(followed) as ledger:
             log.observe("c2", delegate_channel("c1"), observed(7), observed(8), observed(9))
             await asyncio.sleep(3600)
-            await followed.decisions.reached(log.decide(placed(2, "c3"), target="c3", source="c1"))
+            await followed.decisions.wait_for_sequence(log.decide(placed(2, "c3"), target="c3", source="c1"))
             early = log.observe("c2", delegate_channel("c1"), observed(phase=Phase.RUNNING))
-            await followed.observations.reached(early)
-            await followed.decisions.reached(log.decide(placed(), target="c2", source="c1"))
+            await followed.observations.wait_for_sequence(early)
+            await followed.decisions.wait_for_sequence(log.decide(placed(), target="c2", source="c1"))
             return ledger.placements[ID].phase
 
     assert run_virtually(scenario()) is Phase.RUNNING

@@ -8,11 +8,11 @@ from msgspec import Raw, json, structs
 
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateGone, End, Phase, ProxyGone
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
-class Working(World):
+class RunningPodsWorld(World):
     """Log builder that simulates agents, which report each placed pod as running and finished.
 
     Call `submit` to create pods, and `wait` to let time pass.
@@ -28,7 +28,7 @@ class Working(World):
     def submit(self, cluster, *pods):
         """Create pods, each given as (uid, duration in seconds, millicores), and schedule them."""
         self.lasts.update({uid: lasts_s for uid, lasts_s, _ in pods})
-        now = meta_time(self.now_ns / 1e9)
+        now = format_meta_time(self.now_ns / 1e9)
         self.proxies(cluster, *(proxy(uid, cpu=cpu, created=now) for uid, _, cpu in pods))
         self.settle()
 
@@ -36,7 +36,7 @@ class Working(World):
         """Run a scheduling cycle, and report the placed pods as running."""
         for event in self.cycle():
             if isinstance(event, PodPlaced) and event.uid in self.lasts:
-                self.starts[event.uid] = meta_time(self.now_ns / 1e9)
+                self.starts[event.uid] = format_meta_time(self.now_ns / 1e9)
                 self.delegates(
                     event.target, event.source, self._build_delegate_event(event, Phase.RUNNING)
                 )
@@ -66,9 +66,9 @@ class Working(World):
         self.tick(0)
 
 
-def busy(seed, pods=200, clusters=("c1", "c2", "c3")):
+def generate_busy_log(seed, pods=200, clusters=("c1", "c2", "c3")):
     """Generate a log of a few minutes, in which pods of several sizes sometimes have to wait."""
-    rng, world = random.Random(seed), Working()
+    rng, world = random.Random(seed), RunningPodsWorld()
     for name in clusters:
         world.join(name, *(node(f"{name}-n{i}", cpu=4000) for i in range(rng.randint(1, 3))))
     for number in range(pods):

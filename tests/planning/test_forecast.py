@@ -2,14 +2,14 @@
 
 import pytest
 
-from mcs.decisions.reason_text import forecast_text
+from mcs.decisions.reason_text import format_forecast
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import NodeObserved
 from mcs.planning.engine import create_state, decide_until_stable
 from mcs.planning.forecast import MIN_PAST_RUNS, forecast
-from mcs.planning.playback import submit_pods, unlimited_policy
+from mcs.planning.playback import submit_pods, create_simulation_policy
 from mcs.planning.workload import ClusterDefinition, WorkloadPod, create_shape
-from mcs.projections.history import PastRuns, kind_of
+from mcs.projections.history import PastRuns, get_workload_key
 from tests.forecasts import collect_cases, measure_accuracy
 
 NOW_S = 1_000_000
@@ -27,13 +27,13 @@ def create_full_state(lengths_s, created_s=RARE_ARRIVALS):
     """Create a state with two running pods, a waiting pod that needs their node, and past runs."""
     nodes = (NodeObserved(name="n", allocatable={"cpu": 2000, "pods": 110}),)
     state = create_state(
-        [ClusterDefinition(name="a", nodes=nodes)], unlimited_policy("most-replicas")
+        [ClusterDefinition(name="a", nodes=nodes)], create_simulation_policy("most-replicas")
     )
     state.now_ns = NOW_S * 10**9
     submit_pods(state, [pod("train-1"), pod("train-2"), pod("wide", 2000)], NOW_S)
     proxy = state.backlog.proxies["train-1"]
-    state.history.kinds[kind_of(proxy)] = PastRuns(
-        kind=kind_of(proxy),
+    state.history.kinds[get_workload_key(proxy)] = PastRuns(
+        kind=get_workload_key(proxy),
         constraints=proxy.constraints,
         created_s=list(created_s),
         lengths_s=lengths_s,
@@ -72,7 +72,7 @@ def test_expected_arrivals_delay_the_forecast_start():
     ],
 )
 def test_a_forecast_is_formatted_with_rounded_times(likely_s, within_s, text):
-    assert forecast_text(Forecast(likely_s=likely_s, within_s=within_s)) == text
+    assert format_forecast(Forecast(likely_s=likely_s, within_s=within_s)) == text
 
 
 @pytest.mark.soak

@@ -10,14 +10,14 @@ from mcs.log.reader import Ends, fold
 from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
 from mcs.projections.state import State
 from tests.log_builder import node
-from tests.planning.histories import Working
+from tests.planning.histories import RunningPodsWorld
 from tests.stored_log import StoredLog, exported
 
 
 @pytest.fixture(scope="module")
 def world():
     """A node for one pod; each runs for a minute, and every third one comes too early."""
-    made = Working()
+    made = RunningPodsWorld()
     made.join("c1", node("n1", cpu=1000))
     for number in range(36):
         made.submit("c1", (str(number), 60, 1000))

@@ -7,12 +7,12 @@ from hypothesis import strategies as st
 
 from mcs.kubernetes.nodes.node_pools import parse_pool
 from mcs.planning.estimate.measures import compute_metrics
-from mcs.planning.growth import Growth
+from mcs.planning.growth import AutoscalerSettings
 from mcs.planning.playback import simulate_workload
 from tests.planning.workloads import cluster, node, pod, workload, workloads
 
 POLICY = "most-replicas"
-BIG = Growth(pools=(parse_pool("big=8cpu,1Gi,max=2"),), boot_s=60, idle_s=100)
+BIG = AutoscalerSettings(pools=(parse_pool("big=8cpu,1Gi,max=2"),), boot_s=60, idle_s=100)
 
 
 def list_runs(result):
@@ -97,7 +97,7 @@ POOLS = st.builds(
     lambda cpu, most: parse_pool(f"p={cpu}cpu,1Gi,max={most}"), st.integers(1, 9), st.integers(1, 3)
 )
 GROWTH = st.builds(
-    lambda pool, boot_s, idle_s: Growth(pools=(pool,), boot_s=boot_s, idle_s=idle_s),
+    lambda pool, boot_s, idle_s: AutoscalerSettings(pools=(pool,), boot_s=boot_s, idle_s=idle_s),
     POOLS,
     st.integers(0, 20),
     st.integers(0, 20),

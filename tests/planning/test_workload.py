@@ -40,14 +40,14 @@ def test_a_workload_lists_requested_resources_with_cpu_and_memory_first():
 
 def test_speeding_up_a_workload_scales_arrivals_but_not_durations():
     slow = workload(pod("a", at=0), pod("b", at=100))
-    fast = slow.faster(2)
+    fast = slow.speed_up(2)
 
     assert [each.arrival_s for each in fast.pods] == [0, 50]
     assert [each.duration_s for each in fast.pods] == [10, 10]
     assert fast.arrival_span_s == 50
     assert fast.compute_demand("cpu") > slow.compute_demand("cpu")
     assert "2 times as fast" in fast.notes[-1]
-    assert slow.faster(1) is slow
+    assert slow.speed_up(1) is slow
 
 
 def test_demand_is_the_average_requested_fraction_of_capacity():

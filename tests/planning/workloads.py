@@ -2,7 +2,7 @@
 
 from hypothesis import strategies as st
 
-from mcs.planning.workload import ClusterDefinition, Node, Workload, WorkloadPod, create_shape
+from mcs.planning.workload import ClusterDefinition, Node, SimulatedWorkload, WorkloadPod, create_shape
 from mcs.quantities import CPU, MEMORY, PODS
 
 GPU = "example.com/gpu"
@@ -28,9 +28,9 @@ def pod(name="p1", source="c1", *, at=0, lasts=10, cpu=1000, selector=None, prio
     )
 
 
-def workload(*pods, clusters=None) -> Workload:
+def workload(*pods, clusters=None) -> SimulatedWorkload:
     ordered = tuple(sorted(pods, key=lambda each: each.arrival_s))
-    return Workload(name="w", clusters=tuple(clusters or [cluster()]), pods=ordered)
+    return SimulatedWorkload(name="w", clusters=tuple(clusters or [cluster()]), pods=ordered)
 
 
 @st.composite

@@ -138,8 +138,8 @@ def test_the_back_off_of_a_cluster_doubles_up_to_a_maximum():
         waits.append(backlog.proxies["u1"].backoff["c2"].wait_ms)
 
     assert waits == [10, 20, 40, 50]
-    (line,) = backlog.queue.lines
+    (line,) = backlog.queue.classes
     assert line.blocked == (("c2", "QuotaExceeded", 0),)
     backlog.queue.advance(50)
-    (line,) = backlog.queue.lines
+    (line,) = backlog.queue.classes
     assert line.blocked == ()

@@ -3,21 +3,21 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.projections.digest import Digest, combine
+from mcs.projections.digest import TableDigest, combine_digests
 
 TABLES = st.dictionaries(st.text(max_size=3), st.integers(0, 5), max_size=6)
 
 
 def settled(table, digest=None, touched=None):
-    digest = digest or Digest()
+    digest = digest or TableDigest()
     for key in touched if touched is not None else table:
         digest.touch(key)
-    return digest.settle(table.get)
+    return digest.compute(table.get)
 
 
 @given(TABLES, TABLES)
 def test_reaching_a_table_by_changes_gives_the_digest_of_building_it(before, after):
-    digest = Digest()
+    digest = TableDigest()
     settled(before, digest)
 
     assert settled(after, digest, [*before, *after]) == settled(after)
@@ -33,4 +33,4 @@ def test_the_order_of_fields_in_a_mapping_does_not_matter():
 
 
 def test_combined_digests_keep_their_order():
-    assert combine("a", "b") != combine("b", "a")
+    assert combine_digests("a", "b") != combine_digests("b", "a")

@@ -33,7 +33,7 @@ def test_pods_with_other_reasons_or_none_are_outdated(changes, reasons):
         latest[uid] = reason
         subject.add(order(uid), reason)
 
-    assert subject.outdated(reasons) == sorted(
+    assert subject.list_outdated(reasons) == sorted(
         uid for uid, reason in latest.items() if reason != reasons
     )
     assert list(subject.orders) == sorted(order(uid) for uid in latest)
@@ -42,19 +42,19 @@ def test_pods_with_other_reasons_or_none_are_outdated(changes, reasons):
 def test_a_pod_with_these_reasons_is_not_outdated():
     subject = line()
     subject.add(order("a"), None)
-    assert subject.outdated(FIRST) == ["a"]
+    assert subject.list_outdated(FIRST) == ["a"]
     subject.remove(order("a"), None)
     subject.add(order("a"), FIRST)
 
-    assert subject.outdated(FIRST) == []
-    assert subject.outdated(OTHER) == ["a"]
+    assert subject.list_outdated(FIRST) == []
+    assert subject.list_outdated(OTHER) == ["a"]
 
 
 def test_the_order_of_clusters_does_not_make_reasons_differ():
     subject = line()
     subject.add(order("a"), WaitingReasons(dict(reversed(FIRST.reasons.items()))))
 
-    assert subject.outdated(FIRST) == []
+    assert subject.list_outdated(FIRST) == []
 
 
 def test_equal_reasons_are_kept_once():

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, PodGone, ResyncStarted
-from mcs.projections.frame_origins import FrameOrigins, Origin
+from mcs.projections.frame_origins import FrameOriginChecker, FrameOrigin
 
 FACT = PodGone(uid="p")
 
@@ -33,41 +33,41 @@ def started(number=0, **fields):
 @pytest.fixture
 def lineage():
     """A cluster that joined at 1 and whose capacity channel has frames 0 ("d0") and 1 ("d1")."""
-    made = FrameOrigins()
-    assert made.judge(joined(), 1, "j").origin is Origin.NEXT
-    assert made.judge(started(), 2, "d0").origin is Origin.NEXT
-    assert made.judge(frame(1, "d0"), 3, "d1").origin is Origin.NEXT
+    made = FrameOriginChecker()
+    assert made.classify(joined(), 1, "j").origin is FrameOrigin.NEXT
+    assert made.classify(started(), 2, "d0").origin is FrameOrigin.NEXT
+    assert made.classify(frame(1, "d0"), 3, "d1").origin is FrameOrigin.NEXT
     return made
 
 
 def test_the_join_is_number_0_of_its_channel(lineage):
     beat = frame(1, "j", channel="cluster", first=ClusterHeartbeat())
 
-    assert lineage.judge(beat, 4, "b").origin is Origin.NEXT
+    assert lineage.classify(beat, 4, "b").origin is FrameOrigin.NEXT
 
 
 def test_equal_bytes_are_a_retry(lineage):
-    assert lineage.judge(frame(1, "d0"), 4, "d1").origin is Origin.RETRIED
-    assert lineage.judge(joined(), 5, "j").origin is Origin.RETRIED
+    assert lineage.classify(frame(1, "d0"), 4, "d1").origin is FrameOrigin.RETRIED
+    assert lineage.classify(joined(), 5, "j").origin is FrameOrigin.RETRIED
 
 
 def test_a_missing_number_is_a_gap_and_what_follows_it_is_not(lineage):
-    assert lineage.judge(frame(3, "d2"), 4, "d3").origin is Origin.GAP
-    assert lineage.judge(frame(4, "d3"), 5, "d4").origin is Origin.NEXT
+    assert lineage.classify(frame(3, "d2"), 4, "d3").origin is FrameOrigin.GAP
+    assert lineage.classify(frame(4, "d3"), 5, "d4").origin is FrameOrigin.NEXT
 
 
 def test_a_resync_may_begin_at_any_later_number(lineage):
-    assert lineage.judge(started(9), 4, "d9").origin is Origin.NEXT
+    assert lineage.classify(started(9), 4, "d9").origin is FrameOrigin.NEXT
 
 
 def test_a_channel_that_does_not_begin_with_a_resync_is_a_gap(lineage):
-    assert lineage.judge(frame(0, channel="proxy"), 4, "p0").origin is Origin.GAP
+    assert lineage.classify(frame(0, channel="proxy"), 4, "p0").origin is FrameOrigin.GAP
 
 
 def test_frames_of_a_replaced_agent_may_arrive_late(lineage):
-    lineage.judge(joined("b"), 4, "j2")
+    lineage.classify(joined("b"), 4, "j2")
 
-    assert lineage.judge(frame(2, "d1"), 5, "d2").origin is Origin.LATE
+    assert lineage.classify(frame(2, "d1"), 5, "d2").origin is FrameOrigin.LATE
 
 
 @pytest.mark.parametrize(
@@ -82,22 +82,22 @@ def test_frames_of_a_replaced_agent_may_arrive_late(lineage):
     ],
 )
 def test_a_frame_that_no_agent_can_have_written_is_foreign(lineage, foreign, problem):
-    judgement = lineage.judge(foreign, 4, "other")
+    judgement = lineage.classify(foreign, 4, "other")
 
-    assert judgement.origin is Origin.FOREIGN
+    assert judgement.origin is FrameOrigin.FOREIGN
     assert judgement.problem == problem
 
 
 def test_a_foreign_frame_leaves_the_channel_as_it_was(lineage):
-    lineage.judge(frame(2, "other"), 4, "foreign")
+    lineage.classify(frame(2, "other"), 4, "foreign")
 
-    assert lineage.judge(frame(2, "d1"), 5, "d2").origin is Origin.NEXT
+    assert lineage.classify(frame(2, "d1"), 5, "d2").origin is FrameOrigin.NEXT
 
 
 def test_an_epoch_whose_join_was_trimmed_is_accepted():
-    lineage = FrameOrigins(head=100)
+    lineage = FrameOriginChecker(head=100)
 
-    assert lineage.judge(frame(70, "trimmed", epoch=5), 100, "d70").origin is Origin.NEXT
-    assert lineage.judge(frame(71, "d70", epoch=5), 101, "d71").origin is Origin.NEXT
-    assert lineage.judge(frame(72, "d70", epoch=5), 102, "d72").origin is Origin.FOREIGN
-    assert lineage.judge(frame(1, epoch=101), 103, "d").origin is Origin.FOREIGN
+    assert lineage.classify(frame(70, "trimmed", epoch=5), 100, "d70").origin is FrameOrigin.NEXT
+    assert lineage.classify(frame(71, "d70", epoch=5), 101, "d71").origin is FrameOrigin.NEXT
+    assert lineage.classify(frame(72, "d70", epoch=5), 102, "d72").origin is FrameOrigin.FOREIGN
+    assert lineage.classify(frame(1, epoch=101), 103, "d").origin is FrameOrigin.FOREIGN

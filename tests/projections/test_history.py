@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from mcs.events.observations import Phase
-from mcs.projections.history import MAX_WORKLOADS, RUNS_MOST, WorkloadKey, guess_owner_name, unix_s
+from mcs.projections.history import MAX_WORKLOADS, MAX_RUNS, WorkloadKey, guess_owner_name, parse_timestamp
 from mcs.projections.serialization import dump, restore
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
@@ -16,9 +16,9 @@ def kind(owner="pod", cpu=200):
 
 def ran(world, uid, for_s, *, before=Phase.RUNNING, end=Phase.SUCCEEDED, start=""):
     """Create a pod, let it run for the given time, and end it."""
-    world.proxies("c1", proxy(uid, created=meta_time(world.now_ns // 10**9)))
+    world.proxies("c1", proxy(uid, created=format_meta_time(world.now_ns // 10**9)))
     (placed,) = world.cycle()
-    start = start or meta_time(world.now_ns // 10**9)
+    start = start or format_meta_time(world.now_ns // 10**9)
     status = msgspec.Raw(msgspec.json.encode({"startTime": start}))
     world.delegates("c1", "c1", delegate(placed.placement, phase=before, status=status))
     world.tick(for_s)
@@ -54,18 +54,18 @@ def test_the_duration_of_a_deleted_pod_is_not_recorded(world):
 def test_a_status_without_a_time_is_left_out(world):
     ran(world, "1", 60, start="yesterday")
     assert world.state.history.kinds == {}
-    assert unix_s("9999999999-01-01") is None
+    assert parse_timestamp("9999999999-01-01") is None
 
 
 def test_only_the_latest_runs_of_the_latest_workloads_are_kept(world):
-    for number in range(RUNS_MOST + 3):
+    for number in range(MAX_RUNS + 3):
         ran(world, str(number), 10 + number)
     history = world.state.history
-    assert history.kinds[kind()].lengths_s == list(range(13, RUNS_MOST + 13))
-    pod, (placed,) = world.state.backlog.proxies["1"], world.state.ledger.of("1")
+    assert history.kinds[kind()].lengths_s == list(range(13, MAX_RUNS + 13))
+    pod, (placed,) = world.state.backlog.proxies["1"], world.state.ledger.list_attempts("1")
     for cpu in range(MAX_WORKLOADS):
         another = msgspec.structs.replace(pod, requests={"cpu": 1000 + cpu})
-        history.note(another, placed, world.now_ns // 10**9)
+        history.record_run(another, placed, world.now_ns // 10**9)
     assert len(history.kinds) == MAX_WORKLOADS
     assert kind() not in history.kinds
 

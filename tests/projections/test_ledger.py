@@ -13,7 +13,7 @@ from mcs.events.observations import (
     Phase,
 )
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Stage
+from mcs.projections.placement import PlacementStage
 
 WHO = {"uid": "u", "source": "c1", "namespace": "default", "name": "p"}
 PLACED = PodPlaced(
@@ -65,7 +65,7 @@ def test_a_placement_is_live_from_its_decision_to_its_delegates_end():
 def test_a_stage_never_goes_back():
     ledger = folded(PLACED, seen(started=True), seen())
 
-    assert ledger.placements["u.1"].stage is Stage.STARTED
+    assert ledger.placements["u.1"].stage is PlacementStage.STARTED
 
 
 def test_a_conditional_withdrawal_that_comes_too_late_leaves_the_placement_wanted():

@@ -5,14 +5,14 @@ import pytest
 from mcs.events.observations import Verb
 from mcs.planning.forecast_review import ForecastReviewer
 from mcs.planning.what_if.recorder import Recorder
-from mcs.projections.membership import Admission
+from mcs.projections.membership import FrameAdmission
 from mcs.projections.runs import RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import Listener, State
 from mcs.projections.usage import UsageMeter
 from mcs.scheduler.rehearsal import Rehearsal
 from tests.log_builder import World, node, proxy
-from tests.planning.histories import busy
+from tests.planning.histories import generate_busy_log
 from tests.random_histories import fold_tail
 
 # For each kind of listener: a function that creates it, and one that returns its result.
@@ -34,7 +34,7 @@ def fold_with(kinds, world):
 
 @pytest.mark.parametrize("kinds", [KINDS, KINDS[::-1]], ids=["in order", "reversed"])
 def test_combined_listeners_give_the_same_results_as_each_alone(kinds):
-    world = busy(1, pods=60)
+    world = generate_busy_log(1, pods=60)
     alone = [fold_with([kind], world)[1][0] for kind in kinds]
 
     state, combined = fold_with(kinds, world)
@@ -76,7 +76,7 @@ def test_a_listener_is_called_before_and_after_each_frame():
 
     assert listener.calls == [
         ("before observation", 0),
-        ("after observation", 1, Admission.ACCEPTED),
+        ("after observation", 1, FrameAdmission.ACCEPTED),
         ("before decision", 0),
         ("after decision", 1),
         ("before observation", 1),

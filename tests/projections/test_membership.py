@@ -15,7 +15,7 @@ def test_the_capacity_of_a_cluster_is_known_after_its_first_full_resync():
     world = World()
     world.join("c1", node())
 
-    assert world.state.membership.members["c1"].current
+    assert world.state.membership.members["c1"].is_capacity_known
     assert list(world.state.inventory.nodes["c1"]) == ["n1"]
 
 
@@ -29,7 +29,7 @@ def test_a_frame_stored_twice_is_folded_once():
     world.store(subject, data)
 
     assert world.state.membership.members["c1"].channels[subjects.CAPACITY].number == before
-    assert world.state.membership.broken() == []
+    assert world.state.membership.list_broken_channels() == []
 
 
 def test_a_gap_breaks_the_channel_until_a_resync():
@@ -38,12 +38,12 @@ def test_a_gap_breaks_the_channel_until_a_resync():
     world.observe("c1", subjects.CAPACITY, node("n2"), number=9)
 
     assert "n2" not in world.state.inventory.nodes["c1"]
-    assert world.state.membership.broken() == [("c1", subjects.CAPACITY)]
-    assert not world.state.membership.members["c1"].current
+    assert world.state.membership.list_broken_channels() == [("c1", subjects.CAPACITY)]
+    assert not world.state.membership.members["c1"].is_capacity_known
 
     world.resync("c1", subjects.CAPACITY, node("n2"))
 
-    assert world.state.membership.broken() == []
+    assert world.state.membership.list_broken_channels() == []
     assert list(world.state.inventory.nodes["c1"]) == ["n2"]
 
 
@@ -154,7 +154,7 @@ def test_a_forged_resync_is_a_gap_until_the_next_genuine_one():
     world.observe("c1", subjects.CAPACITY, ResyncStarted(reason="forged"), number=9)
     world.channels = honest
 
-    assert world.state.membership.broken() == [("c1", subjects.CAPACITY)]
+    assert world.state.membership.list_broken_channels() == [("c1", subjects.CAPACITY)]
     world.resync("c1", subjects.CAPACITY, node("n2"))
-    assert world.state.membership.broken() == []
+    assert world.state.membership.list_broken_channels() == []
     assert list(world.state.inventory.nodes["c1"]) == ["n2"]

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.projections.hashing import hash_texts
-from mcs.projections.node_usage import NodeRegistry, NodeUsage, wrap_int64
+from mcs.projections.node_usage import NodeRegistry, NodeUsageTable, wrap_int64
 from mcs.quantities import MAX_AMOUNT, PODS
 
 AMOUNTS = st.sampled_from([0, 1, 100, MAX_AMOUNT - 1, MAX_AMOUNT])
@@ -14,7 +14,7 @@ CHARGES = st.lists(st.tuples(st.sampled_from("abc"), REQUESTS), max_size=12)
 
 
 def loads():
-    return NodeUsage("c1", NodeRegistry())
+    return NodeUsageTable("c1", NodeRegistry())
 
 
 def test_a_sum_beyond_64_bits_is_wrapped():
@@ -33,9 +33,9 @@ def test_a_sum_beyond_64_bits_is_wrapped():
 def test_removing_all_charges_gives_zero(charges):
     subject = loads()
     for name, requests in charges:
-        subject.add(subject.row(name), requests)
+        subject.add(subject.ensure_row(name), requests)
     for name, requests in charges:
-        subject.take(subject.row(name), requests)
+        subject.subtract(subject.ensure_row(name), requests)
 
     assert subject.rows == {}
     assert not any(column.any() for column in subject.used.values())
@@ -46,43 +46,43 @@ def test_removing_all_charges_gives_zero(charges):
 def test_many_charges_at_once_equal_single_charges(charges):
     single, many = loads(), loads()
     for name, requests in charges:
-        single.add(single.row(name), requests)
-    rows = np.array([many.row(name) for name, _ in charges], np.intp)
+        single.add(single.ensure_row(name), requests)
+    rows = np.array([many.ensure_row(name) for name, _ in charges], np.intp)
     many.add_many(rows, np.arange(len(charges)), [requests for _, requests in charges])
 
-    assert [many.of(name) for name in "abc"] == [single.of(name) for name in "abc"]
+    assert [many.get_used(name) for name in "abc"] == [single.get_used(name) for name in "abc"]
     for name, requests in charges:
-        many.take(many.row(name), requests)
+        many.subtract(many.ensure_row(name), requests)
     assert many.rows == {}
 
 
 def test_a_row_is_reused_once_its_node_and_charges_are_gone():
     subject = loads()
     subject.observe("a", exists=True)
-    row = subject.row("a")
+    row = subject.ensure_row("a")
     subject.add(row, {"cpu": 5})
     subject.observe("a", exists=False)
-    assert subject.row("b") != row  # a charge is left
+    assert subject.ensure_row("b") != row  # a charge is left
 
-    subject.take(row, {"cpu": 5})
-    assert subject.of("a") == {}
-    assert subject.row("c") == row
-    assert subject.of("c") == {}
+    subject.subtract(row, {"cpu": 5})
+    assert subject.get_used("a") == {}
+    assert subject.ensure_row("c") == row
+    assert subject.get_used("c") == {}
 
 
 def test_a_node_without_charges_keeps_its_row():
     subject = loads()
     subject.observe("a", exists=True)
-    row = subject.row("a")
+    row = subject.ensure_row("a")
     subject.add(row, {})
-    subject.take(row, {})
+    subject.subtract(row, {})
 
     assert subject.rows == {"a": row}
 
 
 def test_every_change_has_a_number_and_old_ones_are_dropped():
     subject = loads()
-    row, other = subject.row("a"), subject.row("b")
+    row, other = subject.ensure_row("a"), subject.ensure_row("b")
     subject.add(other, {})
     for number in range(1, 30_000):
         subject.touch(row)
@@ -96,30 +96,30 @@ def test_every_change_has_a_number_and_old_ones_are_dropped():
 
 def test_changes_by_charges_are_dropped_too():
     subject = loads()
-    row = subject.row("a")
+    row = subject.ensure_row("a")
     for number in range(1, 20_001):
         subject.add(row, {})
         assert subject.position == number  # listed once, also where older ones are dropped
 
     assert subject.since > 0
-    assert subject.of("a") == {PODS: 20_000}
+    assert subject.get_used("a") == {PODS: 20_000}
 
 
 def test_growing_columns_keeps_their_values():
     subject = loads()
     for number in range(100):
-        subject.add(subject.row(f"n{number}"), {"cpu": number})
+        subject.add(subject.ensure_row(f"n{number}"), {"cpu": number})
 
-    assert [subject.of(f"n{number}").get("cpu", 0) for number in range(100)] == list(range(100))
+    assert [subject.get_used(f"n{number}").get("cpu", 0) for number in range(100)] == list(range(100))
 
 
 def test_a_reused_number_has_the_hash_of_its_new_name():
     places = NodeRegistry()
-    first, second = places.take("c1/a", 0), places.take("c1/b", 1)
-    places.lanes()
-    places.give(first)
-    again = places.take("c2/c", 7)
+    first, second = places.allocate("c1/a", 0), places.allocate("c1/b", 1)
+    places.get_hashes()
+    places.release(first)
+    again = places.allocate("c2/c", 7)
     assert again == first
     assert places.rows == [7, 1]
 
-    assert (places.lanes()[[again, second]] == hash_texts(["c2/c", "c1/b"])).all()
+    assert (places.get_hashes()[[again, second]] == hash_texts(["c2/c", "c1/b"])).all()

@@ -8,8 +8,8 @@ import pytest
 from mcs.decisions.cycle import schedule
 from mcs.events import subjects
 from mcs.events.observations import DelegateGone, End, Observation, ProxyDeleting, ProxyGone, Verb
-from mcs.projections.observation_folds import OBSERVED
-from mcs.projections.tables import HOMES
+from mcs.projections.observation_folds import OBSERVATION_FOLDS
+from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS
 from tests.log_builder import World, delegate, node, pod, pods, proxy
 
 
@@ -33,13 +33,13 @@ def test_a_release_frees_the_reservation_of_a_delegate_that_was_never_observed()
     world.join("c1", proxies=[proxy("u1")])
     world.join("c2", node())
     world.cycle()
-    assert world.state.inventory.used("c2", "n1") != {}
+    assert world.state.inventory.get_used("c2", "n1") != {}
     named = {"namespace": "default", "name": "pod-u1"}
     world.proxies("c1", ProxyDeleting(uid="u1", **named))
     world.command(id="1", verb=Verb.RELEASE, cluster="c1", **named)
     world.cycle()
 
-    assert world.state.inventory.used("c2", "n1") == {}
+    assert world.state.inventory.get_used("c2", "n1") == {}
 
 
 def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
@@ -52,10 +52,10 @@ def test_a_released_delegate_observed_as_bound_uses_capacity_until_its_end():
     world.proxies("c1", ProxyDeleting(uid="u1", **named))
     world.command(id="1", verb=Verb.RELEASE, cluster="c1", **named)
     world.cycle()
-    assert world.state.inventory.used("c2", "n1") != {}
+    assert world.state.inventory.get_used("c2", "n1") != {}
 
     world.delegates("c2", "c1", DelegateGone(placement="u1.1", **named, end=End.DELETED))
-    assert world.state.inventory.used("c2", "n1") == {}
+    assert world.state.inventory.get_used("c2", "n1") == {}
 
 
 def test_pods_that_an_older_agent_does_not_see_are_not_gone():
@@ -67,7 +67,7 @@ def test_pods_that_an_older_agent_does_not_see_are_not_gone():
     world.proxies("c1", proxy("u3", may_stay=True, cpu=5000))
     world.cycle()
 
-    world.resync("c1", subjects.PROXY, schema=HOMES - 1)
+    world.resync("c1", subjects.PROXY, schema=SCHEMA_WITH_LOCAL_PODS - 1)
     assert [event.uid for event in schedule(world.state)] == ["u2"]
     assert world.state.backlog.proxies["u3"].waits
 
@@ -82,7 +82,7 @@ def test_a_local_pod_is_not_placed_again_after_an_older_agent_was_the_leader():
     world.join("c1", node(), proxies=[here])
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", name=here.name, node="n1"))
-    world.resync("c1", subjects.PROXY, schema=HOMES - 1)
+    world.resync("c1", subjects.PROXY, schema=SCHEMA_WITH_LOCAL_PODS - 1)
     world.cycle()
     named = {"namespace": "default", "name": here.name}
     world.delegates("c1", "c1", DelegateGone(placement="u1.1", **named, end=End.UNKNOWN))
@@ -101,8 +101,8 @@ def test_pods_in_columns_equal_single_pods():
     many.capacity("c1", pods(*each))
 
     for name, used in (("n1", {"cpu": 100, "pods": 1}), ("n2", {"cpu": 100, "pods": 2})):
-        assert one.state.inventory.used("c1", name) == used
-        assert many.state.inventory.used("c1", name) == used
+        assert one.state.inventory.get_used("c1", name) == used
+        assert many.state.inventory.get_used("c1", name) == used
     assert one.state.inventory.digest() == many.state.inventory.digest()
 
 
@@ -114,8 +114,8 @@ def test_columns_of_different_lengths_are_skipped(wrong):
     world.capacity("c1", msgspec.structs.replace(event, **wrong))
 
     assert world.state.skipped["columns of different lengths"].count == 1
-    assert world.state.inventory.used("c1", "n1") == {}
+    assert world.state.inventory.get_used("c1", "n1") == {}
 
 
 def test_every_type_of_observation_has_a_fold():
-    assert set(OBSERVED) == set(get_args(Observation))
+    assert set(OBSERVATION_FOLDS) == set(get_args(Observation))

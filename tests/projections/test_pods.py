@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from mcs.projections import pods as module
-from mcs.projections.node_usage import NodeRegistry, NodeUsage
+from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
 from mcs.projections.pods import UnmanagedPods
 from tests.log_builder import pods as columns
 
@@ -29,7 +29,7 @@ class Kept:
 
     def __init__(self, *, together):
         places = NodeRegistry()
-        self.pods, self.loads = UnmanagedPods(places), NodeUsage("c1", places)
+        self.pods, self.loads = UnmanagedPods(places), NodeUsageTable("c1", places)
         self.together, self.resync = together, 1
         self.plain = {}
 
@@ -80,13 +80,13 @@ def test_pods_in_columns_equal_single_pods(steps):
         single.do(*step)
 
     for kept in (many, single):
-        assert [pod[0] for pod in kept.pods.each(kept.loads)] == list(kept.plain)
-        assert {uid: pod for uid, *pod in kept.pods.each(kept.loads)} == {
+        assert [pod[0] for pod in kept.pods.iterate(kept.loads)] == list(kept.plain)
+        assert {uid: pod for uid, *pod in kept.pods.iterate(kept.loads)} == {
             uid: list(pod) for uid, pod in kept.plain.items()
         }
-        assert {name: kept.loads.of(name) for name in kept.loads.rows} == kept.used()
+        assert {name: kept.loads.get_used(name) for name in kept.loads.rows} == kept.used()
         assert len(kept.pods) == len(kept.plain)
-        assert kept.pods.least == min([0, *(pod[-1] for pod in kept.plain.values())])
+        assert kept.pods.lowest_priority == min([0, *(pod[-1] for pod in kept.plain.values())])
     assert many.pods.digest() == single.pods.digest()
 
 
@@ -107,7 +107,7 @@ def test_the_last_entry_counts_when_an_event_has_a_pod_twice():
     kept.do("many", [("u", "a", 1), ("v", "a", 1), ("u", "b", 50)])
 
     assert kept.pods.get(kept.loads, "u") == ("b", {"cpu": 50}, 1, 0)
-    assert kept.loads.of("a") == {"cpu": 1, "pods": 1}
+    assert kept.loads.get_used("a") == {"cpu": 1, "pods": 1}
 
 
 @pytest.mark.parametrize("step", [("many", [("u", "a", 1)]), ("one", ("u", "a", 1))])
@@ -126,7 +126,7 @@ def test_a_pod_that_a_new_resync_lists_survives_its_sweep(step):
 
 def test_pods_with_the_same_uid_in_two_clusters_are_distinct():
     places = NodeRegistry()
-    pods, one, two = UnmanagedPods(places), NodeUsage("c1", places), NodeUsage("c2", places)
+    pods, one, two = UnmanagedPods(places), NodeUsageTable("c1", places), NodeUsageTable("c2", places)
     pods.observe(one, "u", "a", {"cpu": 1}, 1)
     pods.observe(two, "u", "a", {"cpu": 2}, 1)
     pods.drop(one, "u")
@@ -147,7 +147,7 @@ def test_different_pods_have_different_digests():
     ):
         places = NodeRegistry()
         pods = UnmanagedPods(places)
-        pods.observe(NodeUsage(cluster, places), uid, node, {"cpu": cpu}, resync)
+        pods.observe(NodeUsageTable(cluster, places), uid, node, {"cpu": cpu}, resync)
         digests.append(pods.digest())
 
     assert len(set(digests)) == 6

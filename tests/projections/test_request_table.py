@@ -6,37 +6,37 @@ from mcs.projections.request_table import RequestTable
 
 def test_equal_requests_have_the_same_number():
     asks = RequestTable()
-    first = asks.take({"cpu": 1})
+    first = asks.acquire({"cpu": 1})
 
-    assert asks.take({"cpu": 1}, 5) == first == asks.find({"cpu": 1})
-    assert asks.take({"cpu": 2}) != first
+    assert asks.acquire({"cpu": 1}, 5) == first == asks.find({"cpu": 1})
+    assert asks.acquire({"cpu": 2}) != first
     assert asks.find({"memory": 1}) == -1
-    assert asks.take({"cpu": 1}, priority=7) != first
+    assert asks.acquire({"cpu": 1}, priority=7) != first
 
 
 def test_a_number_is_reused_after_its_last_release():
     asks = RequestTable()
-    number = asks.take({"cpu": 1}, 2)
-    assert asks.give(number) == {"cpu": 1}
+    number = asks.acquire({"cpu": 1}, 2)
+    assert asks.release(number) == {"cpu": 1}
     assert asks.find({"cpu": 1}) == number
-    assert asks.give(number) == {"cpu": 1}
+    assert asks.release(number) == {"cpu": 1}
     assert asks.find({"cpu": 1}) == -1
 
-    assert asks.take({"memory": 7}) == number
+    assert asks.acquire({"memory": 7}) == number
     assert asks.requests[number] == {"memory": 7}
     assert (asks.lanes[number] == hash_text('{"memory":7}')).all()
 
 
 def test_the_hash_does_not_depend_on_the_order_of_resources():
     asks = RequestTable()
-    one, two = asks.take({"cpu": 1, "memory": 2}), asks.take({"memory": 2, "cpu": 1})
+    one, two = asks.acquire({"cpu": 1, "memory": 2}), asks.acquire({"memory": 2, "cpu": 1})
 
     assert (asks.lanes[one] == asks.lanes[two]).all()
 
 
 def test_hashes_are_kept_when_the_table_grows():
     asks = RequestTable()
-    numbers = [asks.take({"cpu": amount}) for amount in range(100)]
+    numbers = [asks.acquire({"cpu": amount}) for amount in range(100)]
 
     for amount, number in enumerate(numbers):
         assert (asks.lanes[number] == hash_text(f'{{"cpu":{amount}}}')).all()

@@ -10,10 +10,10 @@ from mcs.projections import serialization
 from mcs.projections.backlog import Backlog
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Stage
+from mcs.projections.placement import PlacementStage
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
-from simulator.checkers.state_diff import contents
+from simulator.checkers.state_diff import get_comparable_contents
 from tests.log_builder import World, node, pod
 from tests.random_histories import RandomWorld, fold_tail
 
@@ -30,7 +30,7 @@ def picture(value):
         fields = value.__struct_fields__
         return [type(value).__name__, *((name, picture(getattr(value, name))) for name in fields)]
     if isinstance(value, Inventory | Backlog | Ledger):
-        return picture(contents(value))
+        return picture(get_comparable_contents(value))
     if type(value).__module__.startswith("mcs.projections") and hasattr(value, "__dict__"):
         return [type(value).__name__, *((n, picture(v)) for n, v in vars(value).items())]
     return (type(value).__name__, value)
@@ -87,7 +87,7 @@ def test_the_random_histories_have_all_kinds_of_events():
         stages |= {p.stage for p in world.state.ledger.placements.values()}
         skipped |= set(world.state.skipped)
         overcommitted |= {
-            bool(world.state.inventory.overcommitted(cluster)) for cluster in world.joined
+            bool(world.state.inventory.list_overcommitments(cluster)) for cluster in world.joined
         }
 
     assert kinds >= {
@@ -95,7 +95,7 @@ def test_the_random_histories_have_all_kinds_of_events():
         *("ClusterLost", "ClusterRecovered", "ClusterRemoved", "SchedulerHeartbeat"),
         "DelegateUpdated",
     }
-    assert stages == set(Stage)
+    assert stages == set(PlacementStage)
     assert unstarted_only == overcommitted == {True, False}
     assert len(skipped) > 1
 
@@ -113,7 +113,7 @@ def test_sums_of_any_size_are_restored():
 
     again = restore(dump(world.state))
 
-    assert again.inventory.used("c1", "n1") == world.state.inventory.used("c1", "n1")
+    assert again.inventory.get_used("c1", "n1") == world.state.inventory.get_used("c1", "n1")
     assert again.digest() == world.state.digest()
 
 

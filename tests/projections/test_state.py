@@ -17,7 +17,7 @@ from mcs.ports import Stored
 from mcs.projections.state import MAX_SKIPPED, State
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
-from mcs.text.log_lines import LogFormatter, as_json
+from mcs.text.log_lines import LogFormatter, encode_log_line
 from tests.events.hostile import ANYTHING, OBSERVATIONS, as_bytes
 from tests.log_builder import World, node, proxy
 
@@ -97,8 +97,8 @@ def test_any_observations_are_folded_and_replayed_i3_i8(written):
     assert json.loads(codec._encoder.encode(view))
     formatter = LogFormatter()
     for sequence, subject, time_ns, data in world.observations:
-        for line in formatter.lines(Stored(sequence, subject, time_ns, data)):
-            assert as_json(line)
+        for line in formatter.format_message(Stored(sequence, subject, time_ns, data)):
+            assert encode_log_line(line)
 
 
 @settings(deadline=None, derandomize=True)

@@ -35,7 +35,7 @@ class StepwiseSum(Listener):
 
     def held(self, state):
         found, users = {}, state.backlog.users
-        live = [each for each in state.ledger.placements.values() if each.holds]
+        live = [each for each in state.ledger.placements.values() if each.holds_capacity]
         # Random histories change who created a pod; nobody can.
         self.users = {each.id: self.users.get(each.id, users.get(each.uid, "")) for each in live}
         for each in live:

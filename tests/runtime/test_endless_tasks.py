@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from mcs.runtime.endless_tasks import EndlessTasks
+from mcs.runtime.endless_tasks import EndlessTaskGroup
 
 
 async def forever():
@@ -24,13 +24,13 @@ async def loses_what_it_awaits():
 @pytest.mark.parametrize("broken", [returns, loses_what_it_awaits])
 async def test_a_task_that_ends_by_itself_fails_the_whole_group(broken):
     with pytest.RaisesGroup(pytest.RaisesExc(RuntimeError, match=f"{broken.__name__} ended")):
-        async with EndlessTasks() as tasks:
+        async with EndlessTaskGroup() as tasks:
             tasks.create_task(forever())
             tasks.create_task(broken())
 
 
 async def test_cancelling_a_task_is_not_an_error():
-    async with EndlessTasks() as tasks:
+    async with EndlessTaskGroup() as tasks:
         begun, not_begun = tasks.create_task(forever()), None
         await asyncio.sleep(0)
         not_begun = tasks.create_task(forever())

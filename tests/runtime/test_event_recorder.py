@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.adapters.process.clock import SystemClock
-from mcs.decisions.user_messages import Notice
+from mcs.decisions.user_messages import ProxyNotice
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import EVENTS
 from mcs.names import PodKey
@@ -13,16 +13,16 @@ from mcs.runtime.counters import COUNTERS
 from mcs.runtime.event_recorder import (
     EventRecorder,
     RecordedEvent,
-    content_digest,
-    event_manifest,
-    event_name,
+    compute_content_digest,
+    build_event_manifest,
+    build_event_name,
 )
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.members import running, settled
 from tools.polling import eventually
 
 POD = PodKey("default", "a")
-PLACED = Notice(type="Normal", reason="Placed", message="to run in cluster c2", about="u.1")
+PLACED = ProxyNotice(type="Normal", reason="Placed", message="to run in cluster c2", about="u.1")
 
 
 @pytest.fixture(autouse=True)
@@ -48,7 +48,7 @@ class World:
 
 def test_an_event_refers_to_its_pod_and_has_mcs_as_its_source():
     event = RecordedEvent(pod=POD, uid="u", notice=PLACED, at_s=1_700_000_000.5)
-    made = event_manifest(event, "a.1")
+    made = build_event_manifest(event, "a.1")
 
     assert made["involvedObject"] == {
         "apiVersion": "v1",
@@ -66,12 +66,12 @@ def test_an_event_of_a_pod_with_a_long_name_has_a_valid_name():
     pod = PodKey("default", "a" * 253)
 
     event = RecordedEvent(pod=pod, uid="u", notice=PLACED, at_s=1_700_000_000.5)
-    assert len(event_name(event, content_digest(event))) <= 253
+    assert len(build_event_name(event, compute_content_digest(event))) <= 253
 
 
 def test_event_names_sort_by_time():
     names = [
-        event_name(event, content_digest(event))
+        build_event_name(event, compute_content_digest(event))
         for at_s in (1_700_000_000.0, 1_700_000_000.001, 1_700_000_000.002, 1_800_000_000.0)
         for event in [RecordedEvent(pod=POD, uid="u", notice=PLACED, at_s=at_s)]
     ]
@@ -93,7 +93,7 @@ async def test_an_event_recorded_twice_is_written_once():
 
 async def test_a_repeated_event_updates_the_count():
     world = World()
-    failed = Notice(type="Warning", reason="BackOff", message="m")
+    failed = ProxyNotice(type="Warning", reason="BackOff", message="m")
     async with running(world.recorder):
         world.record(failed)
         world.record(msgspec.structs.replace(failed, count=5))
@@ -115,7 +115,7 @@ async def test_a_rejected_event_does_not_block_the_next():
     world.cluster.validators.append(refuse)
     async with running(world.recorder):
         world.record()
-        world.record(Notice(type="Warning", reason="Deferred", message="no room"))
+        world.record(ProxyNotice(type="Warning", reason="Deferred", message="no room"))
         (only,) = await eventually(world.events)
 
         assert only.reason == "Deferred"
@@ -126,7 +126,7 @@ def test_the_oldest_event_is_dropped_from_a_full_queue(monkeypatch):
     monkeypatch.setattr(event_recorder, "MAX_QUEUED", 2)
     world = World()
     for number in range(3):
-        world.record(Notice(type="Normal", reason="Placed", message=str(number)))
+        world.record(ProxyNotice(type="Normal", reason="Placed", message=str(number)))
 
     waiting = [world.recorder._normal.get_nowait() for _ in range(2)]
     assert [event.notice.message for event in waiting] == ["1", "2"]
@@ -138,7 +138,7 @@ async def test_a_warning_is_written_at_once_and_before_a_normal_event(monkeypatc
     world = World()
     async with running(world.recorder):
         world.record()
-        world.record(Notice(type="Warning", reason="Deferred", message="no room"))
+        world.record(ProxyNotice(type="Warning", reason="Deferred", message="no room"))
         (only,) = await eventually(world.events)
 
         assert only.reason == "Deferred"
@@ -147,7 +147,7 @@ async def test_a_warning_is_written_at_once_and_before_a_normal_event(monkeypatc
 async def test_a_normal_event_that_is_obsolete_is_not_written():
     world = World()
     world.recorder.obsolete = lambda event: event.uid == "u"
-    warning = Notice(type="Warning", reason="Evicted", message="deleted with its delegate")
+    warning = ProxyNotice(type="Warning", reason="Evicted", message="deleted with its delegate")
     async with running(world.recorder):
         world.record()
         world.recorder.record(PodKey("default", "b"), "other", PLACED, at_s=0.0)

@@ -1,15 +1,15 @@
 """Tests of the two Kubernetes timestamp formats."""
 
-from mcs.runtime.timestamps import meta_time, timestamp
+from mcs.runtime.timestamps import format_meta_time, format_micro_time
 
 
 def test_a_timestamp_has_the_format_of_micro_time():
-    assert timestamp(1_750_000_000.25) == "2025-06-15T15:06:40.250000Z"
+    assert format_micro_time(1_750_000_000.25) == "2025-06-15T15:06:40.250000Z"
 
 
 def test_a_micro_time_has_six_decimals_even_for_a_whole_second():
-    assert timestamp(0) == "1970-01-01T00:00:00.000000Z"
+    assert format_micro_time(0) == "1970-01-01T00:00:00.000000Z"
 
 
 def test_a_timestamp_in_metadata_has_whole_seconds():
-    assert meta_time(1_750_000_000.75) == "2025-06-15T15:06:40Z"
+    assert format_meta_time(1_750_000_000.75) == "2025-06-15T15:06:40Z"

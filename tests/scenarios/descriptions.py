@@ -2,7 +2,7 @@
 
 import msgspec
 
-from mcs.decisions.reason_text import group_text, reason_text, verdict_text
+from mcs.decisions.reason_text import format_group_verdict, format_reason, format_verdict
 from mcs.events.decisions import (
     DelegateUpdated,
     PlacementWithdrawn,
@@ -39,10 +39,10 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
-from mcs.kubernetes.status.delegate_status import read
+from mcs.kubernetes.status.delegate_status import decode_status
 from mcs.names import split_placement
-from mcs.text.amounts import amounts
-from mcs.text.phrases import plain
+from mcs.text.amounts import format_amounts
+from mcs.text.phrases import to_plain_text
 
 NOISE = (ClusterHeartbeat, Ticked, SchedulerHeartbeat)
 RESYNCS = (ResyncStarted, ResyncCompleted)
@@ -117,18 +117,18 @@ def _decided(event):
             parts = _list(where, _attempt(event), f"books {_has(event.requests)}")
         case PodDeferred():
             if event.group is not None:
-                return (f"{_named(event)}:", group_text(event.group))
-            why = [f"{name}: {verdict_text(it)}" for name, it in sorted(event.reasons.items())]
+                return (f"{_named(event)}:", format_group_verdict(event.group))
+            why = [f"{name}: {format_verdict(it)}" for name, it in sorted(event.reasons.items())]
             parts = (f"{_named(event)}:", "; ".join(why))
         case DelegateUpdated():
             parts = _list(f"{_named(event)} in {event.target}", "as its proxy was changed")
         case PlacementWithdrawn():
             where = f"{_named(event)} from {event.target}"
             unstarted = event.unstarted_only and "if it has not started"
-            why = f"({reason_text(event.reason)})"
+            why = f"({format_reason(event.reason)})"
             parts = (*_list(where, _attempt(event), unstarted, _grace(event)), why)
         case ProxyEvicted() | ProxyReleased():
-            parts = (_named(event), f"({reason_text(event.reason)})")
+            parts = (_named(event), f"({format_reason(event.reason)})")
     return parts
 
 
@@ -146,7 +146,7 @@ def _list(*parts):
 
 
 def _has(resources):
-    return plain(amounts(resources))
+    return to_plain_text(format_amounts(resources))
 
 
 def _attempt(event):
@@ -167,7 +167,7 @@ def _proxy(event):
 def _delegate(event):
     if isinstance(event, DelegateReported):
         return _list(*(f"{each.reason} ({each.message})" for each in event.events))
-    status = msgspec.to_builtins(read(event.status))
+    status = msgspec.to_builtins(decode_status(event.status))
     node = event.node and f"on {event.node}"
     return _list(
         f"{_named(event)} {event.phase.value}" + (f" {node}" if node else ""),

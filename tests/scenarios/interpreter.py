@@ -8,7 +8,7 @@ import re
 import sys
 from pathlib import Path
 
-from mcs.agent.waiting import what_waits
+from mcs.agent.waiting import describe_wait_reasons
 from mcs.errors import ClusterError, Forbidden, Unreachable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame
@@ -157,7 +157,7 @@ class Interpreter:
 
     @sentence(r"what does agent <name> wait for")
     async def _waits(self, name):
-        shown = what_waits(self._process(f"agent {name}").service.context)
+        shown = describe_wait_reasons(self._process(f"agent {name}").service.context)
         assert not shown["waits_for"], shown
         for each in shown["placements"].values():
             text = f"{each['pod']} of {each['source']} waits: {each['reason']}"

@@ -6,17 +6,17 @@ import pytest
 
 from mcs.events.forecasts import Forecast
 from mcs.runtime.control.forecasts import receive_forecasts
-from mcs.scheduler.forecaster import EVERY_S, Forecaster
+from mcs.scheduler.forecaster import FORECAST_INTERVAL_S, Forecaster
 from mcs.testing.event_log import MemoryBroker
 from mcs.testing.fork import InlineFork
 from mcs.testing.virtual_time import VirtualClock, run_virtually
 from tests.log_builder import node
-from tests.planning.histories import Working
+from tests.planning.histories import RunningPodsWorld
 
 
 def waiting():
     """Return a state in which one pod from each of two clusters waits behind a running pod."""
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.join("c2")
     world.submit("c1", ("1", 60, 1000))
@@ -43,8 +43,8 @@ def test_each_source_receives_forecasts_for_its_own_pods_once_a_minute():
 
         listening = [asyncio.create_task(listen(name)) for name in ("c1", "c2")]
         for _ in range(5):
-            await clock.sleep(EVERY_S / 2 + 1)
-            forecaster.consider(state)
+            await clock.sleep(FORECAST_INTERVAL_S / 2 + 1)
+            forecaster.start_if_due(state)
         await clock.sleep(1)
         await forecaster.close()
         for each in listening:
@@ -60,7 +60,7 @@ def test_each_source_receives_forecasts_for_its_own_pods_once_a_minute():
 async def test_no_forecast_is_computed_without_waiting_pods_or_past_runs(
     a_pod_has_ended, a_pod_waits
 ):
-    world, clock, asked = Working(), VirtualClock(), []
+    world, clock, asked = RunningPodsWorld(), VirtualClock(), []
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("1", 60, 1000))
     if a_pod_has_ended:
@@ -73,8 +73,8 @@ async def test_no_forecast_is_computed_without_waiting_pods_or_past_runs(
         return {}
 
     forecaster = Forecaster(MemoryBroker(clock).connect(), InlineFork(), clock, make)
-    await clock.sleep(2 * EVERY_S)
-    forecaster.consider(world.state)
+    await clock.sleep(2 * FORECAST_INTERVAL_S)
+    forecaster.start_if_due(world.state)
     await clock.sleep(1)
     await forecaster.close()
 

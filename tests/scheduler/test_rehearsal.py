@@ -9,7 +9,7 @@ from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.scheduler.rehearsal import REPORT_S, Rehearsal, rehearse
 from tests.log_builder import node
-from tests.planning.histories import Working
+from tests.planning.histories import RunningPodsWorld
 from tests.random_histories import RandomWorld, fold_tail
 from tests.support.clocks import LeapingClock
 from tests.support.logs import WorldLog
@@ -18,7 +18,7 @@ from tools.polling import eventually
 
 def two_sizes():
     """Three pods, all placed where most is free."""
-    world = Working()
+    world = RunningPodsWorld()
     world.join("large", node("n1", cpu=8000))
     world.join("small", node("n1", cpu=1000))
     for uid in ("u1", "u2", "u3"):

@@ -124,10 +124,10 @@ async def test_an_agent_recovers_its_placements_from_a_trimmed_log():
         await long_history(terms)
         assert terms.decided(CompactionCompleted)
         assert {each.placement for each in terms.decided(PlacementRestated)} == {"old.1"}
-        for ledger in (PlacementLedger.of_target, PlacementLedger.of_source):
+        for ledger in (PlacementLedger.for_target, PlacementLedger.for_source):
             placements = ledger(terms.broker.connect(), "c1")
             reading = asyncio.create_task(placements.run())
-            await placements.caught_up()
+            await placements.wait_until_caught_up()
             reading.cancel()
             old = placements.ledger.placements["old.1"]
             assert (old.started, old.live, old.decided) == (True, True, 2)
@@ -163,7 +163,7 @@ async def verified(terms):
     return await verify(log, now_s=0.0, start=start)
 
 
-async def test_a_full_log_is_trimmed_early_and_decisions_go_on():
+async def test_a_full_log_is_trimmed_early_and_scheduling_continues():
     async with Terms(
         policy=Policy(compact_every_s=30), keep_s=1e6, trim_every_s=1e6, snapshot_every_s=20.0
     ) as terms:

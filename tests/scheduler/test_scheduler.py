@@ -118,7 +118,7 @@ async def test_decisions_that_exceed_a_cycles_budget_follow_immediately():
     assert not of(broker, SchedulerHeartbeat)
 
 
-async def test_of_two_schedulers_one_is_active_and_the_other_takes_over():
+async def test_a_standby_takes_over_when_the_active_scheduler_disconnects():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, connection = scheduler(broker, "s1")
@@ -164,7 +164,7 @@ async def test_a_scheduler_that_loses_leadership_drops_its_caches():
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.ANSWER_LOST, Fate.UNSENT])
-async def test_an_append_without_an_answer_is_resolved_before_the_next_cycle(fate):
+async def test_an_append_without_a_response_is_resolved_before_the_next_cycle(fate):
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     subject, connection = scheduler(broker)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from simulator.campaign import SEEDS_PER_BLOCK, SeedBlock, run_block, run_seeds, silenced
+from simulator.campaign import SEEDS_PER_BLOCK, SeedBlock, run_block, run_seeds, suppress_logging
 from simulator.checkers.permissions import SecretScanner
 from simulator.checkers.violations import Violations
 from tests.support.clocks import HandClock
@@ -68,7 +68,7 @@ def test_suppressed_log_records_are_still_scanned_for_secrets(caplog):
     violations = Violations(HandClock())
     scanner = SecretScanner({"hidden": ""}, violations)
     logger = logging.getLogger("mcs.agent.executor.executor")
-    with silenced():
+    with suppress_logging():
         logger.warning("this is %s", "hidden")
     scanner.close()
     assert [found.invariant for found in violations.found] == ["I10"]

@@ -12,7 +12,7 @@ from mcs.events.observations import ResyncStarted, Ticked
 from mcs.kubernetes.kinds import NODES
 from mcs.ports import Stream
 from mcs.testing.virtual_time import run_virtually
-from simulator.campaign import silenced
+from simulator.campaign import suppress_logging
 from simulator.fault_injector import FaultInjector, build_bad_frame, forge_frame
 from simulator.fault_phase import FaultPhase
 from simulator.plan import (
@@ -204,6 +204,6 @@ def test_dropped_traffic_exposes_a_reader_that_ignores_gaps():
     plan = plan.replace(faults=silences, adapter=True)
     defect = DEFECTS["a reader does not notice what a silence swallowed"]
 
-    with silenced(), defect.switched_on():
+    with suppress_logging(), defect.switched_on():
         assert run(plan).invariant == "I6"
     assert run(plan).failure == ""

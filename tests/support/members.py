@@ -16,11 +16,11 @@ from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame, ObservationFrame, digest
 from mcs.events.observations import ClusterJoined
-from mcs.kubernetes.admission.elected_pods import mutate
+from mcs.kubernetes.admission.elected_pods import admit_pod
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS
-from mcs.kubernetes.pods.delegate import delegate_manifest, manifest_digest
+from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
 from mcs.log.cluster_status import ClusterStatus
-from mcs.names import OPEN_NAMESPACE, Keys, PodKey, delegate_name
+from mcs.names import OPEN_NAMESPACE, Keys, PodKey, format_delegate_name
 from mcs.ports import Patch, Stream
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
@@ -233,7 +233,7 @@ class Member:
 
 
 async def webhook(pod, _namespace):
-    return mutate(pod, KEYS, namespace="default").operations
+    return admit_pod(pod, KEYS, namespace="default").operations
 
 
 class Home:
@@ -254,7 +254,7 @@ class Home:
 
     @property
     def digest(self):
-        return manifest_digest(self.text)
+        return compute_manifest_digest(self.text)
 
     async def ask(self, _cluster, _topic, question):
         self.questions += 1
@@ -267,7 +267,7 @@ class Home:
 def manifest(source="c1", name="a", uid="proxy-uid", attempt=1):
     """A delegate as an executor creates it."""
     pod = PodKey("default", name)
-    made = delegate_manifest(
+    made = build_delegate_manifest(
         msgspec.json.encode(USER_POD).decode(),
         keys=KEYS,
         source=source,
@@ -275,6 +275,6 @@ def manifest(source="c1", name="a", uid="proxy-uid", attempt=1):
         pod=pod,
         uid=uid,
         attempt=attempt,
-        name=delegate_name(source, pod),
+        name=format_delegate_name(source, pod),
     )
     return msgspec.json.encode(made).decode()

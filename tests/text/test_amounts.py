@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.text.amounts import amount, amounts, clock_time, iso_time, lasting, since_ns
-from mcs.text.phrases import plain
+from mcs.text.amounts import format_amount, format_amounts, format_clock_time, format_iso_time, format_duration, parse_since_ns
+from mcs.text.phrases import to_plain_text
 
 NOON_NS = 1_788_264_000_123_456_789  # 2026-09-01T12:00:00.123456789Z
 
@@ -21,14 +21,14 @@ NOON_NS = 1_788_264_000_123_456_789  # 2026-09-01T12:00:00.123456789Z
     ],
 )
 def test_amounts_are_exact_for_counts_and_rounded_for_bytes(resource, value, text):
-    assert amount(resource, value) == text
+    assert format_amount(resource, value) == text
 
 
 def test_cpu_comes_first_and_zero_amounts_are_omitted():
-    found = amounts({"memory": 1 << 30, "cpu": 200, "pods": 3, "nvidia.com/gpu": 0})
+    found = format_amounts({"memory": 1 << 30, "cpu": 200, "pods": 3, "nvidia.com/gpu": 0})
 
-    assert plain(found) == "200m cpu, 1Gi memory"
-    assert plain(amounts({})) == "nothing"
+    assert to_plain_text(found) == "200m cpu, 1Gi memory"
+    assert to_plain_text(format_amounts({})) == "nothing"
 
 
 @pytest.mark.parametrize(
@@ -36,30 +36,30 @@ def test_cpu_comes_first_and_zero_amounts_are_omitted():
     [(0.44, "0.4s"), (12.9, "12s"), (125, "2m 5s"), (11_400, "3h 10m"), (176_400, "2d 1h")],
 )
 def test_a_duration_has_two_units_at_most(seconds, text):
-    assert lasting(seconds) == text
+    assert format_duration(seconds) == text
 
 
 def test_times_are_utc():
-    assert clock_time(NOON_NS) == "12:00:00.123"
-    assert clock_time(NOON_NS, date=True) == "2026-09-01 12:00:00.123"
-    assert iso_time(NOON_NS) == "2026-09-01T12:00:00.123456789Z"
+    assert format_clock_time(NOON_NS) == "12:00:00.123"
+    assert format_clock_time(NOON_NS, date=True) == "2026-09-01 12:00:00.123"
+    assert format_iso_time(NOON_NS) == "2026-09-01T12:00:00.123456789Z"
 
 
 @pytest.mark.parametrize(
     ("text", "back_s"), [("90s", 90), ("10m", 600), ("2h30m", 9000), ("1d", 86400), ("0.5s", 0.5)]
 )
 def test_since_parses_a_duration_as_a_time_before_now(text, back_s):
-    assert since_ns(text, 100_000.0) == int((100_000 - back_s) * 1e9)
+    assert parse_since_ns(text, 100_000.0) == int((100_000 - back_s) * 1e9)
 
 
 @pytest.mark.parametrize(
     "text", ["2026-09-01T12:00:00Z", "2026-09-01T14:00:00+02:00", "2026-09-01T12:00:00"]
 )
 def test_since_parses_a_timestamp_with_utc_as_the_default(text):
-    assert since_ns(text, 0.0) == NOON_NS // 10**9 * 10**9
+    assert parse_since_ns(text, 0.0) == NOON_NS // 10**9 * 10**9
 
 
 @pytest.mark.parametrize("text", ["", "yesterday", "10", "m", "-5m"])
 def test_an_invalid_time_is_rejected_with_examples(text):
     with pytest.raises(BadSettings, match="10m"):
-        since_ns(text, 0.0)
+        parse_since_ns(text, 0.0)

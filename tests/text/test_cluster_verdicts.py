@@ -2,13 +2,13 @@
 
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.observations import Verb
-from mcs.text.cluster_verdicts import verdicts_of
-from mcs.text.phrases import plain
+from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
+from mcs.text.phrases import to_plain_text
 from tests.log_builder import World, node, pod, proxy
 
 
 def verdicts(world, uid="u1"):
-    return {row.cluster: plain(row.words) for row in verdicts_of(world.state, uid)}
+    return {row.cluster: to_plain_text(row.words) for row in explain_verdicts_in_queue_order(world.state, uid)}
 
 
 def test_a_scarce_resource_is_explained_with_the_node_that_has_most_of_it():
@@ -30,7 +30,7 @@ def test_a_verdict_reports_how_many_replicas_fit_and_which_cluster_is_chosen():
     world.join("c2", node("n1", cpu=900))
     world.proxies("c1", proxy("u1", cpu=200))
 
-    rows = verdicts_of(world.state, "u1")
+    rows = explain_verdicts_in_queue_order(world.state, "u1")
 
     assert verdicts(world)["c2"] == "fits: capacity for 4 such pods"
     assert [(row.cluster, row.score, row.chosen) for row in rows] == [
@@ -88,7 +88,7 @@ def test_the_verdicts_match_the_reasons_in_the_schedulers_decision():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", proxy("u1"))
-    before = {row.cluster: row.verdict for row in verdicts_of(world.state, "u1")}
+    before = {row.cluster: row.verdict for row in explain_verdicts_in_queue_order(world.state, "u1")}
 
     (deferred,) = world.cycle()
 
@@ -101,4 +101,4 @@ def test_a_pod_that_does_not_wait_has_no_verdicts():
     world.proxies("c1", proxy("u1"))
     world.cycle()
 
-    assert verdicts_of(world.state, "u1") == ()
+    assert explain_verdicts_in_queue_order(world.state, "u1") == ()

@@ -6,9 +6,9 @@ from mcs.events import codec
 from mcs.events.frames import DecisionFrame
 from mcs.events.observations import DelegateReported, KubernetesEvent, Verb
 from mcs.ports import Stored
-from mcs.text.log_lines import LogFormatter, as_json, columns, sentence
-from mcs.text.phrases import plain
-from mcs.text.styles import paint
+from mcs.text.log_lines import LogFormatter, encode_log_line, format_log_columns, format_log_line
+from mcs.text.phrases import to_plain_text
+from mcs.text.styles import to_rich_text
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.events import DECIDED
 
@@ -18,7 +18,7 @@ def lines_of(world):
     formatter = LogFormatter()
     stored = [Stored(*message) for message in world.observations]
     stored += [Stored(seq, subject, 0, data) for seq, subject, data, _ in world.decisions]
-    return [line for message in stored for line in formatter.lines(message)]
+    return [line for message in stored for line in formatter.format_message(message)]
 
 
 def busy():
@@ -35,7 +35,7 @@ def busy():
 
 def test_each_event_is_one_line_with_its_position():
     lines = lines_of(busy())
-    texts = [plain(sentence(line))[14:] for line in lines]
+    texts = [to_plain_text(format_log_line(line))[14:] for line in lines]
 
     assert "obs 11    c1                   proxy default/pod-u1 requests 200m cpu" in texts
     (placed,) = [text for text in texts if "placed" in text]
@@ -53,13 +53,13 @@ def test_newlines_in_untrusted_text_cannot_forge_a_log_line():
     world.delegates("c1", "c1", DelegateReported(placement="u1.1", events=(report,)))
     world.command(id="a", verb=Verb.CORDON, cluster="c1", by=forged)
 
-    found = [line for line in lines_of(world) if "ml/other" in plain(sentence(line))]
+    found = [line for line in lines_of(world) if "ml/other" in to_plain_text(format_log_line(line))]
 
     assert len(found) == 2
-    assert all("x␤12:00:00" in paint(sentence(line)).plain for line in found)
-    assert "\n" not in "".join(json.loads(as_json(line))["text"] for line in found)
+    assert all("x␤12:00:00" in to_rich_text(format_log_line(line)).plain for line in found)
+    assert "\n" not in "".join(json.loads(encode_log_line(line))["text"] for line in found)
     assert all(
-        forged in json.dumps(json.loads(as_json(line))).replace("\\n", "\n") for line in found
+        forged in json.dumps(json.loads(encode_log_line(line))).replace("\\n", "\n") for line in found
     )
 
 
@@ -70,7 +70,7 @@ def test_routine_events_are_marked_as_quiet():
 
 
 def test_a_delegate_is_named_after_its_proxy():
-    line = next(line for line in lines_of(busy()) if "delegate of" in plain(line.words))
+    line = next(line for line in lines_of(busy()) if "delegate of" in to_plain_text(line.words))
 
     assert line.uid == "u1"
     assert (line.proxy.cluster, line.proxy.name) == ("c1", "pod-u1")
@@ -88,9 +88,9 @@ def test_json_holds_the_whole_event():
         state_digest="",
         events=(placed,),
     )
-    (line,) = LogFormatter().lines(Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame)))
+    (line,) = LogFormatter().format_message(Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame)))
 
-    found = json.loads(as_json(line))
+    found = json.loads(encode_log_line(line))
 
     assert found["event"]["digest"] == "SECRET"
     assert (found["stream"], found["sequence"]) == ("DECISIONS", 9)
@@ -101,13 +101,13 @@ def test_json_holds_the_whole_event():
 
 def test_an_unreadable_message_is_shown_as_a_line():
     formatter = LogFormatter()
-    (garbage,) = formatter.lines(Stored(1, "mcs.obs.c1.proxy", 0, b"{"))
+    (garbage,) = formatter.format_message(Stored(1, "mcs.obs.c1.proxy", 0, b"{"))
     strange = b'{"schema":9,"cluster":"c1","channel":"proxy","events":[{"type":"new.thing"}]}'
-    (unknown,) = formatter.lines(Stored(2, "mcs.obs.c1.proxy", 0, strange))
-    (decision,) = formatter.lines(Stored(1, "mcs.dec.c2.c1", 0, b"{"))
+    (unknown,) = formatter.format_message(Stored(2, "mcs.obs.c1.proxy", 0, strange))
+    (decision,) = formatter.format_message(Stored(1, "mcs.dec.c2.c1", 0, b"{"))
 
-    assert plain(garbage.words).startswith("unreadable: ")
-    assert plain(unknown.words) == "unknown event new.thing"
+    assert to_plain_text(garbage.words).startswith("unreadable: ")
+    assert to_plain_text(unknown.words) == "unknown event new.thing"
     assert garbage.event is unknown.event is None
     assert garbage.clusters == unknown.clusters == ("c1",)
     assert decision.clusters == ("c1", "c2")
@@ -115,18 +115,18 @@ def test_an_unreadable_message_is_shown_as_a_line():
 
 def test_a_frame_on_an_unknown_subject_has_no_cluster():
     for subject in ("mcs.dec._._", "mcs.obs._clock", "mcs.obs.C\x1b[31m.proxy"):
-        (line,) = LogFormatter().lines(Stored(1, subject, 0, b"{"))
+        (line,) = LogFormatter().format_message(Stored(1, subject, 0, b"{"))
         assert line.clusters == ()
 
 
 def test_the_columns_add_up_to_the_full_line():
     line = lines_of(busy())[0]
 
-    parts = [plain(column) for column in columns(line)]
+    parts = [to_plain_text(column) for column in format_log_columns(line)]
 
-    assert "".join(parts).replace(" ", "") == plain(sentence(line)).replace(" ", "")
+    assert "".join(parts).replace(" ", "") == to_plain_text(format_log_line(line)).replace(" ", "")
 
 
 def test_colours_do_not_change_the_text():
     for line in lines_of(busy()):
-        assert paint(sentence(line)).plain == plain(sentence(line))
+        assert to_rich_text(format_log_line(line)).plain == to_plain_text(format_log_line(line))

@@ -1,17 +1,17 @@
 """Tests of building and joining styled text."""
 
-from mcs.text.phrases import Span, bad, cluster, listed, phrase, plain, pod
+from mcs.text.phrases import TextSpan, bad, cluster, join_texts, build_text, to_plain_text, style_pod_name
 
 
 def test_spans_are_concatenated_and_empty_ones_are_omitted():
-    inner = phrase("to ", cluster("c1"))
+    inner = build_text("to ", cluster("c1"))
 
-    words = phrase(pod("default", "a"), " goes ", inner, "", Span(""))
+    words = build_text(style_pod_name("default", "a"), " goes ", inner, "", TextSpan(""))
 
-    assert plain(words) == "default/a goes to c1"
-    assert words == (pod("default", "a"), Span(" goes "), Span("to "), cluster("c1"))
+    assert to_plain_text(words) == "default/a goes to c1"
+    assert words == (style_pod_name("default", "a"), TextSpan(" goes "), TextSpan("to "), cluster("c1"))
 
 
 def test_texts_are_joined_with_a_separator():
-    assert plain(listed([phrase("a"), phrase(bad("b")), phrase("c")], "; ")) == "a; b; c"
-    assert listed([]) == ()
+    assert to_plain_text(join_texts([build_text("a"), build_text(bad("b")), build_text("c")], "; ")) == "a; b; c"
+    assert join_texts([]) == ()

@@ -20,7 +20,7 @@ from mcs.ui import questions as page_questions
 from mcs.ui.questions import Questions
 from mcs.ui.what_if_worker import WhatIfRequest
 from tests.log_builder import node, proxy
-from tests.planning.histories import Working, busy
+from tests.planning.histories import RunningPodsWorld, generate_busy_log
 from tests.stored_log import exported
 
 JOB = b"""\
@@ -33,7 +33,7 @@ spec: {template: {spec: {containers: [{resources: {requests: {cpu: %b}}}]}}}
 
 def waiting():
     """A state in which one pod waits behind others that ran for a minute each."""
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     for number in range(6):
         world.submit("c1", (f"job-{number}", 60, 1000))
@@ -100,7 +100,7 @@ async def test_many_looks_at_waiting_pods_make_one_forecast(monkeypatch):
         made.append(sorted(uids))
         return {uid: Forecast(likely_s=60) for uid in uids}
 
-    monkeypatch.setattr(page_questions, "quick_forecasts", make)
+    monkeypatch.setattr(page_questions, "forecast_if_quick", make)
     asked = questions(waiting(), fork=InlineFork())
     answers = await asyncio.gather(*(asked.forecast({"uid": "job-7"}) for _ in range(9)))
     assert len(set(answers)) == 1
@@ -124,7 +124,7 @@ def test_the_what_if_worker_receives_the_same_log_source(source):
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory):
-    return exported(busy(1, pods=30), tmp_path_factory.mktemp("log") / "log")
+    return exported(generate_busy_log(1, pods=30), tmp_path_factory.mktemp("log") / "log")
 
 
 async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
@@ -163,7 +163,7 @@ async def test_a_what_if_whose_worker_crashes_reports_the_exit_code(log, monkeyp
 
 async def test_signs_that_turn_text_round_reach_the_page_as_they_are(tmp_path):
     """It takes them out of the text of an answer; `\\u202e`, as the command writes, would stay."""
-    world, asks = Working(), {"cpu": 1, "example.com/\u202egpu": 1}
+    world, asks = RunningPodsWorld(), {"cpu": 1, "example.com/\u202egpu": 1}
     world.join("c1", node("n1", more=asks))
     world.proxies("c1", proxy("u1", requests=asks))
     world.wait(60)

@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from mcs.adapters.http import request_slots
-from mcs.adapters.http.request_bodies import RequestBodies
+from mcs.adapters.http.request_bodies import RequestBodyReader
 from mcs.ui import server as server_module
 from mcs.ui.server import page_server
 from tools.polling import eventually
@@ -125,8 +125,8 @@ async def test_a_client_that_does_not_read_loses_its_slot(monkeypatch, method, p
 
 
 async def test_a_client_that_does_not_send_its_body_loses_its_slot(monkeypatch):
-    impatient = functools.partial(RequestBodies, read_s=0.1)
-    monkeypatch.setattr(server_module, "RequestBodies", impatient)
+    impatient = functools.partial(RequestBodyReader, read_s=0.1)
+    monkeypatch.setattr(server_module, "RequestBodyReader", impatient)
     async with Server().run() as server:
         readers = [await server.send_headers("POST", "/api/ask", body_bytes=9) for _ in range(2)]
 

@@ -14,13 +14,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from mcs.adapters.certificates import (
-    CLIENT,
-    SERVER,
+    CLIENT_AUTH,
+    SERVER_AUTH,
     KeyPair,
-    host_name,
-    issue,
-    key_pem,
-    new_authority,
+    to_alternative_name,
+    issue_certificate,
+    encode_key_pem,
+    create_ca,
 )
 
 _VALIDITY = dt.timedelta(days=2)
@@ -39,17 +39,17 @@ class Authority:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self._authority = new_authority("mcs test authority", _now(), _VALIDITY)
+        self._authority = create_ca("mcs test authority", _now(), _VALIDITY)
         self.pair = _write_pair(folder / "ca", self._authority)
 
     def server(self, file: str, names: list[str], addresses: list[str]) -> CertificateFiles:
         """Issue a server certificate for DNS names and IP addresses, saved as `<file>.crt`."""
-        alternatives = [host_name(host) for host in (*names, *addresses)]
-        return self._issue(file, _build_subject(names[0], ()), SERVER, alternatives)
+        alternatives = [to_alternative_name(host) for host in (*names, *addresses)]
+        return self._issue(file, _build_subject(names[0], ()), SERVER_AUTH, alternatives)
 
     def client(self, file: str, user: str, groups: tuple[str, ...] = ()) -> CertificateFiles:
         """Issue a client certificate for a user and its groups, saved as `<file>.crt`."""
-        return self._issue(file, _build_subject(user, groups), CLIENT, [])
+        return self._issue(file, _build_subject(user, groups), CLIENT_AUTH, [])
 
     def _issue(
         self,
@@ -58,7 +58,7 @@ class Authority:
         usage: x509.ObjectIdentifier,
         alternatives: list[x509.GeneralName],
     ) -> CertificateFiles:
-        issued = issue(self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives)
+        issued = issue_certificate(self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives)
         return _write_pair(self.folder / file, issued)
 
 
@@ -75,7 +75,7 @@ def create_signing_key(folder: Path) -> CertificateFiles:
         )
     )
     return CertificateFiles(
-        certificate=public, key=_write_key(folder / "service-accounts.key", key_pem(key))
+        certificate=public, key=_write_key(folder / "service-accounts.key", encode_key_pem(key))
     )
 
 
@@ -90,9 +90,9 @@ def _build_subject(common_name: str, organizations: tuple[str, ...]) -> x509.Nam
 
 def _write_pair(base: Path, pair: KeyPair) -> CertificateFiles:
     path = base.with_suffix(".crt")
-    path.write_bytes(pair.certificate_pem())
+    path.write_bytes(pair.to_certificate_pem())
     return CertificateFiles(
-        certificate=path, key=_write_key(base.with_suffix(".key"), pair.key_pem())
+        certificate=path, key=_write_key(base.with_suffix(".key"), pair.to_key_pem())
     )
 
 

@@ -74,7 +74,7 @@ class NodeOptions:
     reserved: Mapping[str, str] = field(default_factory=dict)
 
 
-class NoKubelet(RuntimeError):
+class KubeletUnavailable(RuntimeError):
     """A kubelet cannot run on this host. The message gives the reason."""
 
 
@@ -87,9 +87,9 @@ def install() -> None:
     try:
         debian_packages.install(_PACKAGES)
     except NotInstalled as error:
-        raise NoKubelet(str(error)) from error
+        raise KubeletUnavailable(str(error)) from error
     if reason := find_missing_prerequisite():
-        raise NoKubelet(reason)
+        raise KubeletUnavailable(reason)
 
 
 def define_node_processes(

@@ -33,7 +33,7 @@ _OBJECT_JSONPATH = r'{.kind} {.metadata.namespace}/{.metadata.name} {.metadata.l
 _VOLUMES = 3
 
 
-class NewClusters:
+class FreshClusters:
     """Clusters without mcs and a shell to install it from, used as an async context manager."""
 
     def __init__(self, *names: str) -> None:

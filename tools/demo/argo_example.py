@@ -20,7 +20,7 @@ from typing import Any, Self
 
 from mcs.demo.clusters import NODE, SYSTEM_PODS
 from mcs.demo.scenarios import Capacity, capacity
-from mcs.kubernetes.pods.proxy import is_proxy
+from mcs.kubernetes.pods.proxy import is_proxy_spec
 from mcs.log.reader import Ends, fold
 from mcs.names import Keys
 from mcs.projections.state import State
@@ -59,7 +59,7 @@ class StepPod:
     @property
     def at_home(self) -> bool:
         """Whether it runs in cluster1 itself."""
-        return not is_proxy(self.pod["spec"])
+        return not is_proxy_spec(self.pod["spec"])
 
     @property
     def elected(self) -> bool:

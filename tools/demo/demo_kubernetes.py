@@ -29,7 +29,7 @@ from mcs.demo.summary import ScenarioResult, chart, summary, what_next
 from mcs.errors import BadSettings
 from mcs.names import Keys
 from mcs.testing.workflows import Outcome
-from tools.cluster.kubelet import NoKubelet, install
+from tools.cluster.kubelet import KubeletUnavailable, install
 from tools.demo.argo_example import CLUSTERS, NAMESPACE, ArgoExample, Ran, StepPod
 from tools.installation import parts
 
@@ -162,7 +162,7 @@ def containers_missing() -> str:
     """Why there are no real containers here; empty if there are."""
     try:
         install()
-    except NoKubelet as reason:
+    except KubeletUnavailable as reason:
         return str(reason)
     return ""
 

@@ -25,7 +25,7 @@ def locate_chromium() -> str:
 
 
 @asynccontextmanager
-async def browser() -> AsyncGenerator[Browser, None]:
+async def launch_browser() -> AsyncGenerator[Browser, None]:
     """Run a headless Chromium for the duration of a `with` block."""
     async with async_playwright() as playwright:
         started = await playwright.chromium.launch(

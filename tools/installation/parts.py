@@ -210,7 +210,7 @@ def is_built(name: str) -> bool:
     return all((_get_build_folder(name) / program).exists() for program in PARTS[name].packages)
 
 
-def source(name: str) -> Path:
+def download_source(name: str) -> Path:
     """Download the Go module of a part and return its folder, which may include manifests."""
     part = PARTS[name]
     command = [str(locate_go(get_cache_folder())), "mod", "download", "-json", part.module]
@@ -237,7 +237,7 @@ def _read_pinned_version(module: Path, name: str) -> str:
     return match.group(1)
 
 
-def kubernetes_minor() -> tuple[int, int]:
+def get_kubernetes_minor() -> tuple[int, int]:
     """Return the major and minor version of Kubernetes that tests use, such as `(1, 36)`."""
     version = _get_kubernetes_override("kubernetes") or get_version("kubernetes")
     major, minor = version.removeprefix("v").split(".")[:2]
@@ -351,7 +351,7 @@ def _patch_source(name: str, module: Path, scratch: Path) -> list[str]:
     if not part.links and not part.edits:
         return []
     copy = scratch / "source"
-    shutil.copytree(source(name), copy, copy_function=shutil.copyfile)
+    shutil.copytree(download_source(name), copy, copy_function=shutil.copyfile)
     for link, target in part.links.items():
         (copy / link).parent.chmod(0o755)
         (copy / link).symlink_to(target)

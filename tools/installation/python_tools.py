@@ -31,7 +31,7 @@ PACKAGES = {
 }
 
 
-def python(tool: str) -> Path:
+def locate_python(tool: str) -> Path:
     """Return the interpreter of a tool's virtualenv, and install the tool first if necessary."""
     arguments, folder = _get_install_arguments(tool), _get_venv_folder(tool)
     program, marker = folder / "bin" / "python", folder / _MARKER_FILE
@@ -69,4 +69,4 @@ def _get_venv_folder(tool: str) -> Path:
 
 if __name__ == "__main__":
     for name in sys.argv[1:]:
-        print(python(name))
+        print(locate_python(name))

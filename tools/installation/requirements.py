@@ -28,7 +28,7 @@ _DEBIAN_PACKAGES = {
 
 _INSTALLERS: dict[str, Callable[[], object]] = {
     **{name: partial(parts.locate, name) for name in parts.PARTS},
-    **{name: partial(python_tools.python, name) for name in python_tools.PACKAGES},
+    **{name: partial(python_tools.locate_python, name) for name in python_tools.PACKAGES},
     **{
         program: partial(debian_packages.install, {program: package})
         for program, package in _DEBIAN_PACKAGES.items()

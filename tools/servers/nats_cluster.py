@@ -16,7 +16,7 @@ from typing import Any, Self
 
 from tools.process.free_ports import reserve_port
 from tools.servers.nats import NatsServer
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 _UNREACHABLE_ADDRESS = "127.0.0.1:1"
 
@@ -50,7 +50,7 @@ class NatsCluster:
                 tests can partition them.
         """
         self.store = folder
-        self.links: dict[str, SilentLink] = {}
+        self.links: dict[str, PartitionableLink] = {}
         self._routes = [reserve_port() for _ in range(size)]
         self.servers = []
         for number, route in enumerate(self._routes):
@@ -60,7 +60,7 @@ class NatsCluster:
             cluster: dict[str, Any] = {**overrides, "name": "nats", "listen": listen}
             if linked:
                 # Each server dials only the servers before it, so each pair has exactly one link.
-                links = [SilentLink(port) for port in ports[:number]]
+                links = [PartitionableLink(port) for port in ports[:number]]
                 self.links |= {f"{name}-nats-{other}": link for other, link in enumerate(links)}
                 ports = [*(link.port for link in links), route.port]
                 # Clients and servers must not discover addresses that bypass the links.

@@ -8,7 +8,7 @@ from typing import Self
 
 import urllib3
 
-from tools.installation.python_tools import python
+from tools.installation.python_tools import locate_python
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
 
@@ -24,7 +24,7 @@ class ObjectStore:
         self.port = self._lease.port
 
     async def __aenter__(self) -> Self:
-        interpreter = await asyncio.to_thread(python, "moto")
+        interpreter = await asyncio.to_thread(locate_python, "moto")
         self._process = Process(
             "object store",
             # Listen on all addresses, because a `Machine` cannot reach the host's loopback.

@@ -45,7 +45,7 @@ def locate(program: str) -> Path:
     return folder / "usr/bin" / program
 
 
-def promtool(*arguments: str | Path) -> str:
+def run_promtool(*arguments: str | Path) -> str:
     """Run promtool and return its standard output.
 
     Raises:

@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import Any, Self
 
 
-class SilentLink:
+class PartitionableLink:
     """A TCP proxy from its own `port` to the loopback port `to`, which tests can partition."""
 
     def __init__(self, to: int) -> None:

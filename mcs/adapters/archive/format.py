@@ -124,7 +124,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     ends: dict[Stream, int] = {}
 
     @property
-    def missing(self) -> int:
+    def missing_messages(self) -> int:
         """The number of messages that the last run did not export because it was interrupted."""
         exported_ends = {stream: exported.last for stream, exported in self.streams.items()}
         return sum(max(0, end - exported_ends.get(stream, 0)) for stream, end in self.ends.items())

@@ -52,12 +52,12 @@ def open_folder(folder: Path) -> FolderLog:
             f"{folder} is not an exported log, because it has no {MANIFEST}: run `mcs export "
             f"{folder}` to create one"
         )
-    if manifest.missing:
+    if manifest.missing_messages:
         _logger.warning(
             "%s lacks the last %d messages, because its export was interrupted or is still "
             "running; run `mcs export %s` to complete it",
             folder,
-            manifest.missing,
+            manifest.missing_messages,
             folder,
         )
     return FolderLog(folder, manifest)

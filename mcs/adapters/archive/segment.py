@@ -18,7 +18,7 @@ from mcs.events.frames import digest, running_digest
 from mcs.ports import Stored, Stream
 
 # This gzip level compresses three times as fast as level 6, and its output is 20 % larger.
-LEVEL: Final = 3
+GZIP_LEVEL: Final = 3
 
 
 class SegmentBuffer(msgspec.Struct):
@@ -63,7 +63,7 @@ class SegmentBuffer(msgspec.Struct):
                     running, message.sequence, message.subject, message.time_ns, message.data
                 )
         # A fixed modification time makes the file and its digest reproducible.
-        data = gzip.compress(b"".join(self.lines), LEVEL, mtime=0)
+        data = gzip.compress(b"".join(self.lines), GZIP_LEVEL, mtime=0)
         segment = Segment(
             file=format_segment_name(stream, first.sequence, last.sequence),
             first=first.sequence,

@@ -14,18 +14,18 @@ from typing import Final
 from cryptography import x509
 
 from mcs.adapters.certificates import (
-    SERVER,
+    SERVER_AUTH,
     KeyPair,
-    common_name,
+    build_subject,
     encode_certificate_pem,
     get_issue_time,
-    host_name,
+    to_alternative_name,
     is_due_for_renewal,
-    issue,
-    issued_by,
+    issue_certificate,
+    is_issued_by,
     list_hosts,
     load_key_pair,
-    new_authority,
+    create_ca,
 )
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 
@@ -35,7 +35,7 @@ SERVING_LIFETIME: Final = dt.timedelta(days=90)
 # This is the time that a new CA has to reach the API servers before it signs anything. The webhook
 # configurations are reconciled every minute.
 CA_PROPAGATION_DELAY: Final = dt.timedelta(minutes=10)
-_SUBJECT: Final = common_name("mcs webhook")
+_SUBJECT: Final = build_subject("mcs webhook")
 
 
 class CertificateAuthority:
@@ -58,19 +58,19 @@ class CertificateAuthority:
         signer, older_cas = _read_cas(data, now)
         if signer is None or is_due_for_renewal(signer.certificate, now):
             older_cas = [signer.certificate] if signer else []
-            signer = new_authority(
+            signer = create_ca(
                 f"mcs webhook authority {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME
             )
         ca_bundle = [signer.certificate, *older_cas]
         serving = _read_key_pair(data, CERTIFICATE, KEY)
         if serving is None or not self._should_keep(serving.certificate, ca_bundle, now):
-            names = [host_name(host) for host in self._hosts]
-            serving = issue(signer, _SUBJECT, now, SERVING_LIFETIME, usages=[SERVER], names=names)
+            names = [to_alternative_name(host) for host in self._hosts]
+            serving = issue_certificate(signer, _SUBJECT, now, SERVING_LIFETIME, usages=[SERVER_AUTH], names=names)
         wanted = {
             CA: b"".join(map(encode_certificate_pem, ca_bundle)),
-            CA_KEY: signer.key_pem(),
-            CERTIFICATE: serving.certificate_pem(),
-            KEY: serving.key_pem(),
+            CA_KEY: signer.to_key_pem(),
+            CERTIFICATE: serving.to_certificate_pem(),
+            KEY: serving.to_key_pem(),
         }
         return None if wanted == dict(data) else wanted
 
@@ -89,11 +89,11 @@ class CertificateAuthority:
         usable = (
             now < serving.not_valid_after_utc
             and list_hosts(serving) == sorted(self._hosts)
-            and any(issued_by(serving, ca) for ca in ca_bundle)
+            and any(is_issued_by(serving, ca) for ca in ca_bundle)
         )
         is_propagating = len(ca_bundle) > 1 and now < get_issue_time(newest) + CA_PROPAGATION_DELAY
         return usable and (
-            is_propagating or (issued_by(serving, newest) and not is_due_for_renewal(serving, now))
+            is_propagating or (is_issued_by(serving, newest) and not is_due_for_renewal(serving, now))
         )
 
 

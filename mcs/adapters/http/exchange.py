@@ -95,7 +95,7 @@ class HttpConnection(TcpConnection):
         headers = tuple((key.decode(), value.decode("latin-1")) for key, value in event.headers)
         return HttpRequest(event.method.decode(), event.target.decode("latin-1"), headers)
 
-    async def ask(self, request: HttpRequest) -> None:
+    async def send_request(self, request: HttpRequest) -> None:
         """Send a request without a body, and read the status and headers of the response.
 
         Raises:

@@ -11,7 +11,7 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 
-from mcs.adapters.http.serving import served
+from mcs.adapters.http.serving import serve_application
 
 
 @contextlib.asynccontextmanager
@@ -68,7 +68,7 @@ async def serve_health(
             "/debug/placements", functools.partial(_handle_placements, describe_placements)
         )
     what, remedy = f"metrics on port {port}", "choose another port with --metrics-port"
-    async with served(app, host, port, what=what, remedy=remedy, ending_s=1.0) as bound:
+    async with serve_application(app, host, port, what=what, remedy=remedy, ending_s=1.0) as bound:
         yield bound
 
 

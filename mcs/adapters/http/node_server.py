@@ -20,12 +20,12 @@ from typing import Any, Final
 import h11
 from cryptography import x509
 
-from mcs.adapters.certificates import SERVER, common_name, issue, new_authority
+from mcs.adapters.certificates import SERVER_AUTH, build_subject, issue_certificate, create_ca
 from mcs.adapters.http.exchange import READ_BYTES, HttpConnection, TcpConnection
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings, Unavailable
-from mcs.kubernetes.nodes.remote_command import CommandStatus, has_status
-from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORTS
+from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, ends_with_status
+from mcs.kubernetes.nodes.virtual_nodes import KUBELET_PORT_COUNT
 from mcs.ports import Connection, Exchange, HttpRequest, HttpResponse
 
 # This many ports at the start of the range are reserved for virtual nodes, so that users cannot
@@ -47,7 +47,7 @@ KubeletHandler = Callable[[str, HttpRequest, Mapping[str, Any] | None], Awaitabl
 _logger = logging.getLogger(__name__)
 
 
-class NodeServers:
+class TcpNodeServers:
     """An implementation of `mcs.ports.NodeServers` that listens on a range of TCP ports.
 
     Args:
@@ -65,7 +65,7 @@ class NodeServers:
             self.address = str(ipaddress.ip_address(address))
         except ValueError as error:
             raise BadSettings(f"--node-address {address!r} is not an IP address") from error
-        last_port = min(first_port + KUBELET_PORTS - 1, 65_535)
+        last_port = min(first_port + KUBELET_PORT_COUNT - 1, 65_535)
         # The dict is an ordered set of the free ports, highest first. A released port goes to the
         # end, so that the gateway does not immediately reuse it for another Service.
         self._free_ports = dict.fromkeys(range(last_port, first_port - 1, -1))
@@ -282,10 +282,10 @@ async def _handle_request(
 
 async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
     """Copy the upstream response to the client, and report an error if it is interrupted."""
-    status = CommandStatus() if has_status(client.response.headers) else None
+    status = ExitStatusTracker() if ends_with_status(client.response.headers) else None
     try:
         while data := await upstream.read():
-            await client.write(status.whole(data) if status else data)
+            await client.write(status.feed(data) if status else data)
         failure = "the connection to the container broke" if status else ""
     except Unavailable as error:
         failure = str(error)
@@ -296,7 +296,7 @@ async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
     await _end_response(client, status, failure)
 
 
-async def _end_response(client: HttpConnection, status: CommandStatus | None, failure: str) -> None:
+async def _end_response(client: HttpConnection, status: ExitStatusTracker | None, failure: str) -> None:
     """End the response, including an error message if it is incomplete.
 
     Args:
@@ -305,7 +305,7 @@ async def _end_response(client: HttpConnection, status: CommandStatus | None, fa
         failure: Why the response is incomplete, or an empty string if it is complete.
     """
     if status:
-        await client.write(status.failure(f"the command's connection ended: {failure}"))
+        await client.write(status.build_failure_frame(f"the command's connection ended: {failure}"))
     elif failure and not client.response.upgraded:
         await client.write(f"\nmcs: the stream ends here: {failure}\n".encode())
     await client.end_body()
@@ -340,12 +340,12 @@ def _load_self_signed_certificate(context: ssl.SSLContext, address: str) -> None
     configured to.
     """
     now = dt.datetime.now(dt.UTC)
-    pair = issue(
-        new_authority(f"mcs virtual nodes {now:%Y-%m-%d %H:%M:%S}", now, _CERTIFICATE_LIFETIME),
-        common_name("mcs virtual node"),
+    pair = issue_certificate(
+        create_ca(f"mcs virtual nodes {now:%Y-%m-%d %H:%M:%S}", now, _CERTIFICATE_LIFETIME),
+        build_subject("mcs virtual node"),
         now,
         _CERTIFICATE_LIFETIME,
-        usages=[SERVER],
+        usages=[SERVER_AUTH],
         names=[x509.IPAddress(ipaddress.ip_address(address))],
     )
-    load_certificate(context, pair.certificate_pem(), pair.key_pem())
+    load_certificate(context, pair.to_certificate_pem(), pair.to_key_pem())

@@ -16,7 +16,7 @@ from aiohttp import web
 READ_S: Final = 10.0
 
 
-class RequestBodies:
+class RequestBodyReader:
     """A reader of request bodies that limits their size, individually and in total.
 
     Args:

@@ -43,7 +43,7 @@ def limit_concurrency(
     return handle
 
 
-async def write_in_time(request: web.Request, write: Awaitable[None]) -> None:
+async def write_with_timeout(request: web.Request, write: Awaitable[None]) -> None:
     """Await a write to the client, and disconnect a client that has stopped reading.
 
     Raises:

@@ -11,7 +11,7 @@ from mcs.errors import BadSettings
 
 
 @contextlib.asynccontextmanager
-async def served(
+async def serve_application(
     app: web.Application,
     host: str,
     port: int,

@@ -16,7 +16,7 @@ from typing import Final, Self
 
 from aiohttp import web
 
-from mcs.adapters.http.request_bodies import RequestBodies
+from mcs.adapters.http.request_bodies import RequestBodyReader
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings
 
@@ -74,7 +74,7 @@ class WebhookServer:
         self._tls: ssl.SSLContext | None = None
         self._listener: asyncio.Server | None = None
         self._connections_max = connections_max
-        self._bodies = RequestBodies(body_max, bodies_max)
+        self._bodies = RequestBodyReader(body_max, bodies_max)
         self._app = web.Application()
         for path in handlers:
             for route in (path, path + "/{word}"):

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from mcs.adapters.kubernetes.configuration import JSON, open_client
-from mcs.adapters.kubernetes.decoding import decoding
+from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.adapters.kubernetes.transport import CONNECTIONS, Transport
 from mcs.adapters.kubernetes.watch import WATCH_TIMEOUT_S, get_idle_timeout_s, read_events
 from mcs.errors import Expired, Invalid
@@ -81,7 +81,7 @@ class KubernetesCluster(Transport):
         }
         path = _build_path(kind, namespace) + _build_query(query, labels, fields)
         async with self.stream(path, where, get_idle_timeout_s(kind)) as content:
-            yield read_events(content, decoding(kind), where)
+            yield read_events(content, get_decoder(kind), where)
 
     async def get(self, kind: Kind[T], name: str, *, namespace: str = "") -> T:
         """Return one object, decoded into the struct of its kind."""
@@ -89,7 +89,7 @@ class KubernetesCluster(Transport):
             _build_path(kind, namespace, name),
             self._describe_request("get", kind, namespace, name),
         )
-        return decoding(kind).object(await self.send("GET", path, where))
+        return get_decoder(kind).decode_object(await self.send("GET", path, where))
 
     async def read(self, kind: Kind[T], name: str, *, namespace: str = "") -> dict[str, object]:
         """Return one object with all of its fields, as JSON-like data."""
@@ -118,7 +118,7 @@ class KubernetesCluster(Transport):
             "create", kind, namespace, name or _get_manifest_name(manifest), subresource
         )
         data = await self.send("POST", path, where, _encode(manifest))
-        return kind.type() if subresource else decoding(kind).object(data)
+        return kind.type() if subresource else get_decoder(kind).decode_object(data)
 
     async def patch(
         self,
@@ -138,7 +138,7 @@ class KubernetesCluster(Transport):
         data = await self.send(
             "PATCH", path, where, _encode(patch), type.value, repeatable=_is_conditional(patch)
         )
-        return decoding(kind).object(data)
+        return get_decoder(kind).decode_object(data)
 
     async def delete(
         self,
@@ -172,7 +172,7 @@ class KubernetesCluster(Transport):
         accept = METADATA_LIST if kind.type is Unread else JSON
         while True:
             path = _build_path(kind, namespace) + _build_query(query, labels, fields)
-            page = decoding(kind).decode_page(await self.send("GET", path, where, accept=accept))
+            page = get_decoder(kind).decode_page(await self.send("GET", path, where, accept=accept))
             items += kind.kept(page.items or ())
             if not page.metadata.continue_:
                 return Listed(items, page.metadata.resource_version)

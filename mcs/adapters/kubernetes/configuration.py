@@ -182,7 +182,7 @@ async def open_client(kubeconfig: str | None, context: str | None) -> ApiServerC
         kube_config._cleanup_temp_files()  # noqa: SLF001 - no public way
 
 
-def context_names(kubeconfig: str | None) -> tuple[str, ...]:
+def list_context_names(kubeconfig: str | None) -> tuple[str, ...]:
     """Return the context names in a kubeconfig, or an empty tuple if the file does not exist.
 
     The path defaults to the one that kubectl uses.

@@ -15,7 +15,7 @@ from msgspec.structs import fields, force_setattr
 from mcs.adapters.kubernetes.errors import ApiStatus
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NOTHING, Kind, Object, Pod
-from mcs.kubernetes.pods.origin import needs_origin, with_origin
+from mcs.kubernetes.pods.origin import needs_origin, attach_origin
 from mcs.ports import Change, Watched
 
 T = TypeVar("T", bound=Object)
@@ -72,11 +72,11 @@ class KindDecoder(Generic[T]):
         self._event: msgspec.json.Decoder[_Event[T]] = msgspec.json.Decoder(_Event[type])  # type: ignore[valid-type] # as above
         self._raw_fields = _find_raw_fields(type)
 
-    def object(self, data: bytes) -> T:
+    def decode_object(self, data: bytes) -> T:
         """Decode a single object."""
         item: Any = self._copy_raw_fields(_decode(self._object, data))
         if self._type is Pod:
-            item = with_origin(item, data)
+            item = attach_origin(item, data)
         return cast(T, item)
 
     def decode_page(self, data: bytes) -> ListPage[T]:
@@ -106,7 +106,7 @@ class KindDecoder(Generic[T]):
             raise _to_cluster_error(error) from error
         item: Any = self._copy_raw_fields(event.object)
         if self._type is Pod and needs_origin(item):
-            item = with_origin(item, _decode(_raw_event_decoder, line).object)
+            item = attach_origin(item, _decode(_raw_event_decoder, line).object)
         return Watched(event.type, item)
 
     def _copy_raw_fields(self, item: T) -> T:
@@ -122,10 +122,10 @@ class KindDecoder(Generic[T]):
 def _with_origins(items: list[Any], data: bytes) -> list[Any]:
     if not any(map(needs_origin, items)):
         return items
-    return list(map(with_origin, items, _decode(_raw_page_decoder, data).items))
+    return list(map(attach_origin, items, _decode(_raw_page_decoder, data).items))
 
 
-def decoding(kind: Kind[T]) -> KindDecoder[T]:
+def get_decoder(kind: Kind[T]) -> KindDecoder[T]:
     """Return the cached decoder for a Kubernetes kind."""
     kind_decoder: KindDecoder[T] | None = _decoders.get(kind.type)
     if kind_decoder is None:

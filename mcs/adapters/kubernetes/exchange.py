@@ -33,7 +33,7 @@ async def open_exchange(client: ApiServerClient, request: HttpRequest) -> HttpCo
             reader, writer = await client.route.connect(url.hostname or "", port)
             connection = HttpConnection(reader, writer, h11.CLIENT)
             try:
-                await connection.ask(
+                await connection.send_request(
                     _complete_request(request, url, await client.get_auth_headers())
                 )
             except BaseException:

@@ -29,13 +29,13 @@ _READ_BYTES: Final = 64 * 1024
 _logger = logging.getLogger(__name__)
 
 
-def forward_url(context: str, namespace: str, pod: str, port: int) -> str:
+def build_port_forward_url(context: str, namespace: str, pod: str, port: int) -> str:
     """Return the `kubernetes://` URL that identifies a pod's port for `open_port_forward`."""
     return f"kubernetes://{quote(context, safe='')}/{namespace}/{pod}/{port}"
 
 
 @contextlib.asynccontextmanager
-async def forwarded(url: str) -> AsyncGenerator[str, None]:
+async def open_port_forward(url: str) -> AsyncGenerator[str, None]:
     """Forward a local port to the NATS server at a `kubernetes://` URL while the context is open.
 
     Yields:

@@ -36,7 +36,7 @@ def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_P
     """
     if not messages:
         raise ValueError("an append needs at least one message")
-    streams = {stream_of(subject) for subject, _ in messages}
+    streams = {get_stream_for_subject(subject) for subject, _ in messages}
     if len(streams) > 1:
         raise BadSubject("all messages of an append must belong to the same stream")
     stream = streams.pop()
@@ -56,7 +56,7 @@ def check_append(messages: Sequence[tuple[str, bytes]], max_payload: int = MAX_P
     return stream
 
 
-def stream_of(subject: str) -> Stream:
+def get_stream_for_subject(subject: str) -> Stream:
     """Return the stream that stores the messages on a subject.
 
     Raises:

@@ -45,7 +45,7 @@ _ERROR_SEARCH_BYTES: Final = 200
 Headers = dict[str, str]
 
 
-class Connection:
+class NatsConnection:
     """A NATS connection that reconnects indefinitely and tracks its requests in flight."""
 
     def __init__(self, client: Client, redacted_url: str, *, request_timeout_s: float) -> None:
@@ -74,7 +74,7 @@ class Connection:
         self.connected.set()
 
     @property
-    def missing(self) -> str:
+    def unavailable_reason(self) -> str:
         """A message that says that NATS is unreachable, or an empty string while connected."""
         return "" if self.connected.is_set() else f"NATS at {self.redacted_url} is unreachable"
 
@@ -82,9 +82,9 @@ class Connection:
     def fatal_reason(self) -> str:
         """A message that says that the client has stopped reconnecting, or an empty string."""
         reconnecting = self.client._reconnection_task  # noqa: SLF001 (no public way)
-        if self._closing or not self.missing or (reconnecting and not reconnecting.done()):
+        if self._closing or not self.unavailable_reason or (reconnecting and not reconnecting.done()):
             return ""
-        return f"{self.missing}, and the client has stopped reconnecting"
+        return f"{self.unavailable_reason}, and the client has stopped reconnecting"
 
     @property
     def max_payload(self) -> int:

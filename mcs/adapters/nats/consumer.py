@@ -23,7 +23,7 @@ import msgspec
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from mcs.adapters.nats.connection import Connection
+from mcs.adapters.nats.connection import NatsConnection
 from mcs.adapters.nats.consumer_api import (
     NS_PER_S,
     create_consumer,
@@ -52,7 +52,7 @@ _BUFFER_BYTES: Final = 8 * 1024 * 1024
 _PULL_EXPIRY_S: Final = 60.0
 
 
-class Consumer:
+class PullConsumer:
     """An ephemeral JetStream pull consumer. It is discarded once it is `broken`.
 
     Args:
@@ -67,7 +67,7 @@ class Consumer:
 
     def __init__(
         self,
-        connection: Connection,
+        connection: NatsConnection,
         stream: Stream,
         subject: str,
         *,

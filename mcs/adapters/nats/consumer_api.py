@@ -10,7 +10,7 @@ import msgspec
 from nats.aio.msg import Msg
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 
-from mcs.adapters.nats.connection import Connection, get_status_code
+from mcs.adapters.nats.connection import NatsConnection, get_status_code
 from mcs.adapters.nats.jetstream_api import (
     ConsumerResponse,
     call_api,
@@ -68,7 +68,7 @@ def generate_consumer_name() -> str:
 
 
 async def create_consumer(
-    connection: Connection, stream: Stream, name: str, *, start: int | None, subject: str
+    connection: NatsConnection, stream: Stream, name: str, *, start: int | None, subject: str
 ) -> str:
     """Create an ephemeral pull consumer.
 
@@ -107,7 +107,7 @@ async def create_consumer(
     return response.cluster.leader
 
 
-async def delete_consumer(connection: Connection, stream: Stream, name: str) -> None:
+async def delete_consumer(connection: NatsConnection, stream: Stream, name: str) -> None:
     """Request the deletion of a consumer, without waiting for the response.
 
     Raises:
@@ -117,7 +117,7 @@ async def delete_consumer(connection: Connection, stream: Stream, name: str) -> 
 
 
 async def get_on_subject(
-    connection: Connection, stream: Stream, sequence: int, subject: str
+    connection: NatsConnection, stream: Stream, sequence: int, subject: str
 ) -> Stored | None:
     """Return the message with a sequence if it is on `subject`, and None otherwise.
 
@@ -136,7 +136,7 @@ async def get_on_subject(
 
 
 async def get_last_on_subject(
-    connection: Connection, stream: Stream, subject: str
+    connection: NatsConnection, stream: Stream, subject: str
 ) -> Stored | None:
     """Return the last message on a subject, or None if the subject has no messages.
 
@@ -154,7 +154,7 @@ async def get_last_on_subject(
 
 
 async def _find_message(
-    connection: Connection, stream: Stream, subject: str, sequence: int | None
+    connection: NatsConnection, stream: Stream, subject: str, sequence: int | None
 ) -> Stored | None:
     """Read the message with a sequence, or the last message on `subject`, through consumers.
 
@@ -194,7 +194,7 @@ async def _find_message(
     stop=stop_after_attempt(21),
     reraise=True,
 )
-async def _pull_one(connection: Connection, stream: Stream, name: str) -> Msg:
+async def _pull_one(connection: NatsConnection, stream: Stream, name: str) -> Msg:
     """Return the next message of a new consumer, or a status message.
 
     This needs a dedicated inbox. A delivered message keeps the subject on which it was stored, so

@@ -18,9 +18,9 @@ import msgspec
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from mcs.adapters.certificates import alternative_names
+from mcs.adapters.certificates import get_alternative_names
 from mcs.adapters.nats.tls import load_tls_context
-from mcs.deployment.nats_accounts import Member, member_named
+from mcs.deployment.nats_accounts import NatsMember, parse_member
 from mcs.errors import BadSettings
 
 # In base32, this prefix byte makes a user's public key start with the letter U.
@@ -44,7 +44,7 @@ class Credentials(msgspec.Struct, frozen=True, kw_only=True):
     tls_key: str = ""
 
 
-def connect_options(credentials: Credentials) -> tuple[dict[str, Any], str]:
+def build_connect_options(credentials: Credentials) -> tuple[dict[str, Any], str]:
     """Return the connection options for nats-py, and the public nkey if `nkey_file` is set.
 
     The files are read immediately, so that an invalid file fails before the first connection
@@ -83,15 +83,15 @@ def read_tls(credentials: Credentials) -> ssl.SSLContext:
     return load_tls_context(credentials.tls_ca, credentials.tls_cert, credentials.tls_key)
 
 
-def member_of(certificate: str) -> Member | None:
+def read_member(certificate: str) -> NatsMember | None:
     """Return the member that a certificate file identifies.
 
     The result is None if the path is empty or if `mcs nats` did not issue the certificate.
     """
     if not certificate:
         return None
-    names = alternative_names(x509.load_pem_x509_certificate(Path(certificate).read_bytes()))
-    members = map(member_named, names.get_values_for_type(x509.DNSName))
+    names = get_alternative_names(x509.load_pem_x509_certificate(Path(certificate).read_bytes()))
+    members = map(parse_member, names.get_values_for_type(x509.DNSName))
     return next(filter(None, members), None)
 
 

@@ -34,39 +34,39 @@ import msgspec
 from cryptography import x509
 
 from mcs.adapters.certificates import (
-    CLIENT,
-    SERVER,
+    CLIENT_AUTH,
+    SERVER_AUTH,
     KeyPair,
-    alternative_names,
-    common_name,
-    host_name,
+    get_alternative_names,
+    build_subject,
+    to_alternative_name,
     is_due_for_renewal,
-    issue,
-    issued_by,
+    issue_certificate,
+    is_issued_by,
     list_hosts,
     load_key_pair,
-    new_authority,
+    create_ca,
 )
 from mcs.adapters.nats.credentials import Credentials
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
-    CONFIGURATION,
-    MAX_SECRET,
-    PROCESS_OF,
+    CONFIGURATION_FILE,
+    MAX_SECRET_BYTES,
+    PROCESS_BY_ROLE,
     SERVER_HOSTS,
-    chart_values,
-    member_secret,
-    server_configuration,
-    server_secret,
+    render_chart_values,
+    render_member_secret,
+    render_server_configuration,
+    render_server_secret,
 )
 from mcs.errors import BadSettings
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
-from mcs.names import cluster_name
+from mcs.names import parse_cluster_name
 
 # Both lifetimes are the same as kubeadm's defaults.
 CA_LIFETIME: Final = dt.timedelta(days=3650)
-LIFE: Final = dt.timedelta(days=365)
+CERTIFICATE_LIFETIME: Final = dt.timedelta(days=365)
 PORT: Final = 4222
 # Existing folders are recognized by this text in the name of their CA, so it must not change.
 _CA_NAME: Final = "mcs NATS authority"
@@ -79,13 +79,13 @@ _LOCK: Final = "lock"
 _DATA: Final = "data"
 _SECRET: Final = "secret.json"  # noqa: S105 (a file's name)
 _VALUES: Final = "values.json"
-_SERVER_FILES: Final = (CA, CERTIFICATE, KEY, CONFIGURATION)
+_SERVER_FILES: Final = (CA, CERTIFICATE, KEY, CONFIGURATION_FILE)
 _PRIVATE_FILES: Final = {KEY, _CA_KEY, _SECRET}
 # These roles connect from inside clusters. The other roles, including auditors, are used by people.
-_IN_CLUSTER_ROLES: Final = {Role.CLUSTER, Role.SCHEDULER}
+_IN_CLUSTER_ROLES: Final = {NatsRole.CLUSTER, NatsRole.SCHEDULER}
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class FolderUpdate(msgspec.Struct, frozen=True, kw_only=True):
     """A summary of the changes that `CredentialsFolder.update` made.
 
     Attributes:
@@ -95,8 +95,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
         configuration: Whether the server's configuration changed.
     """
 
-    issued: tuple[Member, ...] = ()
-    removed: tuple[Member, ...] = ()
+    issued: tuple[NatsMember, ...] = ()
+    removed: tuple[NatsMember, ...] = ()
     server_certificate: bool = False
     configuration: bool = False
 
@@ -121,7 +121,7 @@ class CredentialsFolder:
         return (self.path / _URL).read_text().strip()
 
     @property
-    def near_url(self) -> str:
+    def local_url(self) -> str:
         """The URL at which users on this machine reach the NATS server."""
         local_file = self.path / _LOCAL_URL
         return local_file.read_text().strip() if local_file.exists() else self.url
@@ -129,18 +129,18 @@ class CredentialsFolder:
     @property
     def tag(self) -> str:
         """The server tag that shows that a server has loaded this folder's current member list."""
-        configuration = json.loads((self.server / CONFIGURATION).read_text())
+        configuration = json.loads((self.server / CONFIGURATION_FILE).read_text())
         return str(configuration["server_tags"][0])
 
     def exists(self) -> bool:
         """Return whether the folder has been initialized with a CA."""
         return (self.path / CA).exists()
 
-    def place(self, member: Member) -> Path:
+    def get_member_path(self, member: NatsMember) -> Path:
         """Return the subfolder that holds a member's credentials."""
         return self.path / f"{member.role}s" / member.name
 
-    def login(self, member: Member) -> MemberLogin:
+    def get_login(self, member: NatsMember) -> MemberLogin:
         """Return the URL and the credentials with which a member connects.
 
         If `path` is itself the subfolder of a single member, that member's credentials are
@@ -149,9 +149,9 @@ class CredentialsFolder:
         Raises:
             BadSettings: The folder has no credentials for the member.
         """
-        directory = self.path if (self.path / CERTIFICATE).exists() else self.place(member)
+        directory = self.path if (self.path / CERTIFICATE).exists() else self.get_member_path(member)
         if not (directory / CERTIFICATE).exists():
-            role = "" if member.role is Role.CLUSTER else f" --role {member.role}"
+            role = "" if member.role is NatsRole.CLUSTER else f" --role {member.role}"
             remedy = f"mcs nats add {member.name}{role}" if self.exists() else "mcs nats init"
             raise BadSettings(
                 f"{directory} has no credentials for NATS: run `{remedy}` to create them"
@@ -167,18 +167,18 @@ class CredentialsFolder:
             ),
         )
 
-    def secret(self, member: Member) -> Json:
+    def read_member_secret(self, member: NatsMember) -> Json:
         """Return the Kubernetes Secret with the credentials of a member that runs in a cluster."""
-        return msgspec.json.decode((self.place(member) / _SECRET).read_bytes(), type=Json)
+        return msgspec.json.decode((self.get_member_path(member) / _SECRET).read_bytes(), type=Json)
 
-    def server_secret(self) -> Json:
+    def read_server_secret(self) -> Json:
         """Return the Kubernetes Secret with the server's certificate and configuration.
 
         Raises:
             BadSettings: The Secret would exceed the size limit of Kubernetes.
         """
         size = sum((self.server / name).stat().st_size for name in _SERVER_FILES)
-        if size > MAX_SECRET:
+        if size > MAX_SECRET_BYTES:
             raise BadSettings(
                 f"the Secret for nats-server would take {size / 2**20:.1f} MiB, but Kubernetes "
                 "allows only 1 MiB, which is enough for about 350 clusters: run nats-server "
@@ -186,27 +186,27 @@ class CredentialsFolder:
             )
         return msgspec.json.decode((self.server / _SECRET).read_bytes(), type=Json)
 
-    def members(self) -> dict[Member, x509.Certificate]:
+    def list_members(self) -> dict[NatsMember, x509.Certificate]:
         """Return all members with their certificates.
 
         Raises:
             BadSettings: A certificate cannot be read.
         """
         certificates = {}
-        for role in Role:
+        for role in NatsRole:
             for file in sorted((self.path / f"{role}s").glob(f"*/{CERTIFICATE}")):
-                certificates[Member(role, file.parent.name)] = _read_certificate(file)
+                certificates[NatsMember(role, file.parent.name)] = _read_certificate(file)
         return certificates
 
     def update(
         self,
         now: dt.datetime,
         *,
-        add: Iterable[Member] = (),
-        remove: Iterable[Member] = (),
+        add: Iterable[NatsMember] = (),
+        remove: Iterable[NatsMember] = (),
         server_hosts: Sequence[str] = (),
         port: int = PORT,
-    ) -> Change:
+    ) -> FolderUpdate:
         """Add and remove members, renew certificates that are due, and write all derived files.
 
         The first call also creates the CA.
@@ -224,27 +224,27 @@ class CredentialsFolder:
             BadSettings: The folder is not writable or contains unrelated files, the CA key is
                 missing, or a host is neither a DNS name nor an IP address.
         """
-        added = [Member(requested.role, cluster_name(requested.name)) for requested in add]
-        unwanted = [Member(requested.role, cluster_name(requested.name)) for requested in remove]
+        added = [NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in add]
+        unwanted = [NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in remove]
         names = [_validate_host(name) for name in server_hosts]
         with _translate_os_errors(self.path):
             self._check_owner()
         with _translate_os_errors(self.path), self._lock():
             ca = self._load_or_create_ca(now)
-            removed = [member for member in unwanted if self.place(member).exists()]
+            removed = [member for member in unwanted if self.get_member_path(member).exists()]
             for member in removed:
-                _remove_generated_files(self.place(member))
+                _remove_generated_files(self.get_member_path(member))
             renewed = self._update_server(ca, names, port, now)
-            members = self.members()
+            members = self.list_members()
             issued = [
                 member
                 for member in sorted({*members, *added})
-                if not _can_keep(self.place(member), members.get(member), ca, now)
+                if not _can_keep(self.get_member_path(member), members.get(member), ca, now)
             ]
             for member in issued:
                 self._issue(member, ca, now)
             configured = self._write_derived_files()
-        return Change(
+        return FolderUpdate(
             issued=tuple(issued),
             removed=tuple(removed),
             server_certificate=renewed,
@@ -257,7 +257,7 @@ class CredentialsFolder:
         file = self.path / _CONTEXT
         return file.read_text() if file.exists() else ""
 
-    def locate_server(self, context: str, local_url: str) -> None:
+    def save_server_location(self, context: str, local_url: str) -> None:
         """Record where the NATS server is installed.
 
         Args:
@@ -283,18 +283,18 @@ class CredentialsFolder:
         """
         with _translate_os_errors(self.path):
             if self._is_managed_by_mcs():
-                for directory in (self.server, *(self.place(member) for member in self.members())):
+                for directory in (self.server, *(self.get_member_path(member) for member in self.list_members())):
                     _remove_generated_files(directory)
                 for name in (CA, _CA_KEY, _URL, _LOCAL_URL, _CONTEXT, _LOCK):
                     (self.path / name).unlink(missing_ok=True)
-            for emptied in (*(self.path / f"{role}s" for role in Role), self.path):
+            for emptied in (*(self.path / f"{role}s" for role in NatsRole), self.path):
                 # A folder that still contains the user's own files is kept.
                 with contextlib.suppress(OSError):
                     emptied.rmdir()
 
     def _is_managed_by_mcs(self) -> bool:
         """Return whether mcs wrote this folder, judging by its server configuration or its CA."""
-        if (self.server / CONFIGURATION).exists():
+        if (self.server / CONFIGURATION_FILE).exists():
             return True
         try:
             issuer = _read_certificate(self.path / CA).issuer.rfc4514_string()
@@ -323,9 +323,9 @@ class CredentialsFolder:
     def _load_or_create_ca(self, now: dt.datetime) -> KeyPair:
         certificate, key = self.path / CA, self.path / _CA_KEY
         if not certificate.exists() and not key.exists():
-            ca = new_authority(f"{_CA_NAME} {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
-            _write(key, ca.key_pem(), durable=True)
-            _write(certificate, ca.certificate_pem(), durable=True)
+            ca = create_ca(f"{_CA_NAME} {now:%Y-%m-%d %H:%M:%S}", now, CA_LIFETIME)
+            _write(key, ca.to_key_pem(), durable=True)
+            _write(certificate, ca.to_certificate_pem(), durable=True)
             return ca
         try:
             return load_key_pair(certificate.read_bytes(), key.read_bytes())
@@ -354,29 +354,29 @@ class CredentialsFolder:
             return False
         # The certificate is also for client authentication, because the servers of a NATS cluster
         # connect to each other.
-        pair = issue(
+        pair = issue_certificate(
             ca,
-            common_name("nats-server"),
+            build_subject("nats-server"),
             now,
-            LIFE,
-            usages=[SERVER, CLIENT],
-            names=[host_name(name) for name in names],
+            CERTIFICATE_LIFETIME,
+            usages=[SERVER_AUTH, CLIENT_AUTH],
+            names=[to_alternative_name(name) for name in names],
         )
         _write_pair(self.server, pair, ca)
         return True
 
-    def _issue(self, member: Member, ca: KeyPair, now: dt.datetime) -> None:
-        directory, old = self.place(member), self.members().get(member)
+    def _issue(self, member: NatsMember, ca: KeyPair, now: dt.datetime) -> None:
+        directory, old = self.get_member_path(member), self.list_members().get(member)
         # A renewed certificate keeps the member's random ID. A member that was removed and added
         # again gets a new ID, so that the server rejects its old certificate.
         id = _get_member_id(old) if old else secrets.token_hex(4)
         user = msgspec.structs.replace(member, id=id).user
-        pair = issue(
+        pair = issue_certificate(
             ca,
-            common_name(member.name),
+            build_subject(member.name),
             now,
-            LIFE,
-            usages=[CLIENT],
+            CERTIFICATE_LIFETIME,
+            usages=[CLIENT_AUTH],
             names=[x509.DNSName(user)],
         )
         _write_pair(directory, pair, ca)
@@ -384,25 +384,25 @@ class CredentialsFolder:
     def _write_derived_files(self) -> bool:
         """Write the files that depend on the member list, and return whether nats.conf changed."""
         url, local = self.path / _URL, self.path / _LOCAL_URL
-        for member in self.members():
+        for member in self.list_members():
             directory, uses_local_url = (
-                self.place(member),
+                self.get_member_path(member),
                 local.exists() and member.role not in _IN_CLUSTER_ROLES,
             )
             _write(directory / _URL, (local if uses_local_url else url).read_bytes())
-            if member.role in PROCESS_OF and (directory / KEY).exists():
+            if member.role in PROCESS_BY_ROLE and (directory / KEY).exists():
                 files = {name: (directory / name).read_bytes() for name in (CA, CERTIFICATE, KEY)}
-                _write(directory / _SECRET, member_secret(member, files).encode())
+                _write(directory / _SECRET, render_member_secret(member, files).encode())
         members_with_ids = [
             msgspec.structs.replace(member, id=_get_member_id(certificate))
-            for member, certificate in self.members().items()
+            for member, certificate in self.list_members().items()
         ]
         changed = _write(
-            self.server / CONFIGURATION, server_configuration(members_with_ids).encode()
+            self.server / CONFIGURATION_FILE, render_server_configuration(members_with_ids).encode()
         )
-        _write(self.server / _VALUES, chart_values(members_with_ids).encode())
+        _write(self.server / _VALUES, render_chart_values(members_with_ids).encode())
         files = {name: (self.server / name).read_bytes() for name in _SERVER_FILES}
-        _write(self.server / _SECRET, server_secret(files).encode())
+        _write(self.server / _SECRET, render_server_secret(files).encode())
         return changed
 
 
@@ -415,7 +415,7 @@ def _can_keep(
     """
     if certificate is None or is_due_for_renewal(certificate, now):
         return False
-    if not issued_by(certificate, ca.certificate):
+    if not is_issued_by(certificate, ca.certificate):
         return False
     try:
         load_key_pair((directory / CERTIFICATE).read_bytes(), (directory / KEY).read_bytes())
@@ -428,7 +428,7 @@ def _can_keep(
 
 def _get_member_id(certificate: x509.Certificate) -> str:
     """Return a member's random ID, which is the first part of its certificate's user name."""
-    return alternative_names(certificate).get_values_for_type(x509.DNSName)[0].partition(".")[0]
+    return get_alternative_names(certificate).get_values_for_type(x509.DNSName)[0].partition(".")[0]
 
 
 def _read_certificate(file: Path) -> x509.Certificate:
@@ -441,14 +441,14 @@ def _read_certificate(file: Path) -> x509.Certificate:
 
 
 def _write_pair(directory: Path, pair: KeyPair, ca: KeyPair) -> None:
-    _write(directory / CA, ca.certificate_pem())
-    _write(directory / KEY, pair.key_pem())
-    _write(directory / CERTIFICATE, pair.certificate_pem())
+    _write(directory / CA, ca.to_certificate_pem())
+    _write(directory / KEY, pair.to_key_pem())
+    _write(directory / CERTIFICATE, pair.to_certificate_pem())
 
 
 def _remove_generated_files(directory: Path) -> None:
     """Remove the files that mcs wrote to a subfolder, and the subfolder if it is then empty."""
-    for name in (*_PRIVATE_FILES, CA, CERTIFICATE, _URL, CONFIGURATION, _VALUES):
+    for name in (*_PRIVATE_FILES, CA, CERTIFICATE, _URL, CONFIGURATION_FILE, _VALUES):
         (directory / name).unlink(missing_ok=True)
     # A folder that still contains the user's own files is kept.
     with contextlib.suppress(OSError):
@@ -480,7 +480,7 @@ def _write(file: Path, data: bytes, *, durable: bool = False) -> bool:
     return True
 
 
-def default_folder() -> Path:
+def get_default_folder() -> Path:
     """Return the path of the credentials folder that mcs uses by default."""
     home = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
     return Path(home) / "mcs" / "nats"

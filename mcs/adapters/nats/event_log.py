@@ -25,9 +25,9 @@ from nats.aio.msg import Msg
 from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
-from mcs.adapters.nats.connection import Connection, Headers
+from mcs.adapters.nats.connection import NatsConnection, Headers
 from mcs.adapters.nats.consumer_api import get_last_on_subject, get_on_subject
-from mcs.adapters.nats.credentials import Credentials, connect_options, read_tls, redact_url
+from mcs.adapters.nats.credentials import Credentials, build_connect_options, read_tls, redact_url
 from mcs.adapters.nats.jetstream_api import (
     REJECTED_CODES,
     ApiError,
@@ -83,11 +83,11 @@ async def connect(
             fails.
         Unavailable: No connection was established within `timeout_s`.
     """
-    options, public_key = connect_options(credentials)
+    options, public_key = build_connect_options(credentials)
     client = TolerantClient()
     if public_key:
         client._public_nkey = public_key  # noqa: SLF001 (no public API without the nkeys extra)
-    connection = Connection(client, redact_url(url), request_timeout_s=request_timeout_s)
+    connection = NatsConnection(client, redact_url(url), request_timeout_s=request_timeout_s)
     guard = _FirstConnectGuard(connection)
     attempt = asyncio.create_task(
         client.connect(
@@ -109,7 +109,7 @@ async def connect(
         client.read_tls = functools.partial(read_tls, credentials)
     # Without shuffling, the client tries the other servers before the one that it just lost.
     client.options["dont_randomize"] = True
-    if is_open(client):
+    if is_unauthenticated_remote(client):
         logger.warning(
             "NATS at %s does not require authentication, so anyone who can reach it can run pods "
             "in every cluster. Run `mcs nats init` to create accounts and certificates for it",
@@ -122,7 +122,7 @@ async def connect(
 class JetStream:
     """An implementation of the `EventLog`, `Storage` and `Requests` ports on a NATS connection."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: NatsConnection) -> None:
         self.connection = connection
         self.snapshots = JetStreamSnapshots(connection)
         self._readers: list[JetStreamReader] = []
@@ -295,7 +295,7 @@ class _FirstConnectGuard:
     nats-py itself would retry indefinitely.
     """
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: NatsConnection) -> None:
         self._connection = connection
         self._last_error: Exception | None = None
         self._fatal: asyncio.Future[BadSettings] = asyncio.get_running_loop().create_future()
@@ -359,7 +359,7 @@ class _FirstConnectGuard:
         )
 
 
-def is_open(client: Client) -> bool:
+def is_unauthenticated_remote(client: Client) -> bool:
     """Return whether the client is connected to a non-loopback server without authentication."""
     server = client.connected_url
     if server is None or client._server_info.get("auth_required"):  # noqa: SLF001 (no public way)

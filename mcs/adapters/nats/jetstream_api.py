@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 import msgspec
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import SEQUENCE_HEADER, Connection, get_status_code
+from mcs.adapters.nats.connection import SEQUENCE_HEADER, NatsConnection, get_status_code
 from mcs.errors import (
     LOST,
     LogError,
@@ -31,7 +31,7 @@ from mcs.errors import (
 )
 from mcs.ports import Stored, Stream
 
-IDENTITY: Final = "mcs.identity"
+IDENTITY_KEY: Final = "mcs.identity"
 """The key in a stream's metadata that holds the random ID assigned when mcs created the stream."""
 # An empty stream reports Go's zero time as the time of its last message.
 _ZERO_TIME: Final = "0001-01-01T00:00:00Z"
@@ -129,7 +129,7 @@ class StreamConfig(msgspec.Struct, frozen=True):
     @property
     def identity(self) -> str:
         """The random ID of the stream, or an empty string if mcs did not create the stream."""
-        return self.metadata.get(IDENTITY, "")
+        return self.metadata.get(IDENTITY_KEY, "")
 
 
 class Replica(msgspec.Struct, frozen=True):
@@ -241,7 +241,7 @@ def decode_response(message: Msg, type: type[T]) -> T:
 
 
 async def call_api(
-    connection: Connection, endpoint: str, type: type[T], request: object = None
+    connection: NatsConnection, endpoint: str, type: type[T], request: object = None
 ) -> T:
     """Send a request to `$JS.API.<endpoint>`, and return the decoded response.
 
@@ -259,7 +259,7 @@ async def call_api(
 
 
 async def fetch_stream_info(
-    connection: Connection, stream: str, *, subjects: str = ""
+    connection: NatsConnection, stream: str, *, subjects: str = ""
 ) -> StreamInfoResponse:
     """Return a stream's configuration and state, as its leader reports them.
 
@@ -304,7 +304,7 @@ def find_gap(state: StreamState, stream: Stream) -> LogLost | None:
 
 
 async def get_last_from_replica(
-    connection: Connection, stream: Stream, subject: str
+    connection: NatsConnection, stream: Stream, subject: str
 ) -> Stored | None:
     """Return the last message on a subject from an arbitrary replica, or None.
 
@@ -332,7 +332,7 @@ async def get_last_from_replica(
 
 
 async def get_message(
-    connection: Connection, stream: str, query: Mapping[str, object]
+    connection: NatsConnection, stream: str, query: Mapping[str, object]
 ) -> Stored | None:
     """Return one message from the stream's leader, or None if the message does not exist.
 
@@ -354,7 +354,7 @@ async def get_message(
 
 
 async def _request_message(
-    connection: Connection, stream: str, query: Mapping[str, object]
+    connection: NatsConnection, stream: str, query: Mapping[str, object]
 ) -> Stored | None:
     response = await call_api(connection, f"STREAM.MSG.GET.{stream}", MessageResponse, query)
     if response.error is not None:

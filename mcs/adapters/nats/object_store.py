@@ -19,7 +19,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.nats.connection import Connection, Headers
+from mcs.adapters.nats.connection import NatsConnection, Headers
 from mcs.adapters.nats.jetstream_api import (
     STREAM_NOT_FOUND,
     ApiError,
@@ -35,7 +35,7 @@ from mcs.ports import Stored
 
 BUCKET: Final = "mcs-snapshots"
 STREAM: Final = f"OBJ_{BUCKET}"
-CHUNKS: Final = f"$O.{BUCKET}.C."
+CHUNK_PREFIX: Final = f"$O.{BUCKET}.C."
 METADATA_PREFIX: Final = f"$O.{BUCKET}.M."
 
 _NO_STORE: Final = (
@@ -65,7 +65,7 @@ class _ObjectMetadata(msgspec.Struct, kw_only=True):
 class JetStreamSnapshots:
     """An implementation of `mcs.ports.Snapshots` that uses a NATS object store."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: NatsConnection) -> None:
         self._connection = connection
 
     async def names(self) -> list[str]:
@@ -90,7 +90,7 @@ class JetStreamSnapshots:
         chunks: list[bytes] = []
         sequence = 0
         for number in range(1, meta.chunks + 1):
-            request = {"seq": sequence + 1, "next_by_subj": CHUNKS + meta.nuid}
+            request = {"seq": sequence + 1, "next_by_subj": CHUNK_PREFIX + meta.nuid}
             chunk = await self._get(request)
             if chunk is None:
                 raise BadSnapshot(f"snapshot {name}: chunk {number} of {meta.chunks} is missing")
@@ -113,7 +113,7 @@ class JetStreamSnapshots:
         ]
         try:
             for chunk in chunks:
-                await self._publish(CHUNKS + nuid, chunk)
+                await self._publish(CHUNK_PREFIX + nuid, chunk)
             digest = await asyncio.to_thread(_compute_digest, chunks)
             meta = _ObjectMetadata(
                 name=name, nuid=nuid, size=len(compressed), chunks=len(chunks), digest=digest
@@ -124,7 +124,7 @@ class JetStreamSnapshots:
         except LogError as error:
             raise Unavailable(f"snapshot {name} was not saved: {error}") from error
         if replaced is not None:
-            await self._purge(CHUNKS + replaced.nuid)
+            await self._purge(CHUNK_PREFIX + replaced.nuid)
         await self._purge_orphans(name)
 
     async def delete(self, name: str) -> None:
@@ -133,7 +133,7 @@ class JetStreamSnapshots:
         if meta is not None:
             # Purge the metadata first, so that no reader finds an object with missing chunks.
             await self._purge(_build_meta_subject(name))
-            await self._purge(CHUNKS + meta.nuid)
+            await self._purge(CHUNK_PREFIX + meta.nuid)
 
     async def _purge_orphans(self, saved: str) -> None:
         """Purge old chunks that have no metadata because their save was interrupted.
@@ -148,8 +148,8 @@ class JetStreamSnapshots:
             await self._get_last(subject) for subject in await self._list_subjects(METADATA_PREFIX)
         ]
         referenced = [meta.nuid for message in messages if message and (meta := _decode(message))]
-        for subject in await self._list_subjects(CHUNKS):
-            if subject.removeprefix(CHUNKS) in referenced:
+        for subject in await self._list_subjects(CHUNK_PREFIX):
+            if subject.removeprefix(CHUNK_PREFIX) in referenced:
                 continue
             last = await self._get_last(subject)
             if last is not None and last.time_ns < newest.time_ns - _ORPHAN_AGE_NS:

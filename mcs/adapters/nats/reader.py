@@ -28,8 +28,8 @@ from contextlib import suppress
 from itertools import islice
 from typing import Final
 
-from mcs.adapters.nats.connection import Connection
-from mcs.adapters.nats.consumer import HEARTBEAT_S, Consumer
+from mcs.adapters.nats.connection import NatsConnection
+from mcs.adapters.nats.consumer import HEARTBEAT_S, PullConsumer
 from mcs.adapters.nats.consumer_api import get_on_subject
 from mcs.adapters.nats.jetstream_api import fetch_stream_info, find_gap, get_message
 from mcs.errors import LOST, LogError, LogLost, Unavailable
@@ -65,7 +65,7 @@ class JetStreamReader:
     Only one task may call `next` at a time.
     """
 
-    def __init__(self, connection: Connection, stream: Stream, *, after: int, subject: str) -> None:
+    def __init__(self, connection: NatsConnection, stream: Stream, *, after: int, subject: str) -> None:
         self._connection = connection
         self._stream = stream
         self._subject = subject
@@ -80,7 +80,7 @@ class JetStreamReader:
         # These are the consumer's position and the leader's last sequence at the previous
         # comparison.
         self._compared_position, self._leader_last = -1, 0
-        self._consumer: Consumer | None = None
+        self._consumer: PullConsumer | None = None
         # This event wakes up a pending call to `next`.
         self._readable = asyncio.Event()
         # This event wakes up the background task.
@@ -214,9 +214,9 @@ class JetStreamReader:
             await self._changed.wait()
         return True
 
-    async def _open_consumer(self) -> Consumer:
+    async def _open_consumer(self) -> PullConsumer:
         """Create a consumer at the position, check the stream, and send the first pull request."""
-        consumer = Consumer(
+        consumer = PullConsumer(
             self._connection,
             self._stream,
             self._subject,
@@ -239,7 +239,7 @@ class JetStreamReader:
         await consumer.pull(len(self._buffer), self._buffer_bytes)
         return consumer
 
-    async def _check_stream(self, consumer: Consumer) -> None:
+    async def _check_stream(self, consumer: PullConsumer) -> None:
         info = await fetch_stream_info(self._connection, self._stream)
         identity = info.config.identity
         if self._identity is not None and identity != self._identity:
@@ -262,7 +262,7 @@ class JetStreamReader:
         self._verified = consumer.verified = self._position
         consumer.claimed_last = info.state.last_seq if find_gap(info.state, self._stream) else 0
 
-    async def _watch(self, consumer: Consumer) -> None:
+    async def _watch(self, consumer: PullConsumer) -> None:
         """Keep sending pull requests and monitor the consumer, until it breaks."""
         received, idle_checks = -1, 0
         now_s = asyncio.get_running_loop().time
@@ -281,7 +281,7 @@ class JetStreamReader:
             if not self._connection.connected.is_set():
                 consumer.stop("the connection broke")
             elif now_s() >= compare_s:
-                await self._compare(consumer)
+                await self._compare_with_leader(consumer)
                 compare_s = now_s() + _COMPARE_S
             await consumer.pull(len(self._buffer), self._buffer_bytes)
         logger.info(
@@ -293,7 +293,7 @@ class JetStreamReader:
         if consumer.gap:
             await self._check_gap(consumer)
 
-    async def _compare(self, consumer: Consumer) -> None:
+    async def _compare_with_leader(self, consumer: PullConsumer) -> None:
         """Stop a consumer that made no progress although the leader had newer messages.
 
         This means that the consumer's replica has fallen behind, which its heartbeats do not
@@ -307,7 +307,7 @@ class JetStreamReader:
             info = await fetch_stream_info(self._connection, self._stream)
             self._leader_last = info.state.last_seq
 
-    async def _check_gap(self, consumer: Consumer) -> None:
+    async def _check_gap(self, consumer: PullConsumer) -> None:
         """Fail when the leader has skipped the same position twice.
 
         The first gap may be a message that was lost in transit. A gap on a follower only shows
@@ -327,7 +327,7 @@ class JetStreamReader:
             self._fail(LogLost(text))
         self._gap_at = self._position
 
-    async def _check_trim(self, consumer: Consumer) -> None:
+    async def _check_trim(self, consumer: PullConsumer) -> None:
         """Check that no message was trimmed before the consumer delivered it."""
         position = consumer.position
         consumer.behind = not consumer.caught_up

@@ -14,7 +14,7 @@ from typing import Final
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from mcs.adapters.nats.connection import Connection
+from mcs.adapters.nats.connection import NatsConnection
 from mcs.errors import LogError, Refused, Unavailable, Uncertain
 from mcs.events import subjects
 
@@ -30,7 +30,7 @@ _ERROR: Final = "Nats-Service-Error"
 _BUSY: Final = "busy"
 
 
-async def request(connection: Connection, subject: str, data: bytes, timeout_s: float) -> bytes:
+async def request(connection: NatsConnection, subject: str, data: bytes, timeout_s: float) -> bytes:
     """Send a request to another mcs process, and return its response.
 
     Raises:
@@ -51,7 +51,7 @@ class Responder:
     """A subscriber that handles the requests on one subject concurrently."""
 
     def __init__(
-        self, connection: Connection, handler: Callable[[str, bytes], Awaitable[bytes]]
+        self, connection: NatsConnection, handler: Callable[[str, bytes], Awaitable[bytes]]
     ) -> None:
         self._connection = connection
         self._handler = handler

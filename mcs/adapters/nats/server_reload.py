@@ -6,13 +6,13 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.nats.connection import Connection
+from mcs.adapters.nats.connection import NatsConnection
 from mcs.errors import BadSettings
 
 _SUBJECT: Final = "$SYS.REQ.SERVER.{}.RELOAD"
 
 
-async def reload_server(connection: Connection, server: str = "") -> None:
+async def reload_server(connection: NatsConnection, server: str = "") -> None:
     """Make a NATS server reload its configuration.
 
     Args:

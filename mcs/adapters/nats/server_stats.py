@@ -9,9 +9,9 @@ from typing import Any, Final
 import msgspec
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import Connection, get_status_code
+from mcs.adapters.nats.connection import NatsConnection, get_status_code
 from mcs.adapters.nats.jetstream_api import ApiResponse, call_api, parse_time_ns
-from mcs.deployment.nats_accounts import STATISTICS
+from mcs.deployment.nats_accounts import STATISTICS_SUBJECT
 from mcs.errors import Unavailable
 
 # This is how long to wait for the slowest server to respond.
@@ -55,7 +55,7 @@ class _AccountInfoResponse(ApiResponse, frozen=True):
     limits: dict[str, Any] = {}
 
 
-async def server_stats(connection: Connection) -> tuple[ServerStats, ...]:
+async def fetch_server_stats(connection: NatsConnection) -> tuple[ServerStats, ...]:
     """Return the statistics of all NATS servers that respond, sorted by name.
 
     The result is empty if the user lacks permission to query them.
@@ -69,7 +69,7 @@ async def server_stats(connection: Connection) -> tuple[ServerStats, ...]:
     servers: list[ServerStats] = []
     expected, peers = 1, set[str]()
     try:
-        await connection.publish(STATISTICS, b"", reply=inbox)
+        await connection.publish(STATISTICS_SUBJECT, b"", reply=inbox)
         async with asyncio.timeout(TIMEOUT_S):
             while len(servers) < expected or peers - {stats.name for stats in servers}:
                 response = await responses.get()
@@ -90,7 +90,7 @@ async def server_stats(connection: Connection) -> tuple[ServerStats, ...]:
     return tuple(sorted(servers, key=lambda stats: stats.name))
 
 
-async def account_space(connection: Connection) -> AccountSpace:
+async def fetch_account_space(connection: NatsConnection) -> AccountSpace:
     """Return the storage usage and limit of the NATS account that holds the log.
 
     Raises:
@@ -102,7 +102,7 @@ async def account_space(connection: Connection) -> AccountSpace:
     return AccountSpace(account.storage, account.limits.get("max_storage", -1))
 
 
-def served_certificate(connection: Connection) -> bytes:
+def get_server_certificate(connection: NatsConnection) -> bytes:
     """Return the connected server's certificate as PEM, or empty bytes if TLS is not used."""
     transport = connection.client._transport  # noqa: SLF001 (no public API; a test guards this)
     writer = getattr(transport, "_io_writer", None)

@@ -17,17 +17,17 @@ from typing import Final, cast
 import msgspec
 
 from mcs.adapters.nats.append_limits import MAX_PAYLOAD
-from mcs.adapters.nats.connection import Connection
+from mcs.adapters.nats.connection import NatsConnection
 from mcs.adapters.nats.event_log import JetStream
 from mcs.adapters.nats.jetstream_api import (
-    IDENTITY,
+    IDENTITY_KEY,
     NOT_ENABLED_CODES,
     STREAM_NOT_FOUND,
     ApiError,
     ApiResponse,
     call_api,
 )
-from mcs.adapters.nats.object_store import BUCKET, CHUNKS, METADATA_PREFIX
+from mcs.adapters.nats.object_store import BUCKET, CHUNK_PREFIX, METADATA_PREFIX
 from mcs.adapters.nats.object_store import STREAM as SNAPSHOTS
 from mcs.errors import BadSettings, NoResponders, Unavailable
 from mcs.events.subjects import DECISIONS, OBSERVATIONS
@@ -35,7 +35,7 @@ from mcs.ports import Stream
 
 MIN_SERVER: Final = (2, 12)
 _CONSUMERS: Final = "consumer_limits"
-_METADATA_IDENTITY: Final = f"metadata.{IDENTITY}"
+_METADATA_IDENTITY: Final = f"metadata.{IDENTITY_KEY}"
 _NAME_IN_USE: Final = 10058
 # This is the smallest window that the server allows. mcs sets no message IDs, so it does not need
 # deduplication.
@@ -70,7 +70,7 @@ _SNAPSHOTS_CONFIG: Final = _COMMON_CONFIG | {
     "deny_delete": False,
     # An object store replaces the metadata of an object with a rollup.
     "allow_rollup_hdrs": True,
-    "subjects": [CHUNKS + ">", METADATA_PREFIX + ">"],
+    "subjects": [CHUNK_PREFIX + ">", METADATA_PREFIX + ">"],
 }
 _CONSUMER_LIMITS: Final = {"inactive_threshold": 3600 * 1_000_000_000}
 """Limits that make the server delete consumers, even durable ones, after an idle hour.
@@ -192,7 +192,7 @@ async def compare_streams(log: JetStream) -> dict[str, tuple[ConfigDifference, .
     return by_stream
 
 
-async def check_server(connection: Connection) -> str:
+async def check_server(connection: NatsConnection) -> str:
     """Check that the NATS server is suitable for mcs, and return its version.
 
     Raises:
@@ -259,7 +259,7 @@ def find_differences(wanted: Config, config: Config) -> tuple[ConfigDifference, 
 
 
 async def _apply(
-    connection: Connection, stream: str, wanted: Config, *, change: bool
+    connection: NatsConnection, stream: str, wanted: Config, *, change: bool
 ) -> AppliedStream:
     response = await call_api(connection, f"STREAM.INFO.{stream}", _ConfigResponse)
     if response.error is not None and response.error.err_code == STREAM_NOT_FOUND:
@@ -287,7 +287,7 @@ async def _apply(
 
 
 async def _correct(
-    connection: Connection, stream: str, current: Config, differing: tuple[ConfigDifference, ...]
+    connection: NatsConnection, stream: str, current: Config, differing: tuple[ConfigDifference, ...]
 ) -> Config:
     changed = {d.field: d.wanted for d in differing if d.safe and d.field != _METADATA_IDENTITY}
     config = current | changed
@@ -302,12 +302,12 @@ async def _correct(
 def _add_identity(config: Config) -> Config:
     metadata = config.get("metadata")
     kept = metadata if isinstance(metadata, dict) else {}
-    return config | {"metadata": {**kept, IDENTITY: uuid.uuid4().hex}}
+    return config | {"metadata": {**kept, IDENTITY_KEY: uuid.uuid4().hex}}
 
 
 def _get_identity(config: Config) -> str:
     metadata = config.get("metadata")
-    return str(metadata.get(IDENTITY, "")) if isinstance(metadata, dict) else ""
+    return str(metadata.get(IDENTITY_KEY, "")) if isinstance(metadata, dict) else ""
 
 
 def _to_config_error(error: ApiError, name: str) -> BadSettings | Unavailable:

@@ -41,7 +41,7 @@ def load_tls_context(ca: str, certificate: str, key: str) -> ssl.SSLContext:
     return context
 
 
-def expiry(certificate: str) -> dt.datetime:
+def read_certificate_expiry(certificate: str) -> dt.datetime:
     """Return the time at which the certificate in a PEM file expires."""
     return x509.load_pem_x509_certificate(Path(certificate).read_bytes()).not_valid_after_utc
 
@@ -77,7 +77,7 @@ def explain_tls_error(error: ssl.SSLError, url: str) -> str:
 
 
 def _check_expiry(certificate: str) -> None:
-    expires_at = expiry(certificate)
+    expires_at = read_certificate_expiry(certificate)
     remaining = expires_at - dt.datetime.now(dt.UTC)
     if remaining <= dt.timedelta(0):
         raise BadSettings(

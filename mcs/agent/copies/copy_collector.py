@@ -16,10 +16,10 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_table import CopyKey, CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import ClusterError
-from mcs.kubernetes.objects.copies import KINDS
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME
 
 # The interval between two garbage collection passes.
-EVERY_S: Final = 10.0
+PASS_INTERVAL_S: Final = 10.0
 # One in this many passes checks all namespaces, starting with the first pass.
 FULL_PASS_EVERY: Final = 30
 
@@ -54,9 +54,9 @@ class CopyCollector:
         """Search for unused copies periodically until cancelled."""
         previously_unused: dict[CopyKey, str] = {}
         for number in itertools.count():
-            await self._clock.sleep(EVERY_S)
+            await self._clock.sleep(PASS_INTERVAL_S)
             pending, self._table.namespaces_to_collect = self._table.namespaces_to_collect, set()
-            namespaces = pending if number % FULL_PASS_EVERY else self._namespaces.enabled()
+            namespaces = pending if number % FULL_PASS_EVERY else self._namespaces.list_enabled()
             unused = {
                 key: uid
                 for namespace in sorted(namespaces)
@@ -92,7 +92,7 @@ class CopyCollector:
         """Return the uids of all copies in a namespace."""
         uids: dict[CopyKey, str] = {}
         try:
-            for kind in KINDS:
+            for kind in COPY_KINDS_BY_NAME:
                 copies = await self._writer.list(namespace, kind)
                 uids |= {key: metadata.uid for key, metadata in copies.items()}
         except ClusterError as error:

@@ -28,11 +28,11 @@ from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.kubernetes.objects.copies import content, decoded
-from mcs.kubernetes.observations import phase_of
+from mcs.kubernetes.objects.copies import extract_copy_content, decode_copies_annotation
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.log_fields import Fields
+from mcs.runtime.log_fields import LogFields
 from mcs.runtime.workqueue import WorkQueue
 
 # The maximum number of objects in one request, which must fit into a NATS message.
@@ -45,7 +45,7 @@ POLL_S: Final = 20.0
 RETRY_S: Final = 1.0
 # How long permission errors are retried. After a namespace opts in, the agent's RoleBinding can
 # take this long to become effective.
-GRANT_S: Final = 5.0
+PERMISSION_WAIT_S: Final = 5.0
 # A longer error message from a source is truncated to this many characters.
 MAX_MESSAGE_LENGTH: Final = 1024
 
@@ -100,7 +100,7 @@ class CopyController:
             True if all copies are current, False if the delegate has to wait, or a rejection if a
             required copy cannot be made.
         """
-        dependencies = decoded(annotations.get(self._keys.copies, ""))
+        dependencies = decode_copies_annotation(annotations.get(self._keys.copies, ""))
         if not dependencies:
             return True
         is_new = placement.id not in self._waiting_since_s
@@ -122,7 +122,7 @@ class CopyController:
             return False
         for copy, dependency in zip(copies, dependencies, strict=True):
             if copy.problem and not (copy.absent and dependency.optional):
-                return rejections.of_dependency(placement, copy.problem)
+                return rejections.reject_missing_dependency(placement, copy.problem)
         return True
 
     def get_failure(self, placement: Placement) -> str:
@@ -139,7 +139,7 @@ class CopyController:
         if event.owner is None:
             return
         source, placement = event.owner
-        if event.after is None or phase_of(event.after).ended:
+        if event.after is None or get_phase(event.after).ended:
             self.forget(placement)
         elif event.before is None:
             self._mark_used(event.after, source, placement)
@@ -150,7 +150,7 @@ class CopyController:
         If the annotation cannot be parsed, all copies from that source in the namespace are kept.
         """
         metadata = pod.metadata
-        dependencies = decoded((metadata.annotations or {}).get(self._keys.copies, ""))
+        dependencies = decode_copies_annotation((metadata.annotations or {}).get(self._keys.copies, ""))
         if dependencies:
             self._waiting_since_s.pop(placement, None)
             self._table.add_user(placement, source, metadata.namespace, dependencies)
@@ -250,7 +250,7 @@ class CopyController:
         try:
             match response.state:
                 case ObjectStatus.FOUND:
-                    written = await self._writer.write(key, content(response.content))
+                    written = await self._writer.write(key, extract_copy_content(response.content))
                     if isinstance(written, str):
                         problem = written
                     else:
@@ -279,7 +279,7 @@ class CopyController:
         if problem and not absent:
             # Do not reject the delegate yet, because the permission may still be propagating.
             copy.refused_s = requested_s if copy.refused_s is None else copy.refused_s
-            if requested_s < copy.refused_s + GRANT_S:
+            if requested_s < copy.refused_s + PERMISSION_WAIT_S:
                 return
         else:
             copy.refused_s = None
@@ -296,5 +296,5 @@ def _get_revision(metadata: Metadata | None) -> tuple[str, str]:
     return (metadata.uid, metadata.resource_version) if metadata else ("", "")
 
 
-def _describe(source: str) -> tuple[str, Fields]:
+def _describe(source: str) -> tuple[str, LogFields]:
     return f"copies of ConfigMaps and Secrets of {source}", {}

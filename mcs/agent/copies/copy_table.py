@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from mcs.events.constraints import Dependency
-from mcs.kubernetes.objects.copies import copy_name
+from mcs.kubernetes.objects.copies import make_copy_name
 from mcs.names import split_placement
 
 _NEVER: Final = float("-inf")
@@ -28,7 +28,7 @@ class CopyKey(NamedTuple):
     @property
     def copy_name(self) -> str:
         """The name of the copy in the target."""
-        return copy_name(self.source, self.name)
+        return make_copy_name(self.source, self.name)
 
 
 @dataclass(kw_only=True, slots=True)

@@ -12,7 +12,7 @@ import logging
 from asyncio import TaskGroup
 from typing import Final
 
-from mcs.decisions.rejections import takes_delegates
+from mcs.decisions.rejections import accepts_delegates
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
 from mcs.kubernetes.json_data import Json
@@ -23,7 +23,7 @@ from mcs.runtime.retry import retry
 from mcs.runtime.workqueue import WorkQueue
 
 RBAC_GROUP: Final = "rbac.authorization.k8s.io"
-BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1")
+ROLE_BINDINGS: Final = Kind(Unread, "RoleBinding", "rolebindings", api=f"{RBAC_GROUP}/v1")
 RETRY_S: Final = 2.0
 # The retry delay after a Forbidden error. No event announces that a permission was granted.
 FORBIDDEN_RETRY_S: Final = 300.0
@@ -51,7 +51,7 @@ class NamespaceAccessController:
     async def run(self) -> None:
         """Create and delete RoleBindings until cancelled."""
         listed = await retry(
-            lambda: self._cluster.list(BINDINGS, fields=f"metadata.name={COPIES_ROLE}"),
+            lambda: self._cluster.list(ROLE_BINDINGS, fields=f"metadata.name={COPIES_ROLE}"),
             self._clock,
             on=ClusterError,
             what=f"cannot list {COPIES_ROLE} RoleBindings (was `mcs manifests agent` applied?)",
@@ -72,7 +72,7 @@ class NamespaceAccessController:
 
     async def _reconcile(self, namespace: str) -> float | None:
         cached = self._namespaces.get(namespace)
-        wanted = cached is not None and takes_delegates(cached)
+        wanted = cached is not None and accepts_delegates(cached)
         if cached is not None and cached.metadata.deletion_timestamp is not None:
             wanted = False
         if wanted == (namespace in self._bound):
@@ -80,11 +80,11 @@ class NamespaceAccessController:
         try:
             if wanted:
                 with contextlib.suppress(AlreadyExists):
-                    await self._cluster.create(BINDINGS, self._build_binding(), namespace=namespace)
+                    await self._cluster.create(ROLE_BINDINGS, self._build_binding(), namespace=namespace)
                 self._bound.add(namespace)
             else:
                 with contextlib.suppress(NotFound):
-                    await self._cluster.delete(BINDINGS, COPIES_ROLE, namespace=namespace)
+                    await self._cluster.delete(ROLE_BINDINGS, COPIES_ROLE, namespace=namespace)
                 self._bound.discard(namespace)
         except Forbidden as error:
             _logger.warning(

@@ -13,8 +13,8 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
 from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
 from mcs.errors import BadManifest, Forbidden, Invalid, NotFound
-from mcs.kubernetes.objects.copies import KINDS, TOKEN_TYPE, content, with_copies
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, TOKEN_SECRET_TYPE, extract_copy_content, redirect_to_copies
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
 
 # The soft size limit of one response, which both agents hold in memory.
@@ -80,7 +80,7 @@ class ObjectResponder:
             {(request.namespace, request.kind) for request in requests if request.version}
         ):
             try:
-                listed = await self._cluster.list(KINDS[kind], namespace=namespace)
+                listed = await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)
             except Forbidden:
                 # Without permission to list them, the objects are read individually.
                 continue
@@ -93,14 +93,14 @@ class ObjectResponder:
 
     def _is_authorized(self, requester: str, item: ObjectRequest) -> bool:
         """Return whether a proxy that is placed in the requesting cluster references the object."""
-        proxy, latest = self._pods.proxies.get(item.proxy), self._ledger.latest(item.proxy)
+        proxy, latest = self._pods.proxies.get(item.proxy), self._ledger.get_latest(item.proxy)
         if proxy is None or proxy.metadata.namespace != item.namespace:
             return False
         if latest is None or latest.target != requester or not latest.live:
             return False
         if item.proxy not in self._references:
             try:
-                _, dependencies = with_copies(user_pod(proxy, self._keys).spec, self._name)
+                _, dependencies = redirect_to_copies(reconstruct_user_pod(proxy, self._keys).spec, self._name)
             except BadManifest:
                 return False
             self._references[item.proxy] = frozenset(
@@ -113,7 +113,7 @@ class ObjectResponder:
         location = f"in namespace {item.namespace} of {self._name}"
         try:
             manifest = await self._cluster.read(
-                KINDS[item.kind], item.name, namespace=item.namespace
+                COPY_KINDS_BY_NAME[item.kind], item.name, namespace=item.namespace
             )
         # The API server returns Invalid for a name that no object can have.
         except (NotFound, Invalid):
@@ -121,12 +121,12 @@ class ObjectResponder:
         except Forbidden as error:
             text = f"the agent of {self._name} cannot read {subject} {location}: {error.message}"
             return ObjectResponse(ObjectStatus.UNREADABLE, text=text)
-        if manifest.get("type") == TOKEN_TYPE:
+        if manifest.get("type") == TOKEN_SECRET_TYPE:
             text = f"{subject} {location} is a service-account token, which mcs never copies"
             return ObjectResponse(ObjectStatus.MISSING, text=text)
         metadata = cast(dict[str, str], manifest["metadata"])
         version = _format_version(metadata["uid"], metadata["resourceVersion"])
-        return ObjectResponse(ObjectStatus.FOUND, version=version, content=content(manifest))
+        return ObjectResponse(ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest))
 
 
 def _format_version(uid: str, resource_version: str) -> str:

@@ -15,7 +15,7 @@ from mcs.agent.copies.copy_table import CopyKey, CopyRecord
 from mcs.agent.copies.messages import ObjectResponse, ObjectStatus
 from mcs.errors import ClusterError, Forbidden
 from mcs.kubernetes.kinds import Metadata
-from mcs.kubernetes.objects.copies import KINDS, content
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content
 from mcs.kubernetes.objects.dependencies import CONFIG_MAP
 from mcs.names import Keys
 from mcs.ports import Cluster
@@ -68,7 +68,7 @@ class TargetObjects:
         """Return the versions of a namespace's overriding objects by name, or None on failure."""
         namespace, kind = scope
         try:
-            items = (await self._cluster.list(KINDS[kind], namespace=namespace)).items
+            items = (await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace)).items
         except Forbidden:
             # Writing the copy will be forbidden too, and that error is reported to the user.
             return {}
@@ -95,8 +95,8 @@ class TargetObjects:
 
     async def _read(self, key: CopyKey, version: str) -> ObjectResponse:
         try:
-            manifest = await self._cluster.read(KINDS[key.kind], key.name, namespace=key.namespace)
+            manifest = await self._cluster.read(COPY_KINDS_BY_NAME[key.kind], key.name, namespace=key.namespace)
         # The object may have been deleted since it was listed.
         except ClusterError:
             return _LATER
-        return ObjectResponse(ObjectStatus.FOUND, version=version, content=content(manifest))
+        return ObjectResponse(ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest))

@@ -22,27 +22,27 @@ from mcs.agent.context import AgentContext
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, NotFound, Unavailable
 from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import (
-    copied_from,
-    copy_manifest,
-    copy_patch,
+    find_copy_source,
+    build_service_copy,
+    build_service_copy_patch,
     is_reserved_name,
-    narrowed,
-    portable,
+    restrict_to_source,
+    make_portable_spec,
 )
-from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.status.reachability import selects
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.status.reachability import selects_labels
 from mcs.projections.ledger import Ledger
 from mcs.runtime.informers.informer import Informer
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.services import ServiceInformer
-from mcs.runtime.log_fields import Fields
+from mcs.runtime.log_fields import LogFields
 from mcs.runtime.workqueue import WorkQueue
 
 TOPIC: Final = "services"
 # The number of sources that can be polled concurrently.
 WORKERS: Final = 64
 # The delay between a change and the next sync, so that a burst of delegates causes one request.
-SOON_S: Final = 0.2
+DEBOUNCE_S: Final = 0.2
 POLL_S: Final = 20.0
 # Each copy takes a cluster IP and a name. The limit for one source in one namespace grows with its
 # pods, because tools such as Kubeflow and JupyterHub create a Service for each pod.
@@ -97,13 +97,13 @@ class ServiceResponder:
         for placement in self._ledger.living.get(requester, ()):
             placed = self._ledger.placements[placement]
             proxy = self._pods.proxies.get(placed.uid)
-            if proxy is not None and placed.holds:
+            if proxy is not None and placed.holds_capacity:
                 pods[proxy.metadata.namespace].append(proxy.metadata.labels or {})
         return msgspec.msgpack.encode(
             [
                 SharedService(namespace, name, spec)
                 for namespace, labels in pods.items()
-                for name, spec in self._services.selecting_any(namespace, labels)
+                for name, spec in self._services.find_services_for_labels(namespace, labels)
             ]
         )
 
@@ -163,8 +163,8 @@ class ServiceController:
         return _CachedService(
             uid=metadata.uid,
             resource_version=metadata.resource_version,
-            source=copied_from(service, self._keys),
-            spec=portable(service.spec),
+            source=find_copy_source(service, self._keys),
+            spec=make_portable_spec(service.spec),
             has_last_applied=LAST_APPLIED in (metadata.annotations or {}),
         )
 
@@ -172,7 +172,7 @@ class ServiceController:
         # Sources with delegates are polled. For any other source, this is the only retry of a
         # deletion that conflicted with a harmless change.
         if after is not None and after.source and not self._running[after.source]:
-            self._queue.add_after(after.source, SOON_S)
+            self._queue.add_after(after.source, DEBOUNCE_S)
 
     def _get_copies(self, source: str = "") -> dict[ServiceKey, _CachedService]:
         """Return the copies from one source, or from all sources if `source` is empty."""
@@ -188,11 +188,11 @@ class ServiceController:
             return
         source, placement = event.owner
         running = self._running[source]
-        if event.after is None or phase_of(event.after).ended:
+        if event.after is None or get_phase(event.after).ended:
             running.pop(placement, None)
         elif placement not in running:
             running[placement] = event.after.metadata.namespace
-            self._queue.add_after(source, SOON_S)
+            self._queue.add_after(source, DEBOUNCE_S)
 
     async def _sync_source(self, source: str) -> float | None:
         """Create, update and delete the copies from one source."""
@@ -258,8 +258,8 @@ class ServiceController:
             raise NoAnswer("the response is malformed") from error
         specs = {}
         for service in shared:
-            if spec := portable(service.spec):
-                specs[ServiceKey(service.namespace, service.name)] = narrowed(
+            if spec := make_portable_spec(service.spec):
+                specs[ServiceKey(service.namespace, service.name)] = restrict_to_source(
                     spec, source, self._keys
                 )
         return specs
@@ -275,11 +275,11 @@ class ServiceController:
         elif cached.spec is None or cached.spec.cluster_ip != spec.cluster_ip:
             # The cluster IP is immutable, so the next pass creates the copy again.
             if await self._delete(key, cached):
-                self._queue.add_after(source, SOON_S)
+                self._queue.add_after(source, DEBOUNCE_S)
         elif cached.spec != spec or not cached.has_last_applied:
-            manifest = copy_manifest(key.name, spec, source, self._keys)
+            manifest = build_service_copy(key.name, spec, source, self._keys)
             version = cached.resource_version
-            patch = copy_patch(manifest, cached.spec, uid=cached.uid, resource_version=version)
+            patch = build_service_copy_patch(manifest, cached.spec, uid=cached.uid, resource_version=version)
             try:
                 await self._cluster.patch(SERVICES, key.name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
@@ -290,7 +290,7 @@ class ServiceController:
                 self._warn(source, key, spec, error.message)
 
     async def _create(self, source: str, key: ServiceKey, spec: ServiceSpec) -> None:
-        manifest = copy_manifest(key.name, spec, source, self._keys)
+        manifest = build_service_copy(key.name, spec, source, self._keys)
         try:
             await self._cluster.create(SERVICES, manifest, namespace=key.namespace)
         except AlreadyExists:
@@ -339,8 +339,8 @@ class ServiceController:
             if pod is None or pod.metadata.namespace != key.namespace:
                 continue
             labels = pod.metadata.labels or {}
-            if selects(spec.selector or {}, labels) and not (
-                existing_selector and selects(existing_selector, labels)
+            if selects_labels(spec.selector or {}, labels) and not (
+                existing_selector and selects_labels(existing_selector, labels)
             ):
                 self._warned[source].add(key)
                 state = "is out of date" if key in self._get_copies(source) else "does not exist"
@@ -349,5 +349,5 @@ class ServiceController:
                 return
 
 
-def _describe(source: str) -> tuple[str, Fields]:
+def _describe(source: str) -> tuple[str, LogFields]:
     return f"copies of Services of {source}", {}

@@ -17,34 +17,34 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.copy_controller import CopyController
-from mcs.agent.executor.delays import PATIENCE_S
+from mcs.agent.executor.delays import REPORT_AFTER_S
 from mcs.agent.executor.delegate_sets import DelegateSetController
 from mcs.agent.executor.references import check_priority_class, check_references
 from mcs.agent.executor.tolerations import find_missing_tolerations
 from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.decisions import rejections
-from mcs.decisions.delegate_reconciler import Creation
+from mcs.decisions.delegate_reconciler import CreationState
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
 from mcs.events.observations import DelegateRejected
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
-from mcs.kubernetes.pods.cluster_labels import requires_any, without_fulfilled
-from mcs.kubernetes.pods.gate import run_here
+from mcs.kubernetes.pods.cluster_labels import requires_any_label, remove_satisfied_requirements
+from mcs.kubernetes.pods.gate import build_run_local_patch
 from mcs.kubernetes.pods.implied_tolerations import decode_sent_pod
-from mcs.kubernetes.pods.ownership import home_placement, is_gated, owner
+from mcs.kubernetes.pods.ownership import find_local_placement, is_gated, find_delegate_owner
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
-from mcs.runtime.log_fields import placement_fields
-from mcs.runtime.pod_writes import key_of, patch_pod
+from mcs.runtime.log_fields import get_placement_log_fields
+from mcs.runtime.pod_writes import get_pod_key, patch_pod
 
 # How long a request without a response can still take effect. An API server aborts a request after
 # 60 seconds by default (`--request-timeout`).
-SETTLE_S: Final = 65.0
+IN_FLIGHT_TIMEOUT_S: Final = 65.0
 # How long to wait for the watch to report a write before checking the pod directly.
-VIEW_S: Final = 10.0
+WATCH_TIMEOUT_S: Final = 10.0
 # The retry delay for a creation that is blocked, for example by an older pod of the same name.
-BLOCKED_S: Final = 1.0
+BLOCKED_RETRY_S: Final = 1.0
 
 
 class CreationBlocker(NamedTuple):
@@ -77,13 +77,13 @@ class CreateTracker:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._states: dict[str, Creation] = {}
+        self._states: dict[str, CreationState] = {}
         # The monotonic time at which the latest request without a response failed.
         self._unanswered: dict[str, float] = {}
 
-    def get_state(self, placement: str) -> Creation:
+    def get_state(self, placement: str) -> CreationState:
         """Return the state of the create request for a placement."""
-        return self._states.get(placement, Creation.NONE)
+        return self._states.get(placement, CreationState.NONE)
 
     def assume_unanswered(self, placement: str) -> None:
         """Record that a previous agent may have sent a create request that is still in flight."""
@@ -92,21 +92,21 @@ class CreateTracker:
 
     def mark_sent(self, placement: str) -> None:
         """Record that a create request is about to be sent."""
-        self._states[placement] = Creation.OPEN
+        self._states[placement] = CreationState.OPEN
 
     def mark_unanswered(self, placement: str) -> None:
         """Record that a request got no response, unless the watch already reported the pod."""
-        if self._states.get(placement) is Creation.OPEN:
+        if self._states.get(placement) is CreationState.OPEN:
             self._unanswered[placement] = self._clock.monotonic()
 
     def mark_created(self, placement: str) -> None:
         """Record that the delegate exists."""
-        self._states[placement] = Creation.MADE
+        self._states[placement] = CreationState.MADE
         self._unanswered.pop(placement, None)
 
     def mark_vanished(self, placement: str) -> None:
         """Record that the delegate was created but disappeared before the watch reported it."""
-        self._states[placement] = Creation.LOST
+        self._states[placement] = CreationState.LOST
         self._unanswered.pop(placement, None)
 
     def mark_refused(self, placement: str) -> None:
@@ -115,7 +115,7 @@ class CreateTracker:
         A refused request counts as never sent, unless an earlier request is unanswered or has
         succeeded.
         """
-        if self.get_state(placement) is Creation.OPEN and placement not in self._unanswered:
+        if self.get_state(placement) is CreationState.OPEN and placement not in self._unanswered:
             self._states.pop(placement, None)
 
     def forget(self, placement: str) -> None:
@@ -132,7 +132,7 @@ class CreateTracker:
         sent_s = self._unanswered.get(placement)
         if sent_s is None:
             return 0.0
-        return max(0.0, sent_s + SETTLE_S - self._clock.monotonic())
+        return max(0.0, sent_s + IN_FLIGHT_TIMEOUT_S - self._clock.monotonic())
 
 
 class DelegateCreator:
@@ -164,10 +164,10 @@ class DelegateCreator:
         """
         if placement.in_place:
             return await self._start_local_pod(placement)
-        namespace = await self._namespace(placement)
+        namespace = await self._check_namespace(placement)
         if isinstance(namespace, DelegateRejected):
             return self._reject(placement, namespace)
-        manifest = self._prepared(placement)
+        manifest = self._prepare_manifest(placement)
         if isinstance(manifest, DelegateRejected):
             return self._reject(placement, manifest)
         if isinstance(manifest, CreationBlocker):
@@ -192,34 +192,34 @@ class DelegateCreator:
                 "the pod is being deleted, so its placement will be withdrawn", None
             )
         if not is_gated(pod):
-            return self._reject(placement, rejections.only_elsewhere(placement))
+            return self._reject(placement, rejections.reject_local_run(placement))
         self.requests.mark_sent(placement.id)
         tolerations = find_missing_tolerations(self._context, pod.spec)
-        patch = run_here(pod, PlacementId(placement.id), self._keys, tolerations)
+        patch = build_run_local_patch(pod, PlacementId(placement.id), self._keys, tolerations)
         try:
             await patch_pod(self._cluster, pod, patch)
         except (NotFound, Conflict):
             self.requests.mark_refused(placement.id)
             # The pod has changed or is gone. The watch will report its new state.
-            return BLOCKED_S
+            return BLOCKED_RETRY_S
         except ClusterError as error:
             return self._handle_error(placement, error)
         self.requests.mark_created(placement.id)
         _logger.debug(
             "removed the scheduling gate of local pod %s",
-            key_of(pod),
-            extra=placement_fields(placement),
+            get_pod_key(pod),
+            extra=get_placement_log_fields(placement),
         )
-        return VIEW_S
+        return WATCH_TIMEOUT_S
 
-    def _prepared(self, placement: Placement) -> Json | DelegateRejected | CreationBlocker:
+    def _prepare_manifest(self, placement: Placement) -> Json | DelegateRejected | CreationBlocker:
         """Return the delegate manifest, or the reason why it is not ready or is rejected."""
         text = self.manifests.get(placement)
         if text is None:
             overdue = self.manifests.get_overdue_message(placement)
             reason = f"waiting for the pod manifest from cluster {placement.source}"
             return (
-                rejections.not_sent(placement, overdue)
+                rejections.reject_not_sent(placement, overdue)
                 if overdue
                 else CreationBlocker(reason, None)
             )
@@ -227,13 +227,13 @@ class DelegateCreator:
             manifest = build_delegate(placement, text, self._keys)
             sent = decode_sent_pod(text)
         except BadManifest as error:
-            return rejections.bad_manifest(placement, error)
+            return rejections.reject_bad_manifest(placement, error)
         spec, labels = cast(Json, manifest["spec"]), self._context.settings.all_labels
         if missing := find_missing_tolerations(self._context, sent.spec, sent.admitted_tolerations):
-            spec["tolerations"] = [*items(spec, "tolerations"), *missing]
-        if requires_any(spec, labels):
+            spec["tolerations"] = [*get_list(spec, "tolerations"), *missing]
+        if requires_any_label(spec, labels):
             nodes = [node.labels for node in self._context.nodes.real.values()]
-            manifest["spec"] = without_fulfilled(spec, labels, nodes)
+            manifest["spec"] = remove_satisfied_requirements(spec, labels, nodes)
         metadata = cast(dict[str, dict[str, str]], manifest["metadata"])
         prepared = self.copies.prepare(placement, metadata["annotations"])
         if isinstance(prepared, DelegateRejected):
@@ -242,13 +242,13 @@ class DelegateCreator:
             failure = self.copies.get_failure(placement)
             return CreationBlocker(
                 "its ConfigMaps and Secrets are being copied",
-                PATIENCE_S,
+                REPORT_AFTER_S,
                 f"cannot copy its ConfigMaps and Secrets: {failure}" if failure else "",
             )
         return manifest
 
     async def _send(self, placement: Placement, manifest: Manifest) -> CreationOutcome:
-        if self.requests.get_state(placement.id) is Creation.MADE:
+        if self.requests.get_state(placement.id) is CreationState.MADE:
             # The watch reported the pod during the preceding awaits, so an unanswered request took
             # effect. Sending another one could recreate a delegate that was just deleted.
             return 0.0
@@ -261,16 +261,16 @@ class DelegateCreator:
             return self._handle_error(placement, error)
         self.requests.mark_created(placement.id)
         self.manifests.forget(placement)
-        _logger.info("created %s", describe_delegate(placement), extra=placement_fields(placement))
-        return VIEW_S
+        _logger.info("created %s", describe_delegate(placement), extra=get_placement_log_fields(placement))
+        return WATCH_TIMEOUT_S
 
     def _handle_error(self, placement: Placement, error: ClusterError) -> CreationOutcome:
         """Record a failed request. Return a rejection, or raise the error if it is transient."""
-        if rejections.is_refusal(error):
+        if rejections.is_definite_failure(error):
             self.requests.mark_refused(placement.id)
         else:
             self.requests.mark_unanswered(placement.id)
-        if rejection := rejections.of_error(placement, error):
+        if rejection := rejections.reject_for_error(placement, error):
             return self._reject(placement, rejection)
         raise error
 
@@ -284,7 +284,7 @@ class DelegateCreator:
             return 0.0
         if await self._find_name_holder(placement) == placement.id:
             self.requests.mark_created(placement.id)
-            return VIEW_S
+            return WATCH_TIMEOUT_S
         if remaining_s := self.requests.get_remaining_s(placement.id):
             return remaining_s
         self.requests.forget(placement.id)
@@ -297,23 +297,23 @@ class DelegateCreator:
             The seconds after which to reconcile the placement again.
         """
         if await self._find_name_holder(placement) == placement.id:
-            return VIEW_S
+            return WATCH_TIMEOUT_S
         self.requests.mark_vanished(placement.id)
         return 0.0
 
-    async def _namespace(self, placement: Placement) -> Namespace | DelegateRejected:
+    async def _check_namespace(self, placement: Placement) -> Namespace | DelegateRejected:
         """Return the delegate's namespace, or a rejection if it does not accept delegates.
 
         The informer can lag behind, so a rejection is confirmed with the API server.
         """
         known = self._namespaces.get(placement.namespace)
-        if known is not None and rejections.of_namespace(placement, known) is None:
+        if known is not None and rejections.check_namespace(placement, known) is None:
             return known
         try:
             current = await self._cluster.get(NAMESPACES, placement.namespace)
         except NotFound:
             current = None
-        if rejection := rejections.of_namespace(placement, current):
+        if rejection := rejections.check_namespace(placement, current):
             return rejection
         assert current is not None, "a missing namespace is a rejection"
         return current
@@ -327,15 +327,15 @@ class DelegateCreator:
             pod = await self._cluster.get(PODS, placement.delegate, namespace=placement.namespace)
         except NotFound:
             return None
-        owned = owner(pod, self._keys)
-        return owned.placement if owned else home_placement(pod, self._keys) or ""
+        owned = find_delegate_owner(pod, self._keys)
+        return owned.placement if owned else find_local_placement(pod, self._keys) or ""
 
     async def _handle_name_conflict(self, placement: Placement) -> CreationOutcome:
         """Handle an AlreadyExists response by checking which pod has the name."""
         holder = await self._find_name_holder(placement)
         if holder == placement.id:
             self.requests.mark_created(placement.id)
-            return VIEW_S
+            return WATCH_TIMEOUT_S
         if holder is None and self.requests.is_unanswered(placement.id):
             # The earlier unanswered request probably created the pod, which is already gone. It may
             # have run, so it must not be created again.
@@ -346,14 +346,14 @@ class DelegateCreator:
             return 0.0
         if holder:
             reason = f"pod {placement.delegate} of an earlier attempt is still being deleted"
-            return CreationBlocker(reason, BLOCKED_S, reason)
-        return self._reject(placement, rejections.name_taken(placement))
+            return CreationBlocker(reason, BLOCKED_RETRY_S, reason)
+        return self._reject(placement, rejections.reject_name_taken(placement))
 
     def _reject(self, placement: Placement, rejection: DelegateRejected) -> CreationOutcome:
         """Return the rejection, or a delay while an earlier request can still take effect."""
-        if self.requests.get_state(placement.id) is Creation.MADE:
+        if self.requests.get_state(placement.id) is CreationState.MADE:
             return 0.0
         if remaining_s := self.requests.get_remaining_s(placement.id):
-            return min(remaining_s, BLOCKED_S)
+            return min(remaining_s, BLOCKED_RETRY_S)
         self.requests.forget(placement.id)
         return rejection

@@ -12,7 +12,7 @@ from mcs.events.observations import DelegateDelayed
 from mcs.ports import Clock
 from mcs.projections.placement import Placement
 
-PATIENCE_S: Final = 10.0
+REPORT_AFTER_S: Final = 10.0
 """A shorter delay is not reported, because it is normal during an API server restart."""
 
 MIN_REPORT_INTERVAL_S: Final = 60.0
@@ -49,7 +49,7 @@ class CreationDelayTracker:
         """
         delay = self._delays.setdefault(placement.id, _Delay(started_s))
         now_s = self._clock.monotonic()
-        if now_s < max(delay.since_s + PATIENCE_S, delay.reported_s + MIN_REPORT_INTERVAL_S):
+        if now_s < max(delay.since_s + REPORT_AFTER_S, delay.reported_s + MIN_REPORT_INTERVAL_S):
             return None
         if reason == delay.reported and now_s - delay.reported_s < delay.reported_s - delay.since_s:
             return None

@@ -29,17 +29,17 @@ from mcs.errors import (
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Metadata, Namespace
-from mcs.kubernetes.observations import phase_of
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.delegate_sets import (
     DelegateSet,
-    Workload,
-    delegate_sets,
-    is_counted,
-    manifest,
-    owners,
-    set_name,
-    set_of,
-    workload,
+    SourceWorkload,
+    get_delegate_set_kind,
+    has_replica_count,
+    build_delegate_set,
+    build_delegate_owners,
+    make_delegate_set_name,
+    find_delegate_set_name,
+    find_workload,
 )
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
@@ -51,7 +51,7 @@ from mcs.runtime.workqueue import WorkQueue
 REPLACEMENT_WAIT_S: Final = 10.0
 # How long an empty DelegateSet is kept. A create request of a previous agent may still be in flight
 # and name it as the owner.
-UNUSED_S: Final = 65.0
+UNUSED_RETENTION_S: Final = 65.0
 # The first retry delay for the initial list.
 RETRY_S: Final = 1.0
 # How long Kubernetes controllers can take to notice a new CRD. They run discovery every 30 seconds.
@@ -100,7 +100,7 @@ class DelegateSetController:
         self._cluster = context.cluster
         self._clock = context.clock
         self._keys = context.keys
-        self._kind = delegate_sets(context.keys)
+        self._kind = get_delegate_set_kind(context.keys)
         self._pods = context.pods
         self._sets: dict[DelegateSetKey, _Members] = {}
         # The DelegateSet of each placement.
@@ -155,10 +155,10 @@ class DelegateSetController:
         Raises:
             ClusterError: The DelegateSet cannot be written. A retry may succeed.
         """
-        parent = workload(pod)
-        if not parent.scales:
-            return owners(namespace, None, self._kind)
-        key = DelegateSetKey(placement.namespace, set_name(placement.source, parent))
+        parent = find_workload(pod)
+        if not parent.may_have_scale:
+            return build_delegate_owners(namespace, None, self._kind)
+        key = DelegateSetKey(placement.namespace, make_delegate_set_name(placement.source, parent))
         members = self._get_members(key)
         members.wanted[placement.id] = True
         self._set_keys[placement.id] = key
@@ -167,8 +167,8 @@ class DelegateSetController:
         except _UNUSABLE_ERRORS as error:
             self._warn_unusable(error)
             self.forget(placement.id)
-            return owners(namespace, None, self._kind)
-        return owners(namespace, members.written, self._kind)
+            return build_delegate_owners(namespace, None, self._kind)
+        return build_delegate_owners(namespace, members.written, self._kind)
 
     async def exclude_delegate(self, placement: str) -> None:
         """Lower the replica count for a delegate that is about to be deleted."""
@@ -203,13 +203,13 @@ class DelegateSetController:
         if event.owner is None:
             return
         placement, pod = event.owner.placement, event.pod
-        name = set_of(pod, self._kind)
+        name = find_delegate_set_name(pod, self._kind)
         if event.after is None or not name:
             self.forget(placement)
             return
         key = DelegateSetKey(pod.metadata.namespace, name)
         members = self._get_members(key)
-        wanted = pod.metadata.deletion_timestamp is None and not phase_of(pod).ended
+        wanted = pod.metadata.deletion_timestamp is None and not get_phase(pod).ended
         if self._set_keys.get(placement) != key:
             self.forget(placement)
             self._set_keys[placement] = key
@@ -236,7 +236,7 @@ class DelegateSetController:
         return min(later, default=None)
 
     async def _write(
-        self, key: DelegateSetKey, members: _Members, new: tuple[str, Workload] | None = None
+        self, key: DelegateSetKey, members: _Members, new: tuple[str, SourceWorkload] | None = None
     ) -> bool:
         """Write the replica count, and return whether an existing object changed.
 
@@ -263,10 +263,10 @@ class DelegateSetController:
             return True
 
     async def _create_or_get(
-        self, key: DelegateSetKey, members: _Members, new: tuple[str, Workload] | None
+        self, key: DelegateSetKey, members: _Members, new: tuple[str, SourceWorkload] | None
     ) -> DelegateSet | None:
         if new is not None:
-            created = manifest(self._kind, key.name, *new, self._count_replicas(key, members))
+            created = build_delegate_set(self._kind, key.name, *new, self._count_replicas(key, members))
             try:
                 delegate_set = await self._cluster.create(
                     self._kind, created, namespace=key.namespace
@@ -285,7 +285,7 @@ class DelegateSetController:
             return None
 
     def _count_replicas(self, key: DelegateSetKey, members: _Members) -> int:
-        if not is_counted(key.name):
+        if not has_replica_count(key.name):
             return 0
         wanted = sum(members.wanted.values())
         if members.written is not None and self._clock.monotonic() < members.lower_s:
@@ -304,7 +304,7 @@ class DelegateSetController:
 
     async def _delete_if_unused(self, key: DelegateSetKey, members: _Members) -> float | None:
         """Delete a DelegateSet once it has been empty for `UNUSED_RETENTION_S`."""
-        left_s = members.unused_s + UNUSED_S - self._clock.monotonic()
+        left_s = members.unused_s + UNUSED_RETENTION_S - self._clock.monotonic()
         if left_s > 0:
             return left_s
         async with members.lock:

@@ -18,36 +18,36 @@ from typing import Final, assert_never
 
 from mcs.agent.context import AgentContext
 from mcs.agent.executor.creations import (
-    VIEW_S,
+    WATCH_TIMEOUT_S,
     CreationBlocker,
     CreationOutcome,
     DelegateCreator,
     describe_delegate,
 )
 from mcs.agent.executor.delays import CreationDelayTracker
-from mcs.agent.executor.local_pods import settle
+from mcs.agent.executor.local_pods import move_or_keep_local_pod
 from mcs.agent.executor.retention import PlacementRetention, has_ended
 from mcs.agent.executor.updates import DelegateUpdater
 from mcs.decisions.delegate_reconciler import (
-    Create,
-    Creation,
+    CreateDelegatePod,
+    CreationState,
     DelegateView,
-    Delete,
-    Leave,
-    Nothing,
-    Report,
-    Wait,
+    DeleteDelegatePod,
+    BindToVirtualNode,
+    NoStep,
+    ReportDelegateGone,
+    WaitForChange,
     reconcile,
 )
-from mcs.decisions.rejections import delay_text
+from mcs.decisions.rejections import format_delay
 from mcs.errors import ClusterError, Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.observations import DelegateGone, DelegateRejected
 from mcs.kubernetes.kinds import PODS, Pod
 from mcs.ports import Stored
-from mcs.projections.placement import Placement, Stage
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.log_fields import Fields, placement_fields
+from mcs.runtime.log_fields import LogFields, get_placement_log_fields
 from mcs.runtime.workqueue import WorkQueue
 
 # The number of concurrent writes. More would only queue up in the API server.
@@ -96,7 +96,7 @@ class Executor:
         # Placements whose end the executor has published but not yet read back from the log.
         self._reported: set[str] = set()
         # Deletions that the API server has accepted but the watch has not reported yet.
-        self._deleted: dict[str, Delete] = {}
+        self._deleted: dict[str, DeleteDelegatePod] = {}
         self._retention = PlacementRetention(context)
         context.placements.subscribe(self._on_event)
         context.pods.add_event_handler(self._on_pod)
@@ -110,7 +110,7 @@ class Executor:
         self._creator.manifests.subscribe(self._queue.add)
         self._creator.copies.subscribe(self._queue.add)
         async with asyncio.TaskGroup() as tasks:
-            await self._placements.caught_up()
+            await self._placements.wait_until_caught_up()
             for synced in (
                 self._cluster_status.caught_up,
                 self._namespaces.synced,
@@ -134,7 +134,7 @@ class Executor:
         uncertainty.
         """
         for placement in self._placements.ledger.placements.values():
-            unseen = placement.stage is Stage.DECIDED and placement.id not in self._pods.delegates
+            unseen = placement.stage is PlacementStage.DECIDED and placement.id not in self._pods.delegates
             if unseen and placement.decided and not placement.wanted:
                 self._requests.assume_unanswered(placement.id)
 
@@ -162,10 +162,10 @@ class Executor:
             self._delays.forget(placement)
         self._queue.add(placement)
 
-    def _describe(self, id: str) -> tuple[str, Fields]:
+    def _describe(self, id: str) -> tuple[str, LogFields]:
         placement = self._placements.ledger.placements.get(id)
         text = describe_delegate(placement) if placement else f"placement {id}"
-        return text, placement_fields(placement)
+        return text, get_placement_log_fields(placement)
 
     async def _reconcile(self, id: str) -> float | None:
         placement, pod = self._placements.ledger.placements.get(id), self._pods.delegates.get(id)
@@ -206,23 +206,23 @@ class Executor:
             reported=id in self._reported,
         )
         match step := reconcile(placement, view, removed=self._get_removal_sequence()):
-            case Create():
+            case CreateDelegatePod():
                 return await self._attempt_creation(placement, self._creator.create)
-            case Delete():
+            case DeleteDelegatePod():
                 return await self._delete(placement, step)
-            case Report():
+            case ReportDelegateGone():
                 self._report(placement, step.event)
-            case Wait():
+            case WaitForChange():
                 self._set_wait_reason(placement, step.reason)
-                unseen = pod is None and view.creation is Creation.MADE and not view.left
+                unseen = pod is None and view.creation is CreationState.MADE and not view.left
                 return await self._creator.verify_exists(placement) if unseen else None
-            case Leave() | Nothing():
+            case BindToVirtualNode() | NoStep():
                 del self._waiting[id]
                 if pod is None or pod.metadata.uid != placement.uid:
                     return await self._update_or_forget(placement, pod)
                 # The delegate is a local pod, which either moves to a virtual node or stays.
-                await settle(
-                    self._cluster, self._keys, pod, step.node if isinstance(step, Leave) else ""
+                await move_or_keep_local_pod(
+                    self._cluster, self._keys, pod, step.node if isinstance(step, BindToVirtualNode) else ""
                 )
             case _:
                 assert_never(step)
@@ -234,10 +234,10 @@ class Executor:
             "skipped %s: %s",
             describe_delegate(placement),
             reason,
-            extra=placement_fields(placement),
+            extra=get_placement_log_fields(placement),
         )
 
-    async def _delete(self, placement: Placement, step: Delete) -> float | None:
+    async def _delete(self, placement: Placement, step: DeleteDelegatePod) -> float | None:
         if self._deleted.get(step.placement) == step:
             # This deletion was already accepted, and the watch will report it.
             return None
@@ -258,14 +258,14 @@ class Executor:
             self._sets.restore_delegate(step.placement)
             # The pod has changed, for example by starting. Its watch event usually triggers the
             # next reconciliation before this timeout.
-            return VIEW_S
+            return WATCH_TIMEOUT_S
         self._deleted[step.placement] = step
         reason = placement.reason or "released"
         _logger.info(
             "deleted %s: %s",
             describe_delegate(placement),
             reason,
-            extra=placement_fields(placement),
+            extra=get_placement_log_fields(placement),
         )
         return None
 
@@ -281,7 +281,7 @@ class Executor:
         try:
             outcome = await attempt(placement)
         except ClusterError as error:
-            self._record_delay(placement, delay_text(error), started_s)
+            self._record_delay(placement, format_delay(error), started_s)
             raise
         match outcome:
             case DelegateRejected():
@@ -309,7 +309,7 @@ class Executor:
         self._delays.forget(placement.id)
         self._creator.manifests.forget(placement)
         self._publisher.offer(subjects.delegate_channel(placement.source), event)
-        delegate, fields = describe_delegate(placement), placement_fields(placement)
+        delegate, fields = describe_delegate(placement), get_placement_log_fields(placement)
         if isinstance(event, DelegateRejected):
             _logger.debug(
                 "rejected %s: %s: %s", delegate, event.reason, event.message, extra=fields

@@ -7,16 +7,16 @@ import logging
 
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.virtual_nodes import binding
-from mcs.kubernetes.pods.gate import leave, stay
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.pods.gate import build_relocation_patch, build_cancel_relocation_patch
 from mcs.names import Keys
 from mcs.ports import Cluster
-from mcs.runtime.pod_writes import key_of, patch_pod, post_to_pod
+from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
 
 _logger = logging.getLogger(__name__)
 
 
-async def settle(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
+async def move_or_keep_local_pod(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
     """Bind a local pod to the virtual node `node`, or undo the preparations for such a move.
 
     Moving takes a patch and then a binding, and kube-scheduler may bind the pod to a real node in
@@ -25,13 +25,13 @@ async def settle(cluster: Cluster, keys: Keys, pod: Pod, node: str) -> None:
     Raises:
         ClusterError: A request failed. A retry may succeed.
     """
-    patch = leave(pod, keys) if node else stay(pod, keys)
+    patch = build_relocation_patch(pod, keys) if node else build_cancel_relocation_patch(pod, keys)
     if patch is None:
         return
     # The pod is gone or kube-scheduler has bound it first. The watch will report that.
     with contextlib.suppress(NotFound, Conflict):
         await patch_pod(cluster, pod, patch)
         if node:
-            manifest = binding(pod, node, annotations={keys.placement: ""})
+            manifest = build_binding(pod, node, annotations={keys.placement: ""})
             await post_to_pod(cluster, pod, "binding", manifest)
-            _logger.debug("moved local pod %s to virtual node %s", key_of(pod), node)
+            _logger.debug("moved local pod %s to virtual node %s", get_pod_key(pod), node)

@@ -16,12 +16,12 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CLAIMS, PRIORITY_CLASSES, SERVICE_ACCOUNTS, Kind
 from mcs.kubernetes.objects.dependencies import (
     CLAIM,
-    CLASSES,
-    COPIED,
+    CLASS_KINDS,
+    COPIED_KINDS,
     PRIORITY_CLASS,
     SERVICE_ACCOUNT,
-    dependencies,
-    needs,
+    list_dependencies,
+    select_required_in_target,
 )
 from mcs.kubernetes.objects.priority_classes import (
     find_default_class,
@@ -48,8 +48,8 @@ async def check_references(
     spec = cast(Json, manifest["spec"])
     # `serviceAccount` is a deprecated alias that the API server still accepts.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
-    for dependency in needs(dependencies({**spec, "serviceAccountName": account})):
-        if dependency.kind in CLASSES or dependency.kind in COPIED:
+    for dependency in select_required_in_target(list_dependencies({**spec, "serviceAccountName": account})):
+        if dependency.kind in CLASS_KINDS or dependency.kind in COPIED_KINDS:
             continue
         kind, item = _KINDS.get(dependency.kind), None
         if kind is None:
@@ -57,10 +57,10 @@ async def check_references(
                 f"{dependency.kind} {dependency.name} exists only in cluster {placement.source}: "
                 "run the pod there"
             )
-            return rejections.of_dependency(placement, message)
+            return rejections.reject_missing_dependency(placement, message)
         with contextlib.suppress(NotFound):
             item = await cluster.get(kind, dependency.name, namespace=placement.namespace)
-        if rejection := rejections.of_closed(placement, dependency.kind, dependency.name, item):
+        if rejection := rejections.check_object_access(placement, dependency.kind, dependency.name, item):
             return rejection
     return None
 

@@ -13,7 +13,7 @@ from mcs.events import Decision, Observation
 from mcs.ports import Stored, Stream
 from mcs.projections.placement import Intent, Placement
 
-FORGET_S: Final = 600.0
+RETENTION_S: Final = 600.0
 """How long an ended placement is kept, so that a delegate that appears late is still deleted."""
 
 
@@ -52,12 +52,12 @@ class PlacementRetention:
             forgotten, or if one of them is still in use, whose end causes another call.
         """
         uid, ledger = placement.uid, self._placements.ledger
-        if any(not has_ended(each) or each.id in self._pods.delegates for each in ledger.of(uid)):
+        if any(not has_ended(each) or each.id in self._pods.delegates for each in ledger.list_attempts(uid)):
             return None
         if placement.intent is not Intent.RELEASED and not self._is_known_to_scheduler(uid):
-            return FORGET_S / 10
+            return RETENTION_S / 10
         now_s = self._clock.monotonic()
-        due_s = self._due_s.setdefault(uid, now_s + FORGET_S)
+        due_s = self._due_s.setdefault(uid, now_s + RETENTION_S)
         if now_s < due_s:
             return due_s - now_s
         del self._due_s[uid]

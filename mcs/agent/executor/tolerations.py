@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 
 from mcs.agent.context import AgentContext
-from mcs.decisions.taints import tolerated
+from mcs.decisions.taints import is_tolerated
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PodSpec, TolerationSpec
 from mcs.kubernetes.pods.constraints import to_toleration
@@ -33,9 +33,9 @@ def find_missing_tolerations(
     taints = {taint for node in context.nodes.real.values() for taint in node.taints}
     taints.update(context.observer.capacity.list_pool_taints())
     declared = tuple(map(to_toleration, spec.tolerations or ()))
-    untolerated = [taint for taint in taints if not tolerated(taint, declared)]
+    untolerated = [taint for taint in taints if not is_tolerated(taint, declared)]
     return [
         msgspec.to_builtins(toleration)
         for toleration in implied
-        if any(tolerated(taint, (to_toleration(toleration),)) for taint in untolerated)
+        if any(is_tolerated(taint, (to_toleration(toleration),)) for taint in untolerated)
     ]

@@ -16,11 +16,11 @@ from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.errors import BadManifest, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.delegate_patches import metadata_patch, spec_patch, status_patch
+from mcs.kubernetes.pods.delegate_patches import build_metadata_patch, build_spec_patch, build_conditions_patch
 from mcs.projections.placement import Placement
-from mcs.runtime.log_fields import placement_fields
-from mcs.runtime.pod_writes import key_of, patch_pod
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.log_fields import get_placement_log_fields
+from mcs.runtime.pod_writes import get_pod_key, patch_pod
+from mcs.runtime.timestamps import format_meta_time
 
 CHANGE_REFUSED: Final = "ChangeRefused"
 # The retry delay after a conflict. The watch event for the conflicting change usually comes sooner.
@@ -67,24 +67,24 @@ class DelegateUpdater:
                 "cannot update delegate %s: %s",
                 pod.metadata.name,
                 error,
-                extra=placement_fields(placement),
+                extra=get_placement_log_fields(placement),
             )
         self._manifests.forget(placement)
         return None
 
     async def _apply_manifest(self, pod: Pod, placement: Placement, text: str, digest: str) -> None:
-        desired, at = build_delegate(placement, text, self._keys), meta_time(self._clock.now())
+        desired, at = build_delegate(placement, text, self._keys), format_meta_time(self._clock.now())
         if placement.source == placement.target:
             # Agents of schema 2 created delegates in the source too. They renamed the label keys so
             # that Services select the pod only once, so those labels must be kept.
             cast(Json, desired["metadata"])["labels"] = {**(pod.metadata.labels or {})}
         conditions = msgspec.json.decode(text, type=Pod).status.conditions or ()
-        if spec := spec_patch(pod, desired, self._keys):
+        if spec := build_spec_patch(pod, desired, self._keys):
             pod = await self._patch(pod, spec)
-        if status := status_patch(pod, conditions, self._keys, at=at):
+        if status := build_conditions_patch(pod, conditions, self._keys, at=at):
             pod = await self._patch(pod, status, subresource="status")
         # This patch records the digest, so it comes last. An interrupted update is then repeated.
-        await self._patch(pod, metadata_patch(pod, desired, self._keys, digest=digest))
+        await self._patch(pod, build_metadata_patch(pod, desired, self._keys, digest=digest))
 
     async def _patch(self, pod: Pod, patch: Json, *, subresource: str = "") -> Pod:
         """Patch a delegate and return its new state.
@@ -99,5 +99,5 @@ class DelegateUpdater:
             )
             self._recorder.warn(pod, CHANGE_REFUSED, message)
         else:
-            _logger.debug("updated delegate %s", key_of(pod))
+            _logger.debug("updated delegate %s", get_pod_key(pod))
         return pod

@@ -21,16 +21,16 @@ from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import ResultCollector
-from mcs.decisions.proxy_reconciler import Collect, Explain, Finish, Show, View, reflect
-from mcs.decisions.user_messages import IGNORED, WHEREABOUTS, Notice, announce, relayed
+from mcs.decisions.proxy_reconciler import CollectResults, ExplainWaiting, FinishProxy, ShowDelegateStatus, ProxyView, reconcile_proxy
+from mcs.decisions.user_messages import NO_DECISION_MESSAGE, PLACEMENT_EVENT_REASONS, ProxyNotice, build_announcement, relay_event
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
-from mcs.kubernetes.pods.constraints import gates
-from mcs.kubernetes.pods.ownership import Role
-from mcs.kubernetes.status.reachability import CONNECTING, joined, lost, shows
-from mcs.log.placement_ledger import Listener, PlacementLedger
+from mcs.kubernetes.pods.constraints import list_foreign_gates
+from mcs.kubernetes.pods.ownership import PodRole
+from mcs.kubernetes.status.reachability import CONNECTING_REASON, is_network_joined, build_lost_condition, has_condition
+from mcs.log.placement_ledger import LedgerListener, PlacementLedger
 from mcs.names import PodKey
 from mcs.ports import Stored
 from mcs.projections.ledger import Ledger
@@ -38,9 +38,9 @@ from mcs.projections.placement import Placement
 from mcs.runtime.control.forecasts import Forecasts, receive_forecasts
 from mcs.runtime.event_recorder import RecordedEvent
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.informers.services import Served, ServiceInformer
-from mcs.runtime.log_fields import Fields, proxy_fields
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.informers.services import CachedService, ServiceInformer
+from mcs.runtime.log_fields import LogFields, get_proxy_log_fields
+from mcs.runtime.pod_writes import get_pod_key
 from mcs.runtime.workqueue import WorkQueue
 
 # The number of concurrent writes. More would only queue up in the API server.
@@ -51,14 +51,14 @@ STATUS_DELAY_S: Final = 2.0
 BURST_DELAY_S: Final = 10.0
 BURST_THRESHOLD: Final = 10
 # The delay before a write that conflicted is retried.
-CONFLICT_S: Final = 1.0
+CONFLICT_RETRY_S: Final = 1.0
 # A proxy without a decision gets a warning after this time. The first decision normally arrives
 # sooner, even during a large burst.
 NO_DECISION_WARNING_S: Final = 20.0
 # While the log is replayed after a restart, older decisions are not recorded as Events again.
 MAX_REPLAYED_EVENT_AGE_S: Final = 300.0
 # The state of a deleted proxy is kept for between one and two of these intervals.
-FORGET_S: Final = 60.0
+CLEANUP_INTERVAL_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
@@ -82,7 +82,7 @@ class FeedbackController:
         self._pods = pods = context.pods
         self._keys = keys = context.keys
         self._joined_networks = (name, *context.settings.joined_networks)
-        self._placements = PlacementLedger.of_source(context.log, name)
+        self._placements = PlacementLedger.for_source(context.log, name)
         self._queue = WorkQueue(
             self._reconcile,
             clock,
@@ -116,7 +116,7 @@ class FeedbackController:
         """The placements of this cluster's proxies."""
         return self._placements.ledger
 
-    def subscribe(self, listener: Listener) -> None:
+    def subscribe(self, listener: LedgerListener) -> None:
         """Register a listener for every log event about the proxies of this cluster."""
         self._placements.subscribe(listener)
 
@@ -135,7 +135,7 @@ class FeedbackController:
             tasks.create_task(self._gateway.run())
             tasks.create_task(self._unelected.run())
             tasks.create_task(receive_forecasts(self._requests, self._name, self._on_forecasts))
-            await self._placements.caught_up()
+            await self._placements.wait_until_caught_up()
             await self._cluster_status.caught_up.wait()
             await self._pods.synced.wait()
             await self.services.synced.wait()
@@ -171,7 +171,7 @@ class FeedbackController:
                 pod = PodKey(placement.namespace, placement.name)
             case _:
                 return
-        self._record_notice(stored, pod, uid, announce(event, placement))
+        self._record_notice(stored, pod, uid, build_announcement(event, placement))
 
     def _relay_delegate_events(self, stored: Stored, event: DelegateReported) -> None:
         """Record the Events that a target reported for a delegate on its proxy."""
@@ -184,10 +184,10 @@ class FeedbackController:
             return
         pod = PodKey(placement.namespace, placement.name)
         for number, reported in enumerate(event.events):
-            self._record_notice(stored, pod, placement.uid, relayed(reported, placement), number)
+            self._record_notice(stored, pod, placement.uid, relay_event(reported, placement), number)
 
     def _record_notice(
-        self, stored: Stored, pod: PodKey, uid: str, notice: Notice, number: int = 0
+        self, stored: Stored, pod: PodKey, uid: str, notice: ProxyNotice, number: int = 0
     ) -> None:
         """Record a Kubernetes Event with the timestamp of the log message.
 
@@ -200,19 +200,19 @@ class FeedbackController:
 
     def _on_pod(self, event: PodEvent) -> None:
         uid = event.pod.metadata.uid
-        if event.role is Role.PROXY:
+        if event.role is PodRole.PROXY:
             if event.before is None and not event.pod.spec.node_name:
                 self._undecided_since_s[uid] = self._clock.monotonic()
             self._writer.on_pod(uid, event.after)
             self._queue.add(uid)
-        elif event.role is Role.HOME:
+        elif event.role is PodRole.LOCAL:
             # The pod runs locally, so it has stopped being a proxy.
             self._writer.on_pod(uid, None)
 
     def _on_cluster(self, cluster: str) -> None:
         """Requeue the proxies placed in a cluster that was lost, has recovered or was removed."""
         for uid in self._pods.proxies:
-            latest = self._placements.ledger.latest(uid)
+            latest = self._placements.ledger.get_latest(uid)
             if latest is not None and latest.target == cluster:
                 self._queue.add(uid)
 
@@ -223,7 +223,7 @@ class FeedbackController:
             if uid in self._pods.proxies and self._views.update_forecast(uid, forecast, now_s):
                 self._queue.add(uid)
 
-    def _on_service(self, service: Served) -> None:
+    def _on_service(self, service: CachedService) -> None:
         """Requeue the proxies in the namespace of a changed Service, whose selector may be new."""
         self._gateway.on_service(service)
         if not self.ready.is_set():
@@ -232,9 +232,9 @@ class FeedbackController:
             if proxy.metadata.namespace == service.namespace:
                 self._queue.add(uid)
 
-    def _describe(self, uid: str) -> tuple[str, Fields]:
+    def _describe(self, uid: str) -> tuple[str, LogFields]:
         proxy = self._pods.proxies.get(uid)
-        return (f"proxy {key_of(proxy)}", proxy_fields(proxy)) if proxy else (f"proxy {uid}", {})
+        return (f"proxy {get_pod_key(proxy)}", get_proxy_log_fields(proxy)) if proxy else (f"proxy {uid}", {})
 
     async def _reconcile(self, uid: str) -> float | None:
         proxy = self._writer.get_latest(uid)
@@ -242,30 +242,30 @@ class FeedbackController:
             self._delayed_since_s.pop(uid, None)
             return None
         try:
-            return await self._apply(self._views.of(proxy))
+            return await self._apply(self._views.build_view(proxy))
         except NotFound:
             # The proxy is gone, and the watch will report that.
             return None
         except Conflict as error:
-            text, fields = "conflict while updating proxy %s, retrying: %s", proxy_fields(proxy)
-            _logger.info(text, key_of(proxy), error, extra=fields)
+            text, fields = "conflict while updating proxy %s, retrying: %s", get_proxy_log_fields(proxy)
+            _logger.info(text, get_pod_key(proxy), error, extra=fields)
             self._writer.forget(uid)
-            return CONFLICT_S
+            return CONFLICT_RETRY_S
 
-    async def _apply(self, view: View) -> float | None:
+    async def _apply(self, view: ProxyView) -> float | None:
         """Perform the steps that a proxy needs, each on the pod that the previous step returned."""
         proxy, uid = view.proxy, view.proxy.metadata.uid
         target = view.latest.target if view.latest is not None else ""
-        reachable = joined(target, self._joined_networks)
+        reachable = is_network_joined(target, self._joined_networks)
         unready = None if reachable else self._gateway.get_unready_condition(proxy, target)
         if view.latest is not None and self._views.is_target_lost(view.latest):
-            unready = lost(target)
-        for step in reflect(view, self._keys):
-            if isinstance(step, Collect) and view.latest is not None:
+            unready = build_lost_condition(target)
+        for step in reconcile_proxy(view, self._keys):
+            if isinstance(step, CollectResults) and view.latest is not None:
                 self._results.request_results(proxy, view.latest)
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
-            if isinstance(step, Show | Explain):
-                can_delay = isinstance(step, Show) and not step.urgent and patch is not None
+            if isinstance(step, ShowDelegateStatus | ExplainWaiting):
+                can_delay = isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
                 if can_delay and (delay_s := self._get_remaining_delay_s(uid)) > 0:
                     return delay_s
                 self._delayed_since_s.pop(uid, None)
@@ -273,16 +273,16 @@ class FeedbackController:
                     continue
             before, proxy = proxy, await self._writer.write(step, proxy, patch)
             # Warn when the pod becomes unreachable, but not while the gateway is still connecting.
-            should_warn = unready is not None and unready.reason != CONNECTING
-            if unready and should_warn and shows(proxy, unready) and not shows(before, unready):
+            should_warn = unready is not None and unready.reason != CONNECTING_REASON
+            if unready and should_warn and has_condition(proxy, unready) and not has_condition(before, unready):
                 self._recorder.warn(proxy, unready.reason or "", unready.message or "")
-            if isinstance(step, Finish) and step.reason:
+            if isinstance(step, FinishProxy) and step.reason:
                 self._recorder.warn(proxy, step.reason, step.message)
         return None
 
     def _is_obsolete(self, event: RecordedEvent) -> bool:
         """Return whether a queued Event describes the placement of a proxy that was deleted."""
-        if event.notice.reason not in WHEREABOUTS:
+        if event.notice.reason not in PLACEMENT_EVENT_REASONS:
             return False
         proxy = self._writer.get_latest(event.uid)
         if proxy is None:
@@ -309,13 +309,13 @@ class FeedbackController:
             ]:
                 del self._undecided_since_s[uid]
                 proxy = self._pods.proxies.get(uid)
-                if proxy is not None and gates(proxy.spec):
+                if proxy is not None and list_foreign_gates(proxy.spec):
                     # The pod has other scheduling gates, so no decision is expected yet.
                     self._undecided_since_s[uid] = self._clock.monotonic()
                 elif proxy is not None:
                     self._views.ignored.add(uid)
-                    if self._views.of(proxy).ignored:
-                        self._recorder.warn(proxy, "WaitingForScheduler", IGNORED)
+                    if self._views.build_view(proxy).ignored:
+                        self._recorder.warn(proxy, "WaitingForScheduler", NO_DECISION_MESSAGE)
                         self._queue.add(uid)
 
     async def _forget_deleted(self) -> None:
@@ -326,7 +326,7 @@ class FeedbackController:
         """
         absent_before: set[str] = set()
         while True:
-            await self._clock.sleep(FORGET_S)
+            await self._clock.sleep(CLEANUP_INTERVAL_S)
             absent = self._views.list_uids() - self._pods.proxies.keys()
             for uid in absent & absent_before if self._pods.synced.is_set() else ():
                 self._views.forget(uid)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from mcs.agent.peers.results import ResultCollector
-from mcs.decisions.proxy_reconciler import View
+from mcs.decisions.proxy_reconciler import ProxyView
 from mcs.events import Decision, Observation
 from mcs.events.decisions import (
     Cause,
@@ -27,7 +27,7 @@ from mcs.kubernetes.kinds import Pod
 from mcs.log.cluster_status import ClusterStatus
 from mcs.projections.ledger import Ledger
 from mcs.projections.placement import Intent, Placement
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 
 
 class ExpectedStart(NamedTuple):
@@ -69,9 +69,9 @@ class ProxyViews:
         ):
             self._expected[uid] = previous
             return False
-        text = f"expected to start about {meta_time(likely_s)[:16]}Z"
+        text = f"expected to start about {format_meta_time(likely_s)[:16]}Z"
         if forecast.within_s is not None:
-            text += f", by {meta_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
+            text += f", by {format_meta_time(now_s + forecast.within_s)[:16]}Z in nine of ten cases"
         self._expected[uid] = ExpectedStart(likely_s, text)
         return True
 
@@ -119,11 +119,11 @@ class ProxyViews:
                 reason=Cause(event.reason),
             )
 
-    def of(self, proxy: Pod) -> View:
+    def build_view(self, proxy: Pod) -> ProxyView:
         """Return a proxy together with its latest placement and the decisions about it."""
         uid = proxy.metadata.uid
-        latest = self._ledger.latest(uid)
-        return View(
+        latest = self._ledger.get_latest(uid)
+        return ProxyView(
             proxy=proxy,
             latest=latest,
             deferred=self._deferred.get(uid),

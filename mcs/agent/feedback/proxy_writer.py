@@ -12,27 +12,27 @@ from typing import Final, assert_never
 import msgspec
 
 from mcs.decisions.proxy_reconciler import (
-    Bind,
-    Collect,
+    BindProxy,
+    CollectResults,
     DeleteProxy,
-    Explain,
-    Finish,
-    Release,
-    Show,
-    Step,
+    ExplainWaiting,
+    FinishProxy,
+    ReleaseProxy,
+    ShowDelegateStatus,
+    ProxyStep,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
-from mcs.kubernetes.nodes.virtual_nodes import binding
-from mcs.kubernetes.pods.gate import run_elsewhere
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.pods.gate import build_run_remote_patch
 from mcs.kubernetes.pods.ownership import is_gated
 from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodInformer
-from mcs.runtime.log_fields import proxy_fields
-from mcs.runtime.pod_writes import key_of, patch_pod, post_to_pod
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.log_fields import get_proxy_log_fields
+from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
+from mcs.runtime.timestamps import format_meta_time
 
 # If the watch has not reported a deletion after this time, the proxy is assumed to still exist.
 DELETION_TIMEOUT_S: Final = 10.0
@@ -75,7 +75,7 @@ class ProxyWriter:
         self._written.pop(uid, None)
 
     def build_patch(
-        self, step: Step, proxy: Pod, *, reachable: bool, unready: Condition | None = None
+        self, step: ProxyStep, proxy: Pod, *, reachable: bool, unready: Condition | None = None
     ) -> Json | None:
         """Return the status patch for a step, or None if the status needs no change.
 
@@ -85,10 +85,10 @@ class ProxyWriter:
             reachable: Whether this cluster can reach the delegate's IP address directly.
             unready: A `Ready` condition that explains why Services cannot reach the delegate.
         """
-        at = meta_time(self._clock.now())
+        at = format_meta_time(self._clock.now())
         match step:
-            case Show():
-                return proxy_status.shown(
+            case ShowDelegateStatus():
+                return proxy_status.build_mirror_patch(
                     proxy,
                     step.delegate,
                     self._keys,
@@ -97,16 +97,16 @@ class ProxyWriter:
                     unready=unready,
                     waits=step.waits,
                 )
-            case Explain():
-                return scheduled_condition.condition(
+            case ExplainWaiting():
+                return scheduled_condition.build_waiting_patch(
                     proxy, reason=step.reason, message=step.message, at=at
                 )
-            case Finish():
-                return proxy_status.finished(
+            case FinishProxy():
+                return proxy_status.build_finish_patch(
                     proxy, step.phase, reason=step.reason, message=step.message, at=at
                 )
-            case Release():
-                return proxy_status.released(
+            case ReleaseProxy():
+                return proxy_status.build_release_patch(
                     proxy,
                     self._keys,
                     at=at,
@@ -114,36 +114,36 @@ class ProxyWriter:
                     end=step.end,
                     message=step.why,
                 )
-            case Bind() | Collect() | DeleteProxy():
+            case BindProxy() | CollectResults() | DeleteProxy():
                 return None
             case _:
                 assert_never(step)
 
-    async def write(self, step: Step, proxy: Pod, patch: Json | None) -> Pod:
+    async def write(self, step: ProxyStep, proxy: Pod, patch: Json | None) -> Pod:
         """Perform a step with its status patch, and return the new state of the proxy.
 
         Raises:
             NotFound: The proxy is gone.
             Conflict: The proxy is already bound, or another pod has taken its name.
         """
-        if isinstance(step, Bind):
+        if isinstance(step, BindProxy):
             return await self._bind(proxy, step.node)
         if patch is not None:
             proxy = await self._patch_status(proxy, patch, type(step).__name__)
         if isinstance(step, DeleteProxy):
             await self._delete(proxy, None)
-        elif isinstance(step, Release) and step.delete:
+        elif isinstance(step, ReleaseProxy) and step.delete:
             await self._delete(proxy, 0)
             self._remember_deletion(proxy)
         return proxy
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
         if is_gated(proxy):
-            ungated = await patch_pod(self._cluster, proxy, run_elsewhere(proxy, self._keys))
+            ungated = await patch_pod(self._cluster, proxy, build_run_remote_patch(proxy, self._keys))
             proxy = self._remember(proxy, ungated)
-        await post_to_pod(self._cluster, proxy, "binding", binding(proxy, node))
-        fields = proxy_fields(proxy)
-        _logger.debug("bound proxy %s to node %s", key_of(proxy), node, extra=fields)
+        await post_to_pod(self._cluster, proxy, "binding", build_binding(proxy, node))
+        fields = get_proxy_log_fields(proxy)
+        _logger.debug("bound proxy %s to node %s", get_pod_key(proxy), node, extra=fields)
         bound = msgspec.structs.replace(
             proxy, spec=msgspec.structs.replace(proxy.spec, node_name=node)
         )
@@ -151,8 +151,8 @@ class ProxyWriter:
 
     async def _patch_status(self, proxy: Pod, patch: Json, step: str) -> Pod:
         written = await patch_pod(self._cluster, proxy, patch, "status")
-        phase, fields = written.status.phase, proxy_fields(proxy)
-        _logger.debug("patched proxy %s (%s): %s", key_of(proxy), step, phase, extra=fields)
+        phase, fields = written.status.phase, get_proxy_log_fields(proxy)
+        _logger.debug("patched proxy %s (%s): %s", get_pod_key(proxy), step, phase, extra=fields)
         return self._remember(proxy, written)
 
     async def _delete(self, proxy: Pod, grace_s: int | None) -> None:
@@ -160,7 +160,7 @@ class ProxyWriter:
         await self._cluster.delete(
             PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_s=grace_s
         )
-        _logger.debug("deleted proxy %s", key_of(proxy), extra=proxy_fields(proxy))
+        _logger.debug("deleted proxy %s", get_pod_key(proxy), extra=get_proxy_log_fields(proxy))
 
     def _remember_deletion(self, proxy: Pod) -> None:
         """Treat the proxy as gone, although the watch may still deliver older events for it."""

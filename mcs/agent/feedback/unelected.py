@@ -12,14 +12,14 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.errors import Conflict, NotFound
-from mcs.kubernetes.admission.not_elected import NOT_ELECTED, why_not_elected
+from mcs.kubernetes.admission.not_elected import NOT_ELECTED, explain_not_elected
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.observations import phase_of
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status import scheduled_condition
-from mcs.kubernetes.status.status_patch import patch_of
+from mcs.kubernetes.status.status_patch import build_status_patch
 from mcs.names import SCHEDULER_NAME
 from mcs.runtime.pod_writes import patch_pod
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 from mcs.runtime.workqueue import WorkQueue
 
 # The number of pods to remember. A pod that was dropped may get its Event a second time.
@@ -52,7 +52,7 @@ class UnelectedPodReporter:
 
     def _on_pod(self, pod: Pod) -> None:
         uid = pod.metadata.uid
-        if uid in self._pods or (phase_of(pod).ended and not self._has_finalizer(pod)):
+        if uid in self._pods or (get_phase(pod).ended and not self._has_finalizer(pod)):
             return
         if len(self._pods) >= MAX_REMEMBERED_PODS:
             del self._pods[next(iter(self._pods))]
@@ -64,7 +64,7 @@ class UnelectedPodReporter:
         if pod is None:
             return None
         namespace = self._namespaces.get(pod.metadata.namespace)
-        message = why_not_elected(pod, namespace, self._keys)
+        message = explain_not_elected(pod, namespace, self._keys)
         if pod.spec.scheduler_name == SCHEDULER_NAME and not pod.spec.node_name:
             await self._set_condition(pod, message)
         if self._has_finalizer(pod) and not await self._remove_finalizer(pod):
@@ -80,7 +80,7 @@ class UnelectedPodReporter:
     async def _remove_finalizer(self, pod: Pod) -> bool:
         """Remove the mcs finalizer, which would block deletion. Return False to request a retry."""
         meta = pod.metadata
-        patch = patch_of(pod, let_go=self._keys.finalizer)
+        patch = build_status_patch(pod, let_go=self._keys.finalizer)
         with contextlib.suppress(NotFound):
             try:
                 await patch_pod(self._cluster, pod, patch or {}, "status")
@@ -92,8 +92,8 @@ class UnelectedPodReporter:
 
     async def _set_condition(self, pod: Pod, message: str) -> None:
         """Set the `PodScheduled` condition of a Pending pod to explain why it is not scheduled."""
-        at = meta_time(self._clock.now())
-        patch = scheduled_condition.condition(pod, reason=NOT_ELECTED, message=message, at=at)
+        at = format_meta_time(self._clock.now())
+        patch = scheduled_condition.build_waiting_patch(pod, reason=NOT_ELECTED, message=message, at=at)
         if patch is not None:
             with contextlib.suppress(NotFound, Conflict):
                 await patch_pod(self._cluster, pod, patch, "status")

@@ -12,7 +12,7 @@ from typing import Any, Final
 from mcs.agent.context import AgentContext
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, NetworkPolicy, Pod
-from mcs.kubernetes.objects.network_policies import Client, admits, isolating
+from mcs.kubernetes.objects.network_policies import IngressClient, is_ingress_allowed, select_isolating_policies
 from mcs.runtime.informers.informer import Informer
 
 # How long the pod behind a client address is cached. A browser opens several connections in quick
@@ -38,7 +38,7 @@ class ClientAuthorizer:
         )
         self.synced = self._policies.synced
         # The expiry time and the lookup task for each client address.
-        self._cache: dict[str, tuple[float, asyncio.Task[Client]]] = {}
+        self._cache: dict[str, tuple[float, asyncio.Task[IngressClient]]] = {}
 
     async def run(self) -> None:
         """Watch the NetworkPolicies until cancelled."""
@@ -48,12 +48,12 @@ class ClientAuthorizer:
         """Return whether the client at `address` may connect to a pod's port with these `names`."""
         meta = proxy.metadata
         policies = self._policies.objects.get(meta.namespace, {}).values()
-        applicable = isolating(policies, meta.labels or {})
+        applicable = select_isolating_policies(policies, meta.labels or {})
         if not applicable:
             return True
-        return admits(applicable, meta.namespace, await self._get_client(address), port, names)
+        return is_ingress_allowed(applicable, meta.namespace, await self._get_client(address), port, names)
 
-    async def _get_client(self, address: str) -> Client:
+    async def _get_client(self, address: str) -> IngressClient:
         """Return the client behind an address. Concurrent connections share one lookup."""
         now_s = self._clock.monotonic()
         entry = self._cache.get(address)
@@ -64,16 +64,16 @@ class ClientAuthorizer:
             self._cache[address] = entry
         return await asyncio.shield(entry[1])
 
-    async def _look_up_client(self, address: str) -> Client:
+    async def _look_up_client(self, address: str) -> IngressClient:
         """Look up the pod with this address. If that fails, treat the client as external."""
         try:
             listed = await self._cluster.list(PODS, fields=f"status.podIP={address},{_HAS_ADDRESS}")
         except ClusterError:
             self._cache.pop(address, None)
-            return Client(address)
+            return IngressClient(address)
         if len(listed.items) != 1:
-            return Client(address)
+            return IngressClient(address)
         meta = listed.items[0].metadata
         namespace = self._namespaces.get(meta.namespace)
         namespace_labels = (namespace.metadata.labels if namespace else None) or {}
-        return Client(address, meta.namespace, namespace_labels, meta.labels or {})
+        return IngressClient(address, meta.namespace, namespace_labels, meta.labels or {})

@@ -28,31 +28,31 @@ from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
-from mcs.kubernetes.objects.gateway_slices import forwarded, named_ports, slice_spec
-from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.ownership import Role
+from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports, get_named_ports, build_slice_spec
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.ownership import PodRole
 from mcs.kubernetes.status.reachability import (
-    connecting,
+    build_connecting_condition,
     is_ready,
-    is_ready_elsewhere,
-    join_networks,
-    joined,
-    selects,
-    unreachable,
+    is_delegate_ready,
+    format_join_advice,
+    is_network_joined,
+    selects_labels,
+    build_unreachable_condition,
 )
-from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_name
+from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
 from mcs.ports import Connection
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.informers.services import Served, ServiceInformer
+from mcs.runtime.informers.services import CachedService, ServiceInformer
 from mcs.runtime.workqueue import WorkQueue
 
 WORKERS: Final = 8
 # The delay between a change and the next sync, so that a burst of pods causes only one sync.
-SOON_S: Final = 0.2
+DEBOUNCE_S: Final = 0.2
 # The delay before a route is probed after a failed connection. The pod may have just exited, and
 # probing it would mark the route as broken for all other pods.
-ENDED_S: Final = 2.0
+PROBE_DELAY_S: Final = 2.0
 # How long a stopping agent tries to delete its EndpointSlices, which point to its address.
 SHUTDOWN_TIMEOUT_S: Final = 2.0
 # The delay before a failed probe or sync is retried. The target's agent may just be starting.
@@ -163,37 +163,37 @@ class ServiceGateway:
                 async with asyncio.timeout(SHUTDOWN_TIMEOUT_S):
                     await asyncio.gather(*map(self._slices.delete, served))
 
-    def on_service(self, service: Served) -> None:
+    def on_service(self, service: CachedService) -> None:
         """Schedule a sync of a Service that has changed."""
         if self._servers is not None:
-            self._queue.add_after(ServiceKey(service.namespace, service.name), SOON_S)
+            self._queue.add_after(ServiceKey(service.namespace, service.name), DEBOUNCE_S)
 
     def get_unready_condition(self, proxy: Pod, target: str) -> Condition | None:
         """Return a false `Ready` condition if a Service cannot reach a remote pod, else None."""
         namespace = proxy.metadata.namespace
         reason = self._route_errors.get(GatewayRoute(namespace, target))
-        for name in self._services.selecting(proxy):
+        for name in self._services.find_services_for_pod(proxy):
             key = ServiceKey(namespace, name)
             ports = self._services.objects[namespace][name].spec.ports or ()
             if self._servers is None:
-                return unreachable(name, target, join_networks(target))
+                return build_unreachable_condition(name, target, format_join_advice(target))
             if not ports or self._get_ports(key) != ports:
-                return unreachable(name, target, f"{UNSUPPORTED_SERVICE}; {join_networks(target)}")
+                return build_unreachable_condition(name, target, f"{UNSUPPORTED_SERVICE}; {format_join_advice(target)}")
             if reason:
-                return unreachable(name, target, reason)
+                return build_unreachable_condition(name, target, reason)
             if reason is None or key not in self._offered:
                 # The route is not set up yet. A pod that is already ready stays ready, so that a
                 # change of leader does not disturb it.
-                return None if is_ready(proxy) else connecting(name, target)
+                return None if is_ready(proxy) else build_connecting_condition(name, target)
         return None
 
     def _on_pod(self, event: PodEvent) -> None:
-        if event.role not in (Role.PROXY, Role.HOME):
+        if event.role not in (PodRole.PROXY, PodRole.LOCAL):
             return
         meta = event.pod.metadata
         pods = self._pods[meta.namespace]
         remote = pods.get(meta.uid)
-        if event.role is Role.PROXY and event.after and self._needs_gateway(event.after):
+        if event.role is PodRole.PROXY and event.after and self._needs_gateway(event.after):
             if remote is None:
                 remote = pods[meta.uid] = _RemotePod(
                     event.after, BandwidthLimiter(self._clock, POD_BYTES_PER_SECOND)
@@ -211,31 +211,31 @@ class ServiceGateway:
         """Return whether a proxy is running in a cluster that only the gateway can reach."""
         node = pod.spec.node_name or ""
         return (
-            is_virtual_name(node)
-            and not joined(node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined_networks)
+            is_virtual_node_name(node)
+            and not is_network_joined(node.removeprefix(VIRTUAL_NODE_PREFIX), self._joined_networks)
             and pod.metadata.deletion_timestamp is None
-            and phase_of(pod) is Phase.RUNNING
+            and get_phase(pod) is Phase.RUNNING
         )
 
-    def _get_service(self, key: ServiceKey) -> Served | None:
+    def _get_service(self, key: ServiceKey) -> CachedService | None:
         return self._services.objects.get(key.namespace, {}).get(key.name)
 
     def _get_ports(self, key: ServiceKey) -> tuple[ServicePort, ...]:
         """Return the ports of a Service that the gateway can forward."""
         served = self._get_service(key)
-        return forwarded(served.spec) if served else ()
+        return list_forwardable_ports(served.spec) if served else ()
 
-    def _find_services(self, pod: Pod) -> Iterator[Served]:
+    def _find_services(self, pod: Pod) -> Iterator[CachedService]:
         """Yield the Services that select a pod."""
         for served in self._services.objects.get(pod.metadata.namespace, {}).values():
-            if selects(served.spec.selector or {}, pod.metadata.labels or {}):
+            if selects_labels(served.spec.selector or {}, pod.metadata.labels or {}):
                 yield served
 
     def _find_pods(self, key: ServiceKey) -> Iterator[_RemotePod]:
         """Yield the remote pods that a Service selects."""
         if served := self._get_service(key):
             for remote in self._pods.get(key.namespace, {}).values():
-                if selects(served.spec.selector or {}, remote.pod.metadata.labels or {}):
+                if selects_labels(served.spec.selector or {}, remote.pod.metadata.labels or {}):
                     yield remote
 
     def _list_available_pods(self, key: ServiceKey) -> list[_RemotePod]:
@@ -244,7 +244,7 @@ class ServiceGateway:
         return [
             remote
             for remote in pods
-            if self._route_errors.get(remote.route) == "" and is_ready_elsewhere(remote.pod)
+            if self._route_errors.get(remote.route) == "" and is_delegate_ready(remote.pod)
         ]
 
     async def _probe(self, route: GatewayRoute) -> float | None:
@@ -262,10 +262,10 @@ class ServiceGateway:
                 (candidate, port)
                 for candidate in sorted(
                     pods,
-                    key=lambda candidate: (not is_ready_elsewhere(candidate.pod), candidate.turn),
+                    key=lambda candidate: (not is_delegate_ready(candidate.pod), candidate.turn),
                 )
                 for served in self._find_services(candidate.pod)
-                for port in forwarded(served.spec)
+                for port in list_forwardable_ports(served.spec)
             ),
             None,
         )
@@ -326,7 +326,7 @@ class ServiceGateway:
         """Listen for a Service and write its EndpointSlice. Return False to request a retry."""
         assert self._servers is not None, "pods are tracked only if the gateway can listen"
         service = self._services.objects[key.namespace][key.name]
-        listening, ports = self._listening.get(key), forwarded(service.spec)
+        listening, ports = self._listening.get(key), list_forwardable_ports(service.spec)
         if listening is None or (*listening.ports,) != ports:
             await self._stop(key)
             try:
@@ -336,7 +336,7 @@ class ServiceGateway:
                     "cannot open a gateway port for Service %s: %s", "/".join(key), error
                 )
                 return False
-        spec = slice_spec(self._servers.address, listening.ports)
+        spec = build_slice_spec(self._servers.address, listening.ports)
         return await self._slices.apply(key, service.uid, spec)
 
     async def _listen(self, key: ServiceKey, ports: tuple[ServicePort, ...]) -> _Listeners:
@@ -382,7 +382,7 @@ class ServiceGateway:
         number = _resolve_target_port(port, remote.pod)
         if number is None:
             raise Unavailable(f"pod {remote.pod.metadata.name} has no port {port.target_port}")
-        names = [name for name, other in named_ports(remote.pod).items() if other == number]
+        names = [name for name, other in get_named_ports(remote.pod).items() if other == number]
         # Count the connection before the first `await`, so that concurrent ones respect the limits.
         remote.connections += 1
         self._connections += 1
@@ -392,7 +392,7 @@ class ServiceGateway:
             try:
                 pod = await connect_to_pod(self._streams, remote.route.target, remote.pod, number)
             except Unavailable:
-                self._probes.add_after(remote.route, ENDED_S)
+                self._probes.add_after(remote.route, PROBE_DELAY_S)
                 raise
             try:
                 await forward_traffic("/".join(key), client, pod, remote.limiter, self._limiter)
@@ -406,4 +406,4 @@ class ServiceGateway:
 def _resolve_target_port(port: ServicePort, pod: Pod) -> int | None:
     """Return the container port that a Service port targets, or None for an unknown name."""
     wanted = port.target_port or port.port
-    return named_ports(pod).get(wanted) if isinstance(wanted, str) else wanted
+    return get_named_ports(pod).get(wanted) if isinstance(wanted, str) else wanted

@@ -14,7 +14,7 @@ from mcs.agent.peers.pod_streams import PodStreamRequest, read_error_text
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.port_forward import PortFrames, framed, port_request
+from mcs.kubernetes.nodes.port_forward import PortForwardDecoder, encode_data_frame, build_port_forward_request
 from mcs.ports import Clock, Connection, Exchange
 from mcs.runtime.counters import COUNTERS
 
@@ -27,18 +27,18 @@ class PodConnection:
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
-        self._frames = PortFrames()
+        self._frames = PortForwardDecoder()
 
     async def read(self) -> bytes:
         """Return the next bytes from the pod, or an empty result when the connection has ended."""
         while not self._frames.ended and (received := await self._exchange.read()):
-            if data := self._frames.data(received):
+            if data := self._frames.feed(received):
                 return data
         return b""
 
     async def write(self, data: bytes) -> None:
         """Send bytes to the pod."""
-        await self._exchange.write(framed(data))
+        await self._exchange.write(encode_data_frame(data))
 
     async def close(self) -> None:
         """Close the connection to the pod."""
@@ -55,7 +55,7 @@ async def connect_to_pod(
         Unavailable: The target does not respond or denies access. The message includes the remedy.
     """
     meta = proxy.metadata
-    request = PodStreamRequest(meta.uid, port_request(meta.namespace, meta.name, port))
+    request = PodStreamRequest(meta.uid, build_port_forward_request(meta.namespace, meta.name, port))
     exchange = await streams.open(target, msgspec.msgpack.encode(request))
     if exchange.response.upgraded:
         return PodConnection(exchange)

@@ -13,12 +13,12 @@ from mcs.agent.copies.shared_services import ServiceKey
 from mcs.errors import AlreadyExists, Conflict, NotFound
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.objects.gateway_slices import (
-    GATEWAY,
-    MANAGED_BY,
-    SLICES,
+    GATEWAY_MANAGER,
+    MANAGED_BY_LABEL,
+    ENDPOINT_SLICES,
     EndpointSlice,
-    slice_manifest,
-    slice_name,
+    build_slice_manifest,
+    make_slice_name,
 )
 from mcs.runtime.informers.informer import Informer
 
@@ -45,11 +45,11 @@ class EndpointSliceWriter:
         self._cluster = context.cluster
         self._informer: Informer[EndpointSlice, _CachedSlice] = Informer(
             context.cluster,
-            SLICES,
+            ENDPOINT_SLICES,
             context.clock,
             keep=_to_cached,
             on_change=notify,
-            labels=f"{MANAGED_BY}={GATEWAY}",
+            labels=f"{MANAGED_BY_LABEL}={GATEWAY_MANAGER}",
         )
         self.synced = self._informer.synced
 
@@ -59,10 +59,10 @@ class EndpointSliceWriter:
 
     async def apply(self, key: ServiceKey, service_uid: str, spec: EndpointSlice) -> bool:
         """Create or update the EndpointSlice of a Service. Return False to request a retry."""
-        manifest, cached = slice_manifest(key.name, service_uid, spec), self._get_cached(key)
+        manifest, cached = build_slice_manifest(key.name, service_uid, spec), self._get_cached(key)
         if cached is None:
             try:
-                await self._cluster.create(SLICES, manifest, namespace=key.namespace)
+                await self._cluster.create(ENDPOINT_SLICES, manifest, namespace=key.namespace)
             except AlreadyExists:
                 return False
         elif cached.spec.address_type != spec.address_type:
@@ -71,9 +71,9 @@ class EndpointSliceWriter:
             return False
         elif cached.spec != spec:
             patch = {**manifest, "metadata": {"uid": cached.uid}}
-            name = slice_name(key.name)
+            name = make_slice_name(key.name)
             try:
-                await self._cluster.patch(SLICES, name, patch, namespace=key.namespace)
+                await self._cluster.patch(ENDPOINT_SLICES, name, patch, namespace=key.namespace)
             except (NotFound, Conflict):
                 return False
         return True
@@ -81,10 +81,10 @@ class EndpointSliceWriter:
     async def delete(self, key: ServiceKey) -> None:
         """Delete the gateway's EndpointSlice of a Service, if it exists."""
         if cached := self._get_cached(key):
-            name = slice_name(key.name)
+            name = make_slice_name(key.name)
             # The cache is stale. The watch event will trigger another sync.
             with contextlib.suppress(NotFound, Conflict):
-                await self._cluster.delete(SLICES, name, namespace=key.namespace, uid=cached.uid)
+                await self._cluster.delete(ENDPOINT_SLICES, name, namespace=key.namespace, uid=cached.uid)
 
     def list_ports(self) -> set[int]:
         """Return all gateway ports that the existing EndpointSlices refer to."""
@@ -96,10 +96,10 @@ class EndpointSliceWriter:
         }
 
     def _get_cached(self, key: ServiceKey) -> _CachedSlice | None:
-        return self._informer.objects.get(key.namespace, {}).get(slice_name(key.name))
+        return self._informer.objects.get(key.namespace, {}).get(make_slice_name(key.name))
 
 
 def _to_cached(endpoint_slice: EndpointSlice) -> _CachedSlice:
     meta = endpoint_slice.metadata
-    key = ServiceKey(meta.namespace, meta.name.removesuffix(f"-{GATEWAY}"))
+    key = ServiceKey(meta.namespace, meta.name.removesuffix(f"-{GATEWAY_MANAGER}"))
     return _CachedSlice(key, meta.uid, msgspec.structs.replace(endpoint_slice, metadata=Metadata()))

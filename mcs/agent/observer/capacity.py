@@ -12,11 +12,11 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from mcs.agent.observer.new_nodes import NewNodes
+from mcs.agent.observer.new_nodes import NewNodeBuffer
 from mcs.agent.observer.pod_columns import PodColumns
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.observer.usage import NodeRequestTotals
-from mcs.decisions.reason_text import pool_text
+from mcs.decisions.reason_text import format_pool
 from mcs.events import subjects
 from mcs.events.constraints import Taint
 from mcs.events.observations import (
@@ -28,7 +28,7 @@ from mcs.events.observations import (
     PodGone,
     PodObserved,
 )
-from mcs.kubernetes.nodes.node_pools import limited_growth
+from mcs.kubernetes.nodes.node_pools import sum_scale_up_capacity
 from mcs.ports import Clock
 from mcs.quantities import Resources
 
@@ -52,7 +52,7 @@ class CapacityReporter:
         pools: Iterable[NodePoolObserved] = (),
         labels: Mapping[str, str] = {},
     ) -> None:
-        self.new_nodes = NewNodes(clock, usage, self._publish)
+        self.new_nodes = NewNodeBuffer(clock, usage, self._publish)
         self._declared_pools = {pool.name: pool for pool in pools}
         self._autoscaling_pools = dict(self._declared_pools)
         self._publisher = publisher
@@ -82,12 +82,12 @@ class CapacityReporter:
 
     def format_pool(self, name: str) -> str:
         """Format the name and size of a node pool for a message to users."""
-        return pool_text(self._published_pools.get(name, NodePoolObserved(name=name, nodes=0)))
+        return format_pool(self._published_pools.get(name, NodePoolObserved(name=name, nodes=0)))
 
     def get_scale_up_capacity(self) -> Resources:
         """Return the resources that autoscaling can still add, counting only pools with a limit."""
         sizes = ((pool, self._pool_sizes[name]) for name, pool in self._autoscaling_pools.items())
-        return limited_growth(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes)
+        return sum_scale_up_capacity(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes)
 
     def list_pool_taints(self) -> list[Taint]:
         """Return the taints that new nodes of the autoscaling pools will have."""
@@ -110,7 +110,7 @@ class CapacityReporter:
         if after is None:
             self.new_nodes.forget(node.name)
             self._publish(NodeGone(name=node.name))
-        elif not self.new_nodes.holds(before, after) and (
+        elif not self.new_nodes.hold_if_awaited(before, after) and (
             self._add_to_resync(node.name) or before != after
         ):
             self._publish(after)

@@ -15,24 +15,24 @@ from mcs.errors import BadQuantity
 from mcs.events.observations import DelegateGone, DelegateObserved, End, Phase
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.devices import device_requests
-from mcs.kubernetes.observations import delegate_observed
-from mcs.kubernetes.pods.ownership import Owner, owner
+from mcs.kubernetes.objects.devices import select_device_requests
+from mcs.kubernetes.observations import observe_delegate
+from mcs.kubernetes.pods.ownership import DelegateOwner, find_delegate_owner
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_started
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import Keys, PodKey, pool_to_grow
+from mcs.names import Keys, PodKey, get_prospective_pool
 from mcs.ports import Clock
-from mcs.projections.placement import Stage
+from mcs.projections.placement import PlacementStage
 from mcs.runtime.informers.pods import PodEvent, PodInformer
-from mcs.runtime.log_fields import Fields, placement_fields
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.log_fields import LogFields, get_placement_log_fields
+from mcs.runtime.pod_writes import get_pod_key
 
 # Kubelets end generic timeout messages with this text.
 _TIMEOUT_SUFFIX = "timed out waiting for the condition"
 _logger = logging.getLogger(__name__)
 # The stages in which a delegate has been observed but not yet reported as gone.
-_OBSERVED_STAGES = (Stage.PENDING, Stage.STARTED, Stage.ENDED)
+_OBSERVED_STAGES = (PlacementStage.PENDING, PlacementStage.STARTED, PlacementStage.ENDED)
 
 
 class DelegateReporter:
@@ -92,7 +92,7 @@ class DelegateReporter:
                 )
                 self._publish_gone(source, placement.id, seen, end)
 
-    def set_problem(self, owner: Owner, problem: str) -> None:
+    def set_problem(self, owner: DelegateOwner, problem: str) -> None:
         """Publish why a delegate cannot start, or clear the reason if `problem` is empty.
 
         A generic timeout message never replaces a more specific reason.
@@ -104,7 +104,7 @@ class DelegateReporter:
         self._problems[owner.placement] = problem
         self._publish(owner, pod)
 
-    def set_refused(self, owner: Owner, reason: str) -> None:
+    def set_refused(self, owner: DelegateOwner, reason: str) -> None:
         """Publish why the autoscaler adds no node for a delegate, or clear that with ""."""
         pod = self._pods.delegates.get(owner.placement)
         if pod is not None and self._refusals.get(owner.placement, "") != reason:
@@ -117,21 +117,21 @@ class DelegateReporter:
             return
         if event.after is None:
             deleting = event.pod.metadata.deletion_timestamp is not None
-            started = has_started(delegate_status.shown(event.pod), deleting=deleting)
+            started = has_started(delegate_status.extract_status(event.pod), deleting=deleting)
             end = _classify_end(event.pod.status.phase or "", started=started, deleting=deleting)
-            self._publish_gone(*event.owner, key_of(event.pod), end)
+            self._publish_gone(*event.owner, get_pod_key(event.pod), end)
         else:
             self._publish(event.owner, event.after)
 
-    def _publish(self, owner: Owner, pod: Pod) -> None:
+    def _publish(self, owner: DelegateOwner, pod: Pod) -> None:
         fields = self._get_log_fields(owner.placement)
         try:
             problem = self._problems.get(owner.placement, "")
-            observed = delegate_observed(pod, owner.placement, self._keys, problem=problem)
+            observed = observe_delegate(pod, owner.placement, self._keys, problem=problem)
         except BadQuantity as error:
             _logger.warning(
                 "ignoring delegate %s, which has an invalid resource quantity: %s",
-                key_of(pod),
+                get_pod_key(pod),
                 error,
                 extra=fields,
             )
@@ -148,7 +148,7 @@ class DelegateReporter:
             where = observed.node or "no node"
             _logger.debug(
                 "delegate %s of %s: published %s on %s",
-                *(key_of(pod), owner.source, observed.phase, where),
+                *(get_pod_key(pod), owner.source, observed.phase, where),
                 extra=fields,
             )
 
@@ -161,7 +161,7 @@ class DelegateReporter:
         devices = (self._pods.devices or {}).get(observed.uid)
         if devices is None:
             placement = self._placements.ledger.placements.get(observed.placement)
-            devices = device_requests(placement.requests) if placement else {}
+            devices = select_device_requests(placement.requests) if placement else {}
         requests = {**observed.requests, **devices}
         return msgspec.structs.replace(observed, requests=requests) if devices else observed
 
@@ -170,14 +170,14 @@ class DelegateReporter:
         if refusal := self._refusals.get(observed.placement):
             return msgspec.structs.replace(observed, problem=refusal, refused=True)
         placement = self._placements.ledger.placements.get(observed.placement)
-        if placement is None or not (pool := pool_to_grow(placement.node)):
+        if placement is None or not (pool := get_prospective_pool(placement.node)):
             return observed
         problem = f"waits for a new node ({self._format_pool(pool)})"
         return msgspec.structs.replace(observed, problem=problem)
 
     def _publish_throttled(self, placement: str) -> None:
         pod = self._pods.delegates.get(placement)
-        owned = owner(pod, self._keys) if pod is not None else None
+        owned = find_delegate_owner(pod, self._keys) if pod is not None else None
         if pod is not None and owned is not None:
             self._publish(owned, pod)
 
@@ -193,8 +193,8 @@ class DelegateReporter:
         fields = self._get_log_fields(placement)
         _logger.debug("delegate %s of %s: published its end, %s", pod, source, end, extra=fields)
 
-    def _get_log_fields(self, placement: str) -> Fields:
-        return placement_fields(self._placements.ledger.placements.get(placement))
+    def _get_log_fields(self, placement: str) -> LogFields:
+        return get_placement_log_fields(self._placements.ledger.placements.get(placement))
 
     def _get_filter(self, source: str) -> ChangeFilter:
         if source not in self._filters:

@@ -7,7 +7,7 @@ from typing import Final
 from mcs.errors import BadName
 from mcs.events.constraints import Preference
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.cluster_labels import preferred_clusters
+from mcs.kubernetes.pods.cluster_labels import parse_preferred_clusters
 from mcs.names import Keys
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer
@@ -35,7 +35,7 @@ class NamespacePreferences:
         namespace = self._namespaces.get(name)
         annotations = (namespace.metadata.annotations if namespace else None) or {}
         try:
-            return preferred_clusters(annotations.get(self._key, ""))
+            return parse_preferred_clusters(annotations.get(self._key, ""))
         except BadName as error:
             if pod.metadata.uid not in self._warned:
                 if len(self._warned) >= _MAX_WARNED:

@@ -21,7 +21,7 @@ from mcs.ports import Clock
 from mcs.quantities import PODS, Resources
 from mcs.runtime.workqueue import WorkQueue
 
-PATIENCE_S: Final = 30.0
+MAX_HOLD_S: Final = 30.0
 """The longest time for which a node is held back.
 
 kube-scheduler retries a pod within ten seconds of a new node (`podMaxBackoffSeconds`).
@@ -30,7 +30,7 @@ kube-scheduler retries a pod within ten seconds of a new node (`podMaxBackoffSec
 _PodRequests = tuple[tuple[str, int], ...]
 
 
-class NewNodes:
+class NewNodeBuffer:
     """A buffer that holds back each new node until no Pending pod fits on it."""
 
     def __init__(
@@ -68,7 +68,7 @@ class NewNodes:
                 if not self._is_awaited(node):
                     self._release(node.name)
 
-    def holds(self, before: NodeObserved | None, after: NodeObserved) -> bool:
+    def hold_if_awaited(self, before: NodeObserved | None, after: NodeObserved) -> bool:
         """Hold back a node update if it lets a Pending pod fit for the first time.
 
         Returns:
@@ -86,7 +86,7 @@ class NewNodes:
             if before and {*before.taints} <= {*after.taints} and self._is_awaited(before):
                 return False
             self._held[after.name] = after
-            self._timeouts.add_after(after.name, PATIENCE_S)
+            self._timeouts.add_after(after.name, MAX_HOLD_S)
         return True
 
     def forget(self, name: str) -> None:

@@ -27,9 +27,9 @@ from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events import SCHEMA, subjects
 from mcs.events.observations import NodePoolObserved, ResyncCompleted, ResyncStarted
 from mcs.kubernetes.kinds import Node
-from mcs.kubernetes.nodes.cluster_summary import Summary, summary
-from mcs.kubernetes.observations import lacks_node
-from mcs.kubernetes.pods.resource_requests import effective_requests
+from mcs.kubernetes.nodes.cluster_summary import ClusterSummary, summarize_cluster
+from mcs.kubernetes.observations import is_unschedulable
+from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import Keys
@@ -137,9 +137,9 @@ class Observer:
             for channel in self._list_channels():
                 self._request(channel)
 
-    def summarize_capacity(self) -> Summary:
+    def summarize_capacity(self) -> ClusterSummary:
         """Return the total and free capacity of the cluster, as observed so far."""
-        return summary(self._nodes.real.values(), self.usage.used, self.usage.pods)
+        return summarize_cluster(self._nodes.real.values(), self.usage.used, self.usage.pods)
 
     async def run(self) -> None:
         """Publish the full state of the cluster, then its changes, until cancelled.
@@ -159,7 +159,7 @@ class Observer:
         self._pods.add_usage_handler(self.capacity.on_usage)
         async with asyncio.TaskGroup() as tasks:
             if self._placements is not None:
-                await self._placements.caught_up()
+                await self._placements.wait_until_caught_up()
             await self._cluster_status.caught_up.wait()
             # The first resync already uses the schema of the active scheduler.
             self._publisher.set_schema(min(self._cluster_status.schema or SCHEMA, SCHEMA))
@@ -183,7 +183,7 @@ class Observer:
             await self._pods.synced.wait()
             if self._objects is not None:
                 tasks.create_task(self._objects.run())
-                await self._objects.synced()
+                await self._objects.wait_until_synced()
             await self._finish_resyncs(started)
             self.complete.set()
             if self._quotas is not None:
@@ -211,10 +211,10 @@ class Observer:
         elif channel == subjects.PROXY and self.proxies is not None:
             for virtual in self._nodes.virtual.values():
                 self.proxies.on_node(virtual, virtual)
-            for event in self._pods.events():
+            for event in self._pods.list_as_events():
                 self.proxies.on_pod(event)
         elif source is not None and self.delegates is not None:
-            for event in self._pods.delegates_of(source):
+            for event in self._pods.list_delegates_from(source):
                 self.delegates.on_pod(event)
 
     async def _start_resyncs(self, reasons: dict[str, str]) -> dict[str, int]:
@@ -257,7 +257,7 @@ class Observer:
             elif source is not None and self.delegates is not None and self._placements is not None:
                 # The ledger must contain all observations from before the resync, to show which
                 # delegates have disappeared.
-                await self._placements.observations.reached(sequence)
+                await self._placements.observations.wait_for_sequence(sequence)
                 self.delegates.complete(source)
             await self._publisher.publish(channel, ResyncCompleted(started=sequence))
             self.resyncs[channel] = sequence
@@ -289,6 +289,6 @@ class Observer:
         # This comes last, so that a held node is published after the delegate that it was added
         # for.
         if event.owner is not None:
-            is_pending = event.after is not None and lacks_node(event.after)
-            requests = effective_requests(event.pod.spec) if is_pending else None
+            is_pending = event.after is not None and is_unschedulable(event.after)
+            requests = compute_pod_requests(event.pod.spec) if is_pending else None
             self.capacity.new_nodes.set_waiting(event.pod.metadata.uid, requests)

@@ -19,20 +19,20 @@ from mcs.events import subjects
 from mcs.events.constraints import Dependency, Preference
 from mcs.events.observations import ProxyGone, ProxyObserved
 from mcs.kubernetes.kinds import Node, Pod
-from mcs.kubernetes.objects.claim_templates import with_claims
+from mcs.kubernetes.objects.claim_templates import add_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.kubernetes.observations import (
-    phase_of,
-    proxy_deleted,
-    proxy_observed,
-    virtual_node_observed,
+    get_phase,
+    observe_proxy_deletion,
+    observe_proxy,
+    observe_virtual_node,
 )
-from mcs.kubernetes.pods.ownership import Role
+from mcs.kubernetes.pods.ownership import PodRole
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer
-from mcs.runtime.log_fields import proxy_fields
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.log_fields import get_proxy_log_fields
+from mcs.runtime.pod_writes import get_pod_key
 
 _logger = logging.getLogger(__name__)
 
@@ -62,7 +62,7 @@ class ProxyReporter:
 
     def on_pod(self, event: PodEvent) -> None:
         """Publish the change or deletion of an elected pod, and ignore all other pods."""
-        if event.role not in {Role.PROXY, Role.HOME}:
+        if event.role not in {PodRole.PROXY, PodRole.LOCAL}:
             return
         before, after, metadata = event.before, event.after, event.pod.metadata
         if after is None:
@@ -70,15 +70,15 @@ class ProxyReporter:
             self.missing.forget(metadata.uid)
             self._filter.forget(metadata.uid, gone)
             self._filter.forget(_make_deletion_key(metadata.uid))
-            fields = proxy_fields(event.pod)
-            _logger.debug("proxy %s: published its end", key_of(event.pod), extra=fields)
+            fields = get_proxy_log_fields(event.pod)
+            _logger.debug("proxy %s: published its end", get_pod_key(event.pod), extra=fields)
         elif before is None or not self._filter.has(metadata.uid) or _may_differ(before, after):
             self._publish(after)
 
     def on_node(self, before: Node | None, after: Node | None) -> None:
         """Publish the creation, change or deletion of a virtual node."""
         node = after or before
-        observed = virtual_node_observed(node, self._keys) if node is not None else None
+        observed = observe_virtual_node(node, self._keys) if node is not None else None
         if observed is None:
             return
         key = f"node/{observed.target}"
@@ -102,7 +102,7 @@ class ProxyReporter:
         return proxy.may_stay and proxy.pinned_to == self._pods.home
 
     def _build_observation(self, pod: Pod) -> ProxyObserved:
-        observed = proxy_observed(pod, self._keys)
+        observed = observe_proxy(pod, self._keys)
         if observed.problem or observed.constraints.preferred:
             return observed
         preferred = self.defaults(pod)
@@ -129,10 +129,10 @@ class ProxyReporter:
             self._publish(pod)
 
     def _publish(self, pod: Pod, *, urgent: bool = False) -> None:
-        uid, name = pod.metadata.uid, key_of(pod)
+        uid, name = pod.metadata.uid, get_pod_key(pod)
         # An elected pod that is not a proxy runs locally.
         is_local = uid not in self._pods.proxies
-        if is_local and self._filter.has(uid) and not phase_of(pod).ended:
+        if is_local and self._filter.has(uid) and not get_phase(pod).ended:
             return
         observed = self._build_observation(pod)
         if is_local or observed.ended or self._must_stay(observed):
@@ -146,13 +146,13 @@ class ProxyReporter:
             if _is_pending(pod):
                 observed = msgspec.structs.replace(observed, missing=missing)
             if templates := self.missing.get_templates(uid):
-                observed = with_claims(observed, templates)
+                observed = add_claim_requests(observed, templates)
         stable = msgspec.structs.replace(observed, digest="")
         if self._filter.publish(uid, observed, stable, urgent=urgent):
-            _logger.debug("proxy %s: published", name, extra=proxy_fields(pod))
-        deleted = None if is_local else proxy_deleted(pod)
+            _logger.debug("proxy %s: published", name, extra=get_proxy_log_fields(pod))
+        deleted = None if is_local else observe_proxy_deletion(pod)
         if deleted is not None and self._filter.publish(_make_deletion_key(uid), deleted):
-            _logger.debug("proxy %s: published its deletion", name, extra=proxy_fields(pod))
+            _logger.debug("proxy %s: published its deletion", name, extra=get_proxy_log_fields(pod))
 
 
 def _make_deletion_key(uid: str) -> str:
@@ -161,7 +161,7 @@ def _make_deletion_key(uid: str) -> str:
 
 def _is_pending(pod: Pod) -> bool:
     """Return whether the proxy is unbound and can still be placed."""
-    ended = phase_of(pod).ended
+    ended = get_phase(pod).ended
     return not (pod.spec.node_name or ended or pod.metadata.deletion_timestamp)
 
 

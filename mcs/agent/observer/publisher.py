@@ -28,7 +28,7 @@ from mcs.events.frames import FRAME_BYTES, SCHEMA, ObservationFrame, digest
 from mcs.events.observations import Observation, ResyncStarted
 from mcs.ports import Clock
 from mcs.runtime.counters import COUNTERS
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 
 # The first retry delay for a failed append. It doubles up to `MAX_BACKOFF_S`.
 BACKOFF_S: Final = 0.05
@@ -187,13 +187,13 @@ class Publisher:
             channel=batch.channel,
             number=number,
             previous=previous,
-            at=timestamp(self._clock.now()),
+            at=format_micro_time(self._clock.now()),
             # The events were encoded when they were queued. msgspec copies `Raw` values verbatim.
             events=cast("tuple[Observation, ...]", tuple(batch.events)),
         )
         data = codec.encode(frame)
         try:
-            sequence = await self._insist(subject, data)
+            sequence = await self._append_with_retry(subject, data)
         except TooLarge as error:
             self._split(batch, error)
             return
@@ -201,7 +201,7 @@ class Publisher:
         batch.stored.set_result(sequence)
         _logger.debug("appended %d events to %s as %d", len(batch.events), subject, sequence)
 
-    async def _insist(self, subject: str, data: bytes) -> int:
+    async def _append_with_retry(self, subject: str, data: bytes) -> int:
         """Append the same bytes with back-off until the log confirms them."""
         wait_s, logged = BACKOFF_S, ""
         while True:

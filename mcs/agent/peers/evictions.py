@@ -15,16 +15,16 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.errors import Busy, ClusterError, NotFound, Unavailable
 from mcs.events import subjects
-from mcs.kubernetes.admission.eviction_review import EvictionReview, eviction_review
+from mcs.kubernetes.admission.eviction_review import EvictionReview, decode_eviction_review
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.ownership import owner
-from mcs.names import Keys, split_placement, virtual_node
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.ownership import find_delegate_owner
+from mcs.names import Keys, split_placement, format_virtual_node_name
 from mcs.ports import Cluster, Requests
-from mcs.runtime.control.responder import answer
-from mcs.runtime.log_fields import proxy_fields
-from mcs.runtime.pod_writes import key_of, post_to_pod
+from mcs.runtime.control.responder import serve_requests
+from mcs.runtime.log_fields import get_proxy_log_fields
+from mcs.runtime.pod_writes import get_pod_key, post_to_pod
 
 EVICTION_TOPIC: Final = "evict"
 # This must be below the ten seconds for which the API server waits for the webhook.
@@ -60,10 +60,10 @@ class EvictionReviewer:
         self._cluster = cluster
         self._keys = keys
 
-    async def answer(self, body: bytes) -> tuple[int, bytes]:
+    async def review(self, body: bytes) -> tuple[int, bytes]:
         """Handle an AdmissionReview, and return the HTTP status and the response body."""
         try:
-            review = eviction_review(body)
+            review = decode_eviction_review(body)
         except (msgspec.DecodeError, UnicodeError) as error:
             return _BAD_REQUEST, _encode({"message": f"not an eviction AdmissionReview: {error}"})
         try:
@@ -71,7 +71,7 @@ class EvictionReviewer:
         except ClusterError as error:
             _logger.warning("cannot review the eviction of pod %s: %s", review.pod, error)
             refusal = f"cannot read pod {review.pod}: {error.message}"
-        return _OK, review.answer(refusal)
+        return _OK, review.encode_response(refusal)
 
     async def _find_denial(self, review: EvictionReview) -> str:
         """Return why the eviction is denied, or "" if it is allowed."""
@@ -79,8 +79,8 @@ class EvictionReviewer:
             pod = await self._cluster.get(PODS, review.pod.name, namespace=review.pod.namespace)
         except NotFound:
             return ""
-        owned = owner(pod, self._keys)
-        if owned is None or pod.metadata.deletion_timestamp or phase_of(pod).ended:
+        owned = find_delegate_owner(pod, self._keys)
+        if owned is None or pod.metadata.deletion_timestamp or get_phase(pod).ended:
             return ""
         annotations = pod.metadata.annotations or {}
         request = EvictionRequest(
@@ -119,7 +119,7 @@ class ProxyEvictor:
             Unavailable: There is no connection to NATS.
         """
         await self._pods.synced.wait()
-        await answer(self._requests, self._name, EVICTION_TOPIC, self._reply)
+        await serve_requests(self._requests, self._name, EVICTION_TOPIC, self._reply)
 
     async def _reply(self, target: str, data: bytes) -> bytes:
         """Evict the requested proxy, and return the reason for a denial or an empty response."""
@@ -127,7 +127,7 @@ class ProxyEvictor:
         proxy = self._pods.proxies.get(request.uid)
         if proxy is None or proxy.metadata.deletion_timestamp:
             return b""
-        if proxy.spec.node_name != virtual_node(target):
+        if proxy.spec.node_name != format_virtual_node_name(target):
             # The proxy is not bound to the requesting target, so no budget counts that delegate.
             # This check also prevents a target from evicting the pods of other targets.
             return b""
@@ -136,7 +136,7 @@ class ProxyEvictor:
     async def _evict(self, proxy: Pod, *, dry_run: bool) -> str:
         """Evict a proxy, and return why that was denied, or "" on success."""
         metadata = proxy.metadata
-        subject = f"pod {key_of(proxy)} of cluster {self._name}"
+        subject = f"pod {get_pod_key(proxy)} of cluster {self._name}"
         options: dict[str, object] = {"preconditions": {"uid": metadata.uid}}
         if dry_run:
             options["dryRun"] = ["All"]
@@ -154,9 +154,9 @@ class ProxyEvictor:
         except Busy as error:
             return f"{subject}: {error.message}"
         except ClusterError as error:
-            _logger.warning("%s cannot be evicted: %s", subject, error, extra=proxy_fields(proxy))
+            _logger.warning("%s cannot be evicted: %s", subject, error, extra=get_proxy_log_fields(proxy))
             return f"{subject} cannot be evicted: {error.message}"
         _logger.info(
-            "evicted %s because its delegate is being evicted", subject, extra=proxy_fields(proxy)
+            "evicted %s because its delegate is being evicted", subject, extra=get_proxy_log_fields(proxy)
         )
         return ""

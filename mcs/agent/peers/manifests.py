@@ -21,12 +21,12 @@ from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import SealedRequests, request_batch
 from mcs.errors import BadManifest, NoAnswer, Unavailable
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.pods.delegate import delegate_manifest, manifest_digest
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.delegate import build_delegate_manifest, compute_manifest_digest
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.names import Keys, PodKey
 from mcs.ports import Clock
 from mcs.projections.ledger import Ledger
-from mcs.projections.placement import Placement, Stage
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.runtime.workqueue import WorkQueue
 
 MANIFESTS_TOPIC: Final = "manifests"
@@ -126,7 +126,7 @@ class ManifestReader:
                 continue
             # A new delegate must match exactly the manifest that the scheduler placed. An existing
             # delegate may be updated to a newer manifest than the log has.
-            if text and (placement.stage is not Stage.DECIDED or manifest_digest(text) == digest):
+            if text and (placement.stage is not PlacementStage.DECIDED or compute_manifest_digest(text) == digest):
                 received[placement.id] = _Manifest(digest, text)
                 has_progress = True
                 self._notify(placement.id)
@@ -164,7 +164,7 @@ def build_delegate(placement: Placement, text: str, keys: Keys) -> Json:
     Raises:
         BadManifest: `text` is not a valid pod manifest.
     """
-    return delegate_manifest(
+    return build_delegate_manifest(
         text,
         keys=keys,
         source=placement.source,
@@ -220,7 +220,7 @@ class ManifestResponder:
 
     def _get_placement(self, requester: str, uid: str) -> Placement | None:
         """Return the live placement of a proxy if it is in the requesting cluster."""
-        live = self._ledger.live(uid)
+        live = self._ledger.get_live(uid)
         return live if live is not None and live.target == requester else None
 
     def _get_manifest(self, requester: str, uid: str) -> str:
@@ -228,12 +228,12 @@ class ManifestResponder:
         if proxy is None or live is None:
             return ""
         try:
-            user = user_pod(proxy, self._keys)
+            user = reconstruct_user_pod(proxy, self._keys)
         except BadManifest:
             self._publish(uid)
             return ""
         # The pod changed after it was placed. The target waits until the log has the new digest, so
         # publish it without throttling.
-        if live.stage is Stage.DECIDED and user.digest != live.digest:
+        if live.stage is PlacementStage.DECIDED and user.digest != live.digest:
             self._publish(uid)
         return user.text

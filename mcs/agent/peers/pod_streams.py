@@ -19,11 +19,11 @@ from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateConnected
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource, passed
-from mcs.kubernetes.pods.ownership import owner
+from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource, select_upgrade_headers
+from mcs.kubernetes.pods.ownership import find_delegate_owner
 from mcs.names import EXEC_ROLE
 from mcs.ports import Exchange, HttpRequest, HttpResponse
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.pod_writes import get_pod_key
 
 TEXT_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"),)
 # Port forwarding is recorded once in this interval, because one web page opens many connections.
@@ -99,10 +99,10 @@ class PodStreamServer:
             return TextResponse(400, f'pod "{request.pod}" does not exist in its target yet')
         meta = pod.metadata
         try:
-            target = request.target(meta.namespace, meta.name)
+            target = request.build_path(meta.namespace, meta.name)
             # Only the headers that negotiate a protocol upgrade are taken from the source.
             exchange = await self._cluster.exchange(
-                HttpRequest(request.method, target, passed(request.headers))
+                HttpRequest(request.method, target, select_upgrade_headers(request.headers))
             )
             if exchange.response.status < 400:
                 if request.subresource is not Subresource.LOG:
@@ -124,12 +124,12 @@ class PodStreamServer:
             pod for id, pod in self._pods.delegates.items() if id.rpartition(".")[0] == proxy
         ]
         permitted = [
-            pod for pod in delegates if (owned := owner(pod, self._keys)) and owned.source == source
+            pod for pod in delegates if (owned := find_delegate_owner(pod, self._keys)) and owned.source == source
         ]
         return max(permitted, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
 
     def _record(self, source: str, pod: Pod, request: PodRequest) -> None:
-        owned = owner(pod, self._keys)
+        owned = find_delegate_owner(pod, self._keys)
         assert owned is not None, "`_find_delegate` returns only pods with an owner"
         if request.subresource is Subresource.PORT_FORWARD:
             minute = self._clock.monotonic() // RECORD_INTERVAL_S
@@ -141,7 +141,7 @@ class PodStreamServer:
         event = DelegateConnected(placement=owned.placement, subresource=request.subresource)
         self._publisher.offer(delegate_channel(source), event)
         _logger.info(
-            "cluster %s opened a %s stream to pod %s", source, request.subresource, key_of(pod)
+            "cluster %s opened a %s stream to pod %s", source, request.subresource, get_pod_key(pod)
         )
 
 

@@ -17,23 +17,23 @@ import msgspec
 
 from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import request_batch
-from mcs.decisions.proxy_reconciler import Results
+from mcs.decisions.proxy_reconciler import ResultsState
 from mcs.errors import AlreadyExists, ClusterError, Invalid, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.results import (
-    NAMED_BY,
+    NODE_ID_ANNOTATION,
     TASK_RESULTS,
-    Result,
-    at_home,
-    is_same,
-    name_at_home,
-    result,
+    TaskResult,
+    build_source_result,
+    has_same_owner,
+    get_result_name,
+    extract_task_result,
 )
-from mcs.kubernetes.pods.ownership import owner
+from mcs.kubernetes.pods.ownership import find_delegate_owner
 from mcs.projections.placement import Placement
-from mcs.runtime.log_fields import proxy_fields
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.log_fields import get_proxy_log_fields
+from mcs.runtime.pod_writes import get_pod_key
 from mcs.runtime.workqueue import WorkQueue
 
 RESULTS_TOPIC: Final = "results"
@@ -50,7 +50,7 @@ class DelegateResults(msgspec.Struct, frozen=True, array_like=True):
         gone: Whether the delegate does not exist.
     """
 
-    objects: dict[str, Result] = {}
+    objects: dict[str, TaskResult] = {}
     error: str = ""
     gone: bool = False
 
@@ -81,14 +81,14 @@ class ResultResponder:
 
     async def _read(self, source: str, placement: str) -> DelegateResults:
         pod = self._pods.delegates.get(placement)
-        owned = owner(pod, self._keys) if pod is not None else None
+        owned = find_delegate_owner(pod, self._keys) if pod is not None else None
         if pod is None or owned is None or owned.source != source:
             return DelegateResults(gone=True)
         name, namespace = pod.metadata.name, pod.metadata.namespace
         try:
-            if name_at_home(pod):
+            if get_result_name(pod):
                 manifest = await self._cluster.read(TASK_RESULTS, name, namespace=namespace)
-                return DelegateResults(objects={TASK_RESULTS.plural: result(manifest)})
+                return DelegateResults(objects={TASK_RESULTS.plural: extract_task_result(manifest)})
         except NotFound:
             # The delegate did not write a result.
             pass
@@ -140,7 +140,7 @@ class ResultCollector:
         self._changed = changed
         self._late = late
         # The placement id and the outcome of each finished fetch, by proxy uid.
-        self._outcomes: dict[str, tuple[str, Results]] = {}
+        self._outcomes: dict[str, tuple[str, ResultsState]] = {}
         # The pending fetches, by target and placement id.
         self._wanted: dict[str, dict[str, _PendingFetch]] = {}
         self._queue = WorkQueue(self._fetch_batch, context.clock, name="results", workers=WORKERS)
@@ -149,15 +149,15 @@ class ResultCollector:
         """Fetch the requested results until cancelled."""
         await self._queue.run()
 
-    def get_state(self, proxy: Pod, latest: Placement | None) -> Results:
+    def get_state(self, proxy: Pod, latest: Placement | None) -> ResultsState:
         """Return whether a proxy's results are pending, complete or lost.
 
         The results of a local pod are already in the right cluster, so they count as complete.
         """
-        if latest is None or latest.target == self._name or not name_at_home(proxy):
-            return Results()
-        placement, state = self._outcomes.get(proxy.metadata.uid, ("", Results()))
-        return state if placement == latest.id else Results(due=True)
+        if latest is None or latest.target == self._name or not get_result_name(proxy):
+            return ResultsState()
+        placement, state = self._outcomes.get(proxy.metadata.uid, ("", ResultsState()))
+        return state if placement == latest.id else ResultsState(due=True)
 
     def request_results(self, proxy: Pod, latest: Placement) -> None:
         """Queue a request for the results of a finished delegate."""
@@ -194,7 +194,7 @@ class ResultCollector:
         proxy, error = wanted.proxy, response.error
         lost = "the pod was deleted before they were read" if response.gone else ""
         try:
-            if name_at_home(proxy) and TASK_RESULTS.plural in response.objects:
+            if get_result_name(proxy) and TASK_RESULTS.plural in response.objects:
                 await self._write(response.objects[TASK_RESULTS.plural], proxy)
         except Invalid as refused:
             lost = str(refused)
@@ -217,30 +217,30 @@ class ResultCollector:
             if waited_s > OVERDUE_WARNING_S:
                 self._late(proxy, f"cannot fetch the results from cluster {wanted.target}: {error}")
             return False
-        self._outcomes[proxy.metadata.uid] = wanted.placement, Results(lost=lost)
+        self._outcomes[proxy.metadata.uid] = wanted.placement, ResultsState(lost=lost)
         self._changed(proxy.metadata.uid)
         return True
 
-    async def _write(self, task_result: Result, proxy: Pod) -> None:
+    async def _write(self, task_result: TaskResult, proxy: Pod) -> None:
         namespace = proxy.metadata.namespace
-        manifest = at_home(task_result, proxy)
+        manifest = build_source_result(task_result, proxy)
         try:
             await self._cluster.create(TASK_RESULTS, manifest, namespace=namespace)
         except AlreadyExists:
             # Either a previous agent wrote the object, or the pod's first containers ran locally.
-            name = name_at_home(proxy)
+            name = get_result_name(proxy)
             # The agent has no permission to get the object, but an empty patch returns it.
             existing = (
                 await self._cluster.patch(TASK_RESULTS, name, {}, namespace=namespace)
             ).metadata
-            if not is_same(existing, manifest):
+            if not has_same_owner(existing, manifest):
                 raise Invalid(
                     f"{TASK_RESULTS.name} {name} belongs to another pod: correct the annotation "
-                    f"{NAMED_BY}"
+                    f"{NODE_ID_ANNOTATION}"
                 ) from None
             cast(Json, manifest["metadata"])["resourceVersion"] = existing.resource_version
             await self._cluster.patch(TASK_RESULTS, name, manifest, namespace=namespace)
         # The CRD is not installed in the source, so no controller needs the result.
         except NotFound as error:
-            fields = proxy_fields(proxy)
-            _logger.info("discarding the results of pod %s: %s", key_of(proxy), error, extra=fields)
+            fields = get_proxy_log_fields(proxy)
+            _logger.info("discarding the results of pod %s: %s", get_pod_key(proxy), error, extra=fields)

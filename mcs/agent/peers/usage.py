@@ -15,7 +15,7 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import BadQuantity, NotFound
-from mcs.kubernetes.nodes.resource_metrics import POD_METRICS, Meters, PodMetrics, Usage
+from mcs.kubernetes.nodes.resource_metrics import POD_METRICS, UsageCounters, PodMetrics, ContainerUsage
 from mcs.names import split_placement
 
 USAGE_TOPIC: Final = "usage"
@@ -23,14 +23,14 @@ USAGE_TOPIC: Final = "usage"
 _logger = logging.getLogger(__name__)
 
 
-async def fetch_usage(sealed: SealedRequests, target: str) -> dict[str, tuple[Usage, ...]]:
+async def fetch_usage(sealed: SealedRequests, target: str) -> dict[str, tuple[ContainerUsage, ...]]:
     """Fetch the resource usage of this cluster's delegates in a target, by proxy uid.
 
     Raises:
         Unavailable: The target does not respond.
     """
     return msgspec.msgpack.decode(
-        await sealed.ask(target, USAGE_TOPIC, b""), type=dict[str, tuple[Usage, ...]]
+        await sealed.ask(target, USAGE_TOPIC, b""), type=dict[str, tuple[ContainerUsage, ...]]
     )
 
 
@@ -41,7 +41,7 @@ class UsageResponder:
         self._cluster = context.cluster
         self._pods = context.pods
         self._sealed = context.sealed
-        self._meters = Meters()
+        self._meters = UsageCounters()
 
     async def run(self) -> None:
         """Serve usage requests until cancelled."""
@@ -52,11 +52,11 @@ class UsageResponder:
         """Return the encoded usage of each delegate of `source`, by the uid of its proxy."""
         delegates = {
             (event.pod.metadata.namespace, event.pod.metadata.name): event.owner
-            for event in self._pods.delegates_of(source)
+            for event in self._pods.list_delegates_from(source)
         }
         namespaces = sorted({namespace for namespace, _ in delegates})
         lists = await asyncio.gather(*(self._list_metrics(namespace) for namespace in namespaces))
-        usage_by_uid: dict[str, tuple[Usage, ...]] = {}
+        usage_by_uid: dict[str, tuple[ContainerUsage, ...]] = {}
         for metrics in (item for listed in lists for item in listed):
             owner = delegates.get((metrics.metadata.namespace, metrics.metadata.name))
             if owner is None:
@@ -69,7 +69,7 @@ class UsageResponder:
                 _logger.warning(
                     "ignoring invalid metrics of pod %s: %s", metrics.metadata.name, error
                 )
-        self._meters.keep(self._pods.delegates)
+        self._meters.retain(self._pods.delegates)
         return msgspec.msgpack.encode(usage_by_uid)
 
     async def _list_metrics(self, namespace: str) -> list[PodMetrics]:

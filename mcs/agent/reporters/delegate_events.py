@@ -16,8 +16,8 @@ from mcs.agent.context import AgentContext
 from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent
-from mcs.kubernetes.pods.ownership import Owner
-from mcs.kubernetes.status.delegate_events import is_refusal, reported, start_problem
+from mcs.kubernetes.pods.ownership import DelegateOwner
+from mcs.kubernetes.status.delegate_events import is_scale_up_refused, sanitize_event, describe_event_problem
 from mcs.names import split_placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
@@ -63,7 +63,7 @@ class DelegateEventReporter:
         self._pods = context.pods
         self._publisher = context.publisher
         self._delegates = context.observer.delegates
-        self._waiting: deque[tuple[CoreEvent, Owner | None]] = deque(maxlen=MAX_BUFFERED_EVENTS)
+        self._waiting: deque[tuple[CoreEvent, DelegateOwner | None]] = deque(maxlen=MAX_BUFFERED_EVENTS)
         self._wake = asyncio.Event()
         # The repetition counters by placement, and then by component and reason.
         self._repeated: dict[str, dict[tuple[str, str], _RepetitionCounter]] = {}
@@ -100,7 +100,7 @@ class DelegateEventReporter:
         uid = event.involved_object.uid
         # The owner is None for other pods, but also for a delegate that the pod informer has not
         # seen yet. The Event is therefore buffered, and the owner is looked up again later.
-        owner = self._pods.owner_of(uid)
+        owner = self._pods.get_owner(uid)
         self._waiting.append((event, owner))
         if event.type == "Warning" and owner is not None:
             # Publish the pod's earlier Events along with the warning, to keep their order.
@@ -110,24 +110,24 @@ class DelegateEventReporter:
             self._publish(pod_events)
         self._wake.set()
 
-    def _publish(self, events: Iterable[tuple[CoreEvent, Owner | None]]) -> None:
+    def _publish(self, events: Iterable[tuple[CoreEvent, DelegateOwner | None]]) -> None:
         """Publish the Events that concern delegates, as one observation for each delegate."""
-        by_owner: dict[Owner, list[KubernetesEvent]] = {}
+        by_owner: dict[DelegateOwner, list[KubernetesEvent]] = {}
         placements: set[str] = set()
         for event, known_owner in events:
-            owner = known_owner or self._pods.owner_of(event.involved_object.uid)
+            owner = known_owner or self._pods.get_owner(event.involved_object.uid)
             if owner is not None:
                 placements.add(owner.placement)
-                converted = reported(event)
+                converted = sanitize_event(event)
                 if not self._should_publish(owner.placement, converted):
                     continue
                 # A local pod already shows its own Events, so they need not be published.
                 if event.involved_object.uid != split_placement(owner.placement)[0]:
                     by_owner.setdefault(owner, []).append(converted)
-                refused = is_refusal(converted)
+                refused = is_scale_up_refused(converted)
                 if refused is not None:
                     self._delegates.set_refused(owner, converted.message if refused else "")
-                problem = start_problem(converted)
+                problem = describe_event_problem(converted)
                 # A normal Event clears the problem. An unrelated warning leaves it unchanged.
                 if problem or not converted.warning:
                     self._delegates.set_problem(owner, problem)

@@ -7,11 +7,11 @@ from typing import Final
 
 from mcs.agent.context import AgentContext
 from mcs.errors import ClusterError, Forbidden, NotFound
-from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, karpenter_pool
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS, observe_karpenter_pool
 
 POLL_S: Final = 10.0
 # The polling interval while Karpenter is not installed or its NodePools cannot be listed.
-ABSENT_S: Final = 60.0
+POLL_WHEN_ABSENT_S: Final = 60.0
 
 _logger = logging.getLogger(__name__)
 
@@ -36,12 +36,12 @@ class KarpenterReader:
         # The CRD is not installed, or an administrator has not granted the permission.
         except (NotFound, Forbidden):
             self._capacity.set_autoscaling_pools(())
-            return ABSENT_S
+            return POLL_WHEN_ABSENT_S
         except ClusterError as error:
             _logger.warning(
                 "cannot list Karpenter's NodePools: %s; retrying in %.0f s", error, POLL_S
             )
             return POLL_S
-        pools = (karpenter_pool(item) for item in listed.items)
+        pools = (observe_karpenter_pool(item) for item in listed.items)
         self._capacity.set_autoscaling_pools([pool for pool in pools if pool is not None])
         return POLL_S

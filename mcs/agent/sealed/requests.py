@@ -20,9 +20,9 @@ import msgspec
 from mcs.errors import BadSeal, NoAnswer, Unavailable
 from mcs.events import subjects
 from mcs.events.event import Count
-from mcs.log.joins import sealing_key
+from mcs.log.joins import find_public_key
 from mcs.ports import EventLog, Requests, Sealing
-from mcs.runtime.control.responder import Reply, answer
+from mcs.runtime.control.responder import RequestHandler, serve_requests
 
 T = TypeVar("T")
 
@@ -73,7 +73,7 @@ class SealedRequests:
         # The request id and the encrypted response that is being fetched, by subject.
         self._responses: dict[str, tuple[str, bytes]] = {}
         # The request handler for each topic.
-        self._handlers: dict[str, Reply] = {}
+        self._handlers: dict[str, RequestHandler] = {}
 
     async def ask(self, cluster: str, topic: str, payload: bytes) -> bytes:
         """Send a request to the agent of `cluster`, and return its decrypted response.
@@ -109,7 +109,7 @@ class SealedRequests:
                 f"cluster {cluster} encrypted its response for another agent of {self._name}"
             ) from error
 
-    async def answer(self, topic: str, reply: Reply) -> None:
+    async def answer(self, topic: str, reply: RequestHandler) -> None:
         """Serve requests for `topic` with the handler `reply` until cancelled.
 
         Raises:
@@ -135,7 +135,7 @@ class SealedRequests:
             return msgspec.msgpack.encode(_Part(parts, sealed[offset : offset + PART_BYTES]))
 
         self._handlers[topic] = reply
-        await answer(self._requests, self._name, topic, serve_part)
+        await serve_requests(self._requests, self._name, topic, serve_part)
 
     async def _fetch_part(self, subject: str, request: _Request) -> _Part:
         data = msgspec.msgpack.encode(request)
@@ -147,7 +147,7 @@ class SealedRequests:
         except msgspec.DecodeError as error:
             raise NoAnswer(f"the response on {subject} is malformed") from error
 
-    async def _reply(self, requester: str, data: bytes, reply: Reply) -> bytes:
+    async def _reply(self, requester: str, data: bytes, reply: RequestHandler) -> bytes:
         """Handle a decrypted request, and return the encrypted response bound to its nonce."""
         nonce, payload = msgspec.msgpack.decode(data, type=tuple[str, bytes])
         return await self._seal(requester, await reply(requester, payload), nonce)
@@ -159,7 +159,7 @@ class SealedRequests:
             NoAnswer: The log has no usable key for the cluster.
             Unavailable: The log is unreachable.
         """
-        key = await sealing_key(self._log, cluster)
+        key = await find_public_key(self._log, cluster)
         try:
             return self._sealing.seal(data, key, context.encode())
         except BadSeal as error:

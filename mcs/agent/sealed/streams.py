@@ -27,7 +27,7 @@ import msgspec
 from mcs.errors import BadSeal, NoAnswer, NoResponders, Refused, Unavailable
 from mcs.events import subjects
 from mcs.events.event import Count
-from mcs.log.joins import sealing_key
+from mcs.log.joins import find_public_key
 from mcs.ports import Clock, EventLog, Exchange, HttpResponse, Requests, Sealing
 
 TOPIC: Final = "streams"
@@ -133,7 +133,7 @@ class SealedStreams:
             return await self._open(cluster, payload)
         until_s = self._clock.monotonic() + RESPONSE_TIMEOUT_S
         while True:
-            key = await sealing_key(self._log, cluster)
+            key = await find_public_key(self._log, cluster)
             stream = _ClientStream(self._draw_id(), cluster, self, key)
             try:
                 await stream.begin(payload)
@@ -198,7 +198,7 @@ class SealedStreams:
         call = msgspec.msgpack.decode(packed, type=_Call)
         data = self._sealing.open(call.sealed, _build_context(subject, call, "ask"))
         if call.verb is _Verb.OPEN:
-            key = await sealing_key(self._log, requester)
+            key = await find_public_key(self._log, requester)
             response = msgspec.msgpack.encode(_Opened(self._begin(requester, key, call.id, data)))
         elif (served := self._served.get((requester, call.id))) is None:
             raise Unavailable(f"stream {call.id} does not exist")

@@ -10,14 +10,14 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.cluster_profiles import (
-    CLUSTER_SET,
-    MANAGER,
-    MCS,
-    PROFILES,
-    profile,
-    profile_status,
+    CLUSTER_SET_LABEL,
+    MANAGER_LABEL,
+    MANAGER_NAME,
+    CLUSTER_PROFILES,
+    build_profile,
+    build_profile_status,
 )
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.timestamps import format_meta_time
 
 # The update interval. Free capacity changes constantly, so writing each change would cost too much.
 UPDATE_INTERVAL_S: Final = 60.0
@@ -50,7 +50,7 @@ class ClusterProfileController:
         await self._namespaces.synced.wait()
         while True:
             namespace = self._namespaces.get(self._namespace)
-            if namespace is not None and CLUSTER_SET in (namespace.metadata.labels or {}):
+            if namespace is not None and CLUSTER_SET_LABEL in (namespace.metadata.labels or {}):
                 try:
                     await self._update()
                 except (Forbidden, NotFound) as error:
@@ -61,19 +61,19 @@ class ClusterProfileController:
 
     async def _update(self) -> None:
         namespace = self._namespace
-        listed = await self._cluster.list(PROFILES, labels=f"{MANAGER}={MCS}", namespace=namespace)
+        listed = await self._cluster.list(CLUSTER_PROFILES, labels=f"{MANAGER_LABEL}={MANAGER_NAME}", namespace=namespace)
         existing = {item.metadata.name for item in listed.items}
         heartbeats = self._targets.get_current_targets(self._cluster_status.removed)
         for name in sorted(existing - heartbeats.keys()):
-            await self._cluster.delete(PROFILES, name, namespace=namespace)
+            await self._cluster.delete(CLUSTER_PROFILES, name, namespace=namespace)
         for name, heartbeat in heartbeats.items():
             lost = name in self._cluster_status.lost
             self._since.pop((name, not lost), None)
-            since = self._since.setdefault((name, lost), meta_time(self._clock.now()))
-            status = profile_status(name, heartbeat, lost=lost, since=since)
+            since = self._since.setdefault((name, lost), format_meta_time(self._clock.now()))
+            status = build_profile_status(name, heartbeat, lost=lost, since=since)
             if name not in existing:
                 try:
-                    await self._cluster.create(PROFILES, profile(name), namespace=namespace)
+                    await self._cluster.create(CLUSTER_PROFILES, build_profile(name), namespace=namespace)
                 except AlreadyExists:
                     _logger.debug("ClusterProfile %s belongs to another manager", name)
                     continue
@@ -81,6 +81,6 @@ class ClusterProfileController:
                 continue
             patch = {"status": status}
             await self._cluster.patch(
-                PROFILES, name, patch, subresource="status", namespace=namespace
+                CLUSTER_PROFILES, name, patch, subresource="status", namespace=namespace
             )
             self._written[name] = status

@@ -23,12 +23,12 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
 from mcs.kubernetes.kinds import LEASES, NODES, Node
 from mcs.kubernetes.nodes import virtual_nodes
-from mcs.kubernetes.nodes.virtual_nodes import Endpoint
-from mcs.kubernetes.pods.ownership import Role, is_virtual
-from mcs.names import virtual_node
+from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
+from mcs.kubernetes.pods.ownership import PodRole, is_virtual_node
+from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.timestamps import meta_time, timestamp
+from mcs.runtime.timestamps import format_meta_time, format_micro_time
 from mcs.runtime.workqueue import WorkQueue
 
 # The renewal interval of a node's Lease, as in the kubelet. The Lease lasts 40 seconds.
@@ -37,7 +37,7 @@ WORKERS: Final = 4
 # The retry delay after a conflicting change to a node.
 RETRY_S: Final = 1.0
 # The delay before the node of a removed target is deleted, because a binding may be in flight.
-STAY_S: Final = 3.0
+DELETION_DELAY_S: Final = 3.0
 
 _logger = logging.getLogger(__name__)
 
@@ -57,7 +57,7 @@ class VirtualNodeController:
         context: AgentContext,
         targets: TargetHeartbeats,
         *,
-        endpoint_of: Callable[[str], Awaitable[Endpoint]] | None = None,
+        endpoint_of: Callable[[str], Awaitable[KubeletAddress]] | None = None,
     ) -> None:
         self.ready = asyncio.Event()
         self._name = context.name
@@ -111,21 +111,21 @@ class VirtualNodeController:
     def _on_node(self, before: Node | None, after: Node | None) -> None:
         node = after or before
         target = (node.metadata.labels or {}).get(self._keys.target) if node else None
-        if target and node is not None and is_virtual(node):
+        if target and node is not None and is_virtual_node(node):
             self._queue.add(target)
 
     def _on_pod(self, event: PodEvent) -> None:
         node = event.pod.spec.node_name or ""
-        if event.role is not Role.PROXY:
+        if event.role is not PodRole.PROXY:
             return
         # The last proxy of a removed target may be gone, or one may have been bound late.
         if event.after is None or (node and node not in self._nodes.virtual):
             for target in self._cluster_status.removed:
-                if virtual_node(target) == node:
+                if format_virtual_node_name(target) == node:
                     self._queue.add(target)
 
     async def _reconcile(self, target: str) -> float | None:
-        node = self._nodes.virtual.get(virtual_node(target))
+        node = self._nodes.virtual.get(format_virtual_node_name(target))
         try:
             if self._is_target(target):
                 return await self._update(target, node)
@@ -152,7 +152,7 @@ class VirtualNodeController:
             node = await self._create(target)
             if node is None:
                 return RENEW_S
-        elif patch := virtual_nodes.node_patch(
+        elif patch := virtual_nodes.build_node_patch(
             node, target, self._keys, self._get_cluster_labels(target)
         ):
             node = await self._cluster.patch(NODES, node.metadata.name, patch)
@@ -166,13 +166,13 @@ class VirtualNodeController:
 
     async def _create(self, target: str) -> Node | None:
         """Create a target's node and its Lease. Return None if a real node has that name."""
-        manifest = virtual_nodes.node_manifest(target, self._keys, self._get_cluster_labels(target))
+        manifest = virtual_nodes.build_node_manifest(target, self._keys, self._get_cluster_labels(target))
         try:
             node = await self._cluster.create(NODES, manifest)
             _logger.debug("created node %s for target %s", node.metadata.name, target)
         except AlreadyExists:
-            node = await self._cluster.get(NODES, virtual_node(target))
-        if not is_virtual(node):
+            node = await self._cluster.get(NODES, format_virtual_node_name(target))
+        if not is_virtual_node(node):
             _logger.error(
                 "node %s exists and is not a virtual node of mcs: no pods can run in target %s",
                 node.metadata.name,
@@ -184,10 +184,10 @@ class VirtualNodeController:
 
     async def _update_status(self, node: Node, *, lost: bool) -> None:
         """Patch the status of a virtual node if it differs from the desired status."""
-        at, name = meta_time(self._clock.now()), node.metadata.name
+        at, name = format_meta_time(self._clock.now()), node.metadata.name
         self._version = self._version or await self._cluster.version()
         endpoint = await self._endpoint_of(name) if self._endpoint_of is not None else None
-        patch = virtual_nodes.status_patch(
+        patch = virtual_nodes.build_node_status_patch(
             node,
             self._version,
             lost=lost,
@@ -204,13 +204,13 @@ class VirtualNodeController:
 
     async def _remove(self, target: str, node: Node | None) -> float | None:
         """Delete a removed target's node, or mark it NotReady while proxies are bound to it."""
-        bound = any(p.spec.node_name == virtual_node(target) for p in self._pods.proxies.values())
+        bound = any(p.spec.node_name == format_virtual_node_name(target) for p in self._pods.proxies.values())
         if node is None and bound:
             node = await self._create(target)
         if node is None:
             return None
         now_s = self._clock.monotonic()
-        delay_s = self._removed_s.setdefault(target, now_s) + STAY_S - now_s
+        delay_s = self._removed_s.setdefault(target, now_s) + DELETION_DELAY_S - now_s
         if bound:
             await self._update_status(node, lost=True)
             return None
@@ -238,11 +238,11 @@ class VirtualNodeController:
             _logger.warning("cannot renew the Lease of node %s: %s", node.metadata.name, reason)
 
     async def _renew_lease(self, node: Node) -> None:
-        name, at = node.metadata.name, timestamp(self._clock.now())
-        patch = virtual_nodes.lease_patch(holder=name, at=at)
+        name, at = node.metadata.name, format_micro_time(self._clock.now())
+        patch = virtual_nodes.build_lease_patch(holder=name, at=at)
         namespace = virtual_nodes.LEASE_NAMESPACE
         try:
             await self._cluster.patch(LEASES, name, patch, namespace=namespace)
         except NotFound:
-            manifest = virtual_nodes.lease_manifest(node, holder=name, at=at)
+            manifest = virtual_nodes.build_lease_manifest(node, holder=name, at=at)
             await self._cluster.create(LEASES, manifest, namespace=namespace)

@@ -12,13 +12,13 @@ from typing import Final
 from mcs.agent.context import AgentContext
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import PODS, Node, Pod
-from mcs.kubernetes.nodes.virtual_nodes import OURS, binding
+from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS, build_binding
 from mcs.kubernetes.pods import foreign_pods
-from mcs.kubernetes.pods.foreign_pods import Step
-from mcs.kubernetes.pods.ownership import Role, node_of
+from mcs.kubernetes.pods.foreign_pods import ForeignPodStep
+from mcs.kubernetes.pods.ownership import PodRole, find_node_name
 from mcs.runtime.informers.pods import PodEvent
-from mcs.runtime.pod_writes import key_of, patch_pod, post_to_pod
-from mcs.runtime.timestamps import meta_time
+from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
+from mcs.runtime.timestamps import format_meta_time
 from mcs.runtime.workqueue import WorkQueue
 
 WORKERS: Final = 4
@@ -50,16 +50,16 @@ class VirtualKubelet:
     def _on_node(self, before: Node | None, after: Node | None) -> None:
         if before is None and after is not None:
             for uid, pod in self._pods.foreign.items():
-                if node_of(pod) == after.metadata.name:
+                if find_node_name(pod) == after.metadata.name:
                     self._queue.add(uid)
 
     def _on_pod(self, event: PodEvent) -> None:
-        if event.role is Role.FOREIGN and event.after is not None:
+        if event.role is PodRole.FOREIGN and event.after is not None:
             self._queue.add(event.pod.metadata.uid)
 
     async def _reconcile(self, uid: str) -> float | None:
         pod = self._pods.foreign.get(uid)
-        if pod is None or node_of(pod) not in self._nodes.virtual:
+        if pod is None or find_node_name(pod) not in self._nodes.virtual:
             return None
         try:
             # The informer stripped this pod before it knew that the node is virtual.
@@ -67,24 +67,24 @@ class VirtualKubelet:
                 pod = await self._cluster.get(
                     PODS, pod.metadata.name, namespace=pod.metadata.namespace
                 )
-            if step := foreign_pods.next_step(pod):
+            if step := foreign_pods.choose_next_step(pod):
                 await self._perform_step(step, pod)
         except (NotFound, Conflict):
             # The pod is gone or already bound. A watch event will follow.
             return None
         return None
 
-    async def _perform_step(self, step: Step, pod: Pod) -> None:
-        meta, node = pod.metadata, node_of(pod)
+    async def _perform_step(self, step: ForeignPodStep, pod: Pod) -> None:
+        meta, node = pod.metadata, find_node_name(pod)
         match step:
-            case Step.BIND:
-                await post_to_pod(self._cluster, pod, "binding", binding(pod, node, OURS))
-            case Step.SHOW:
-                patch = foreign_pods.shown(pod, at=meta_time(self._clock.now()))
+            case ForeignPodStep.BIND:
+                await post_to_pod(self._cluster, pod, "binding", build_binding(pod, node, VIRTUAL_NODE_LABELS))
+            case ForeignPodStep.WRITE_STATUS:
+                patch = foreign_pods.build_foreign_status_patch(pod, at=format_meta_time(self._clock.now()))
                 if patch is not None:
                     await patch_pod(self._cluster, pod, patch, "status")
-            case Step.REMOVE:
+            case ForeignPodStep.REMOVE:
                 await self._cluster.delete(
                     PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_s=0
                 )
-        _logger.debug("%s pod %s on virtual node %s", step.value, key_of(pod), node)
+        _logger.debug("%s pod %s on virtual node %s", step.value, get_pod_key(pod), node)

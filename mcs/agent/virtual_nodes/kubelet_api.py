@@ -18,7 +18,7 @@ from mcs.errors import NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes import kubelet_api
 from mcs.kubernetes.nodes.kubelet_api import PodRequest
-from mcs.kubernetes.nodes.resource_metrics import exposition
+from mcs.kubernetes.nodes.resource_metrics import format_resource_metrics
 from mcs.names import VIRTUAL_NODE_PREFIX
 from mcs.ports import Exchange, HttpRequest
 
@@ -57,7 +57,7 @@ class KubeletApi:
         target = node.removeprefix(VIRTUAL_NODE_PREFIX)
         if request.target == "/metrics/resource":
             return await self._serve_usage(node, target)
-        pod_request = kubelet_api.parse(request.method, request.target, request.headers)
+        pod_request = kubelet_api.parse_kubelet_request(request.method, request.target, request.headers)
         if pod_request is None:
             return TextResponse(404, "404 page not found")
         pod = self._find_proxy(node, pod_request)
@@ -79,7 +79,7 @@ class KubeletApi:
             for uid, pod in proxies
             if pod is not None and pod.spec.node_name == node
         }
-        return TextResponse(200, exposition(used))
+        return TextResponse(200, format_resource_metrics(used))
 
     def _find_proxy(self, node: str, pod_request: PodRequest) -> Pod | None:
         wanted = pod_request.namespace, pod_request.pod, node

@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 from mcs.agent.virtual_nodes.kubelet_api import KubeletApi
 from mcs.errors import NotFound
 from mcs.kubernetes.kinds import CONFIG_MAPS
-from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION, Endpoint
+from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP, KubeletAddress
 from mcs.ports import Cluster, NodeServers
 
 _logger = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ class KubeletServers:
         self._ports: dict[str, int] = {}
         self._starting = asyncio.Lock()
 
-    async def ensure_endpoint(self, node: str) -> Endpoint:
+    async def ensure_endpoint(self, node: str) -> KubeletAddress:
         """Return the address of a virtual node's kubelet API, starting its server if necessary.
 
         Raises:
@@ -39,7 +39,7 @@ class KubeletServers:
                     node, self._api.handle_request, await self._read_client_ca()
                 )
                 self._ports[node] = await self._stack.enter_async_context(serving)
-        return Endpoint(self._servers.address, self._ports[node])
+        return KubeletAddress(self._servers.address, self._ports[node])
 
     async def run(self) -> None:
         """Keep the servers running until cancelled, then stop them."""
@@ -51,7 +51,7 @@ class KubeletServers:
     async def _read_client_ca(self) -> str:
         try:
             config_map = await self._cluster.read(
-                CONFIG_MAPS, AUTHENTICATION, namespace="kube-system"
+                CONFIG_MAPS, AUTHENTICATION_CONFIG_MAP, namespace="kube-system"
             )
         except NotFound:
             config_map = {}

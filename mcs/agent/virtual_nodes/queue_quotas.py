@@ -21,7 +21,7 @@ from mcs.errors import (
     NotFound,
 )
 from mcs.events import subjects
-from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, quota_patch
+from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, build_quota_patch
 from mcs.ports import Patch
 from mcs.quantities import Resources, add
 
@@ -74,7 +74,7 @@ class QueueQuotaController:
 
     async def _update_queue(self, name: str, capacity: Resources) -> None:
         queue = await self._cluster.read(CLUSTER_QUEUES, name)
-        patch = quota_patch(queue, capacity, self._keys)
+        patch = build_quota_patch(queue, capacity, self._keys)
         if patch is not None:
             await self._cluster.patch(CLUSTER_QUEUES, name, patch, type=Patch.APPLY)
             _logger.info("adjusted the quota of ClusterQueue %s to the federation", name)

@@ -17,10 +17,10 @@ from mcs.events import subjects
 from mcs.events.decisions import KnownCluster
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
-from mcs.log.cluster_status import Removal
+from mcs.log.cluster_status import ClusterRemoval
 from mcs.log.consumer import StreamConsumer
 from mcs.ports import EventLog, Stored, Stream
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 from mcs.settings import TARGET
 
 # The number of epochs to keep for one cluster name. A faulty agent can invent uids and epochs.
@@ -103,7 +103,7 @@ class TargetHeartbeats:
             return None
         return next((epoch.heartbeat for epoch in reversed(own) if epoch.heartbeat), None)
 
-    def get_current_targets(self, removed: Mapping[str, Removal]) -> dict[str, ClusterHeartbeat]:
+    def get_current_targets(self, removed: Mapping[str, ClusterRemoval]) -> dict[str, ClusterHeartbeat]:
         """Return the last heartbeat of each target that has not been removed since."""
         heartbeats = {
             name: self.get_heartbeat(name, since=removed[name].based_on if name in removed else 0)
@@ -114,7 +114,7 @@ class TargetHeartbeats:
     def format_last_seen(self, name: str) -> str:
         """Return the RFC 3339 time of the last message from a cluster's agent, or "" if none."""
         seen_ns = self._seen_ns.get(name)
-        return timestamp(seen_ns / 1e9) if seen_ns else ""
+        return format_micro_time(seen_ns / 1e9) if seen_ns else ""
 
     def _fold(self, stored: Stored, frame: ObservationFrame) -> None:
         self._seen_ns[frame.cluster] = stored.time_ns

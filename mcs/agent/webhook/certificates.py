@@ -56,7 +56,7 @@ class CertificateSecret:
         self._namespace = namespace
         self._name = name
 
-    async def current(self) -> ServingCertificate:
+    async def load_or_renew(self) -> ServingCertificate:
         """Return the certificate to serve, after renewing it if it is due.
 
         Raises:

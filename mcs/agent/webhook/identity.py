@@ -25,7 +25,7 @@ class SelfSubjectReview(Object, frozen=True, kw_only=True):
     status: _ReviewStatus = _ReviewStatus()
 
 
-REVIEWS: Final = Kind(
+SELF_SUBJECT_REVIEWS: Final = Kind(
     SelfSubjectReview,
     "SelfSubjectReview",
     "selfsubjectreviews",
@@ -40,9 +40,9 @@ async def whoami(cluster: Cluster, clock: Clock) -> str:
     Raises:
         ClusterError: The API server refused the request.
     """
-    manifest = {"apiVersion": REVIEWS.api, "kind": REVIEWS.name}
+    manifest = {"apiVersion": SELF_SUBJECT_REVIEWS.api, "kind": SELF_SUBJECT_REVIEWS.name}
     review = await retry(
-        lambda: cluster.create(REVIEWS, manifest),
+        lambda: cluster.create(SELF_SUBJECT_REVIEWS, manifest),
         clock,
         on=(Unreachable, Busy),
         what="cannot get this agent's user name from the API server",

@@ -25,7 +25,7 @@ class LogBudget:
         # The monotonic time at which each bucket will be full again.
         self._full_s: dict[str, float] = {}
 
-    def refusal(self, namespace: str, size: int) -> str:
+    def charge(self, namespace: str, size: int) -> str:
         """Charge `size` bytes to a namespace and return "", or return why its pod is denied."""
         if not self._per_hour:
             return ""

@@ -14,18 +14,18 @@ from typing import Final
 
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.admission.registration import (
-    ANSWERS,
+    SECRET_PATHS_ANNOTATION,
     WEBHOOK,
-    Service,
-    Url,
-    drift,
-    registered_paths,
-    registered_word,
-    webhook_configuration,
+    WebhookService,
+    WebhookUrl,
+    build_drift_patch,
+    list_registered_paths,
+    find_path_secret,
+    build_webhook_configuration,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import WEBHOOKS
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, missing
+from mcs.kubernetes.status.rollout import DEPLOYMENTS, describe_pending_rollout
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.settings import SOURCE, TARGET
@@ -36,7 +36,7 @@ _NEVER: Final = float("-inf")
 _logger: Final = logging.getLogger(__name__)
 
 
-class Registration:
+class WebhookRegistration:
     """The MutatingWebhookConfiguration that makes API servers call the agent's webhooks.
 
     Args:
@@ -58,7 +58,7 @@ class Registration:
         keys: Keys,
         clock: Clock,
         *,
-        at: Url | Service,
+        at: WebhookUrl | WebhookService,
         roles: Sequence[str] = (SOURCE, TARGET),
         home: str = "",
         writes: bool = True,
@@ -78,7 +78,7 @@ class Registration:
         self._read_s = _NEVER
         self._reading = asyncio.Lock()
 
-    def missing(self) -> str:
+    def get_unready_reason(self) -> str:
         """Return why API servers do not call the webhooks yet, or "" once they are registered."""
         return "" if self._registered else "the webhook is not registered yet"
 
@@ -118,7 +118,7 @@ class Registration:
         return current
 
     def _remember_paths(self, registered: Json) -> None:
-        self._paths = (registered_paths(registered), *self._paths[:1])
+        self._paths = (list_registered_paths(registered), *self._paths[:1])
 
     async def ensure_webhook(self, ca_bundle: bytes) -> None:
         """Create, repair or verify the webhook configuration for the PEM-encoded `ca_bundle`.
@@ -128,22 +128,22 @@ class Registration:
                 process may not repair it.
         """
         current = await self._read()
-        suffix = registered_word(current) or await self._generate_suffix()
+        suffix = find_path_secret(current) or await self._generate_suffix()
         desired = self._build_desired(ca_bundle, suffix, self._home)
-        if not self._writes and drift(desired, current):
+        if not self._writes and build_drift_patch(desired, current):
             # Also accept a configuration that denies elected pods while no agent responds. That
             # choice belongs to the process that writes it.
             desired = self._build_desired(ca_bundle, suffix, "")
         if not current:
             await self._create(desired)
-        elif patch := drift(desired, current):
+        elif patch := build_drift_patch(desired, current):
             await self._repair(patch)
-        if registered_paths(desired) not in self._paths[:1]:
+        if list_registered_paths(desired) not in self._paths[:1]:
             self._remember_paths(desired)
         self._registered = True
 
     def _build_desired(self, ca_bundle: bytes, suffix: str, home: str) -> Json:
-        return webhook_configuration(
+        return build_webhook_configuration(
             *(self._at, ca_bundle, self._keys),
             source=SOURCE in self._roles,
             target=TARGET in self._roles,
@@ -166,7 +166,7 @@ class Registration:
                 )
                 return ""
             annotations = deployment.spec.template.metadata.annotations or {}
-            if missing(deployment) or not ANSWERS.items() <= annotations.items():
+            if describe_pending_rollout(deployment) or not SECRET_PATHS_ANNOTATION.items() <= annotations.items():
                 return ""
         return uuid.uuid4().hex
 
@@ -177,7 +177,7 @@ class Registration:
             await self._cluster.create(WEBHOOKS, desired)
         # Another replica created the configuration first.
         except AlreadyExists:
-            if patch := drift(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
+            if patch := build_drift_patch(desired, await self._cluster.read(WEBHOOKS, WEBHOOK)):
                 await self._repair(patch)
         except Forbidden as error:
             raise _make_error(f"missing and cannot be created: {error.message}") from error

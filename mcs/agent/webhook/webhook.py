@@ -12,7 +12,7 @@ import logging
 from typing import Final, Protocol
 
 from mcs.agent.webhook.certificates import CertificateSecret, ServingCertificate
-from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.errors import McsError
 from mcs.ports import Clock
 from mcs.runtime.retry import retry
@@ -41,7 +41,7 @@ class WebhookController:
         self,
         server: TlsServer | None,
         source: CertificateSecret,
-        registrar: Registration,
+        registrar: WebhookRegistration,
         clock: Clock,
     ) -> None:
         self._server = server
@@ -56,7 +56,7 @@ class WebhookController:
         Raises:
             McsError: The attempt failed. A later one may succeed.
         """
-        certificate = await self._source.current()
+        certificate = await self._source.load_or_renew()
         if self._server is not None and (
             self._served is None
             or (certificate.certificate, certificate.key)

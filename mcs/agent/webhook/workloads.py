@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import ClusterError
-from mcs.kubernetes.admission.workload_review import warnings, workload_review
+from mcs.kubernetes.admission.workload_review import list_service_warnings, decode_workload_review
 from mcs.kubernetes.kinds import SERVICES
 from mcs.names import Keys
 from mcs.ports import Cluster
@@ -32,10 +32,10 @@ class WorkloadReviewer:
         self._joined = joined
         self._keys = keys
 
-    async def answer(self, body: bytes) -> tuple[int, bytes]:
+    async def review(self, body: bytes) -> tuple[int, bytes]:
         """Handle an AdmissionReview, and return the HTTP status and the response body."""
         try:
-            review = workload_review(body)
+            review = decode_workload_review(body)
         except (msgspec.DecodeError, UnicodeError) as error:
             return _BAD_REQUEST, msgspec.json.encode(
                 {"message": f"not a valid AdmissionReview of a workload: {error}"}
@@ -44,6 +44,6 @@ class WorkloadReviewer:
             services = (await self._cluster.list(SERVICES, namespace=review.namespace)).items
         except ClusterError as error:
             _logger.warning("cannot list Services in %s: %s", review.namespace, error)
-            return _OK, review.answer([])
-        messages = warnings(review, services, self._name, self._joined, self._keys)
-        return _OK, review.answer(messages)
+            return _OK, review.encode_response([])
+        messages = list_service_warnings(review, services, self._name, self._joined, self._keys)
+        return _OK, review.encode_response(messages)

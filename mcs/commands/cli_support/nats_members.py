@@ -10,9 +10,9 @@ from typing import Any
 
 import click
 
-from mcs.adapters.nats.credentials import member_of
-from mcs.adapters.nats.credentials_folder import Change, CredentialsFolder, default_folder
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.adapters.nats.credentials import read_member
+from mcs.adapters.nats.credentials_folder import FolderUpdate, CredentialsFolder, get_default_folder
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE
 
@@ -20,7 +20,7 @@ from mcs.kubernetes.kinds import CERTIFICATE
 def remove_members(nats_dir: str, role: str, names: Sequence[str]) -> None:
     """Remove members of one role, and report the names that are not members."""
     folder, unwanted = open_existing_folder(nats_dir), to_members(role, names)
-    known = folder.members()
+    known = folder.list_members()
     for each in unwanted:
         if each not in known:
             roles = [other.role for other in known if other.name == each.name]
@@ -33,7 +33,7 @@ def update_folder(folder: CredentialsFolder, *, runs: bool = True, **changes: An
     """Update the folder and print the changes. If the server `runs`, have it reload them."""
     change = folder.update(utc_now(), **changes)
     for member in change.issued:
-        click.echo(f"{member.role} {member.name}: credentials in {folder.place(member)}")
+        click.echo(f"{member.role} {member.name}: credentials in {folder.get_member_path(member)}")
     for member in change.removed:
         click.echo(f"{member.role} {member.name}: removed")
     if change.server_certificate:
@@ -42,7 +42,7 @@ def update_folder(folder: CredentialsFolder, *, runs: bool = True, **changes: An
         _reload(folder, change)
 
 
-def _reload(folder: CredentialsFolder, change: Change) -> None:
+def _reload(folder: CredentialsFolder, change: FolderUpdate) -> None:
     """Have the running server read what changed, or print how to."""
     from mcs.install.nats_reload import how_to_update, reload_nats
 
@@ -74,9 +74,9 @@ def _update_server(folder: CredentialsFolder) -> None:
         asyncio.run(update_server(folder, steps))
 
 
-def to_members(role: str, names: Sequence[str]) -> list[Member]:
+def to_members(role: str, names: Sequence[str]) -> list[NatsMember]:
     """Return the members that have one role and these names."""
-    return [Member(Role(role), name) for name in names]
+    return [NatsMember(NatsRole(role), name) for name in names]
 
 
 def folder_of(nats_dir: str) -> CredentialsFolder:
@@ -85,9 +85,9 @@ def folder_of(nats_dir: str) -> CredentialsFolder:
     Raises:
         BadSettings: it is that of one member.
     """
-    folder = CredentialsFolder(Path(nats_dir).absolute() if nats_dir else default_folder())
+    folder = CredentialsFolder(Path(nats_dir).absolute() if nats_dir else get_default_folder())
     own = folder.path / CERTIFICATE
-    if own.exists() and (member := member_of(str(own))):
+    if own.exists() and (member := read_member(str(own))):
         raise BadSettings(
             f"{folder.path} has the credentials of {member.role} {member.name} only: use the "
             "folder that `mcs nats init` made, such as ~/.config/mcs/nats"

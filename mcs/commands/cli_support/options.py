@@ -143,7 +143,7 @@ def log_source(options: dict[str, Any], role: str = "operator", name: str = "def
     """
     from mcs.adapters.nats.credentials import Credentials
     from mcs.app.log_source import LogSource
-    from mcs.deployment.nats_accounts import Member, Role
+    from mcs.deployment.nats_accounts import NatsMember, NatsRole
 
     credentials = Credentials(**{name: options.pop(name) for name in _OTHER_LOGINS})
     places = {"nats": "--nats", "demo_dir": "--demo-dir", "folder": "--log"}
@@ -156,8 +156,8 @@ def log_source(options: dict[str, Any], role: str = "operator", name: str = "def
     return LogSource(
         url=options.pop("nats"),
         nats_dir=options.pop("nats_dir"),
-        member=Member(Role(role), name),
-        needs=Role.AUDITOR if role == "operator" else Role(role),
+        member=NatsMember(NatsRole(role), name),
+        needs=NatsRole.AUDITOR if role == "operator" else NatsRole(role),
         folder=options.pop("folder", ""),
         demo_dir=options.pop("demo_dir", ""),
         credentials=credentials,

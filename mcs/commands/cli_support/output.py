@@ -11,7 +11,7 @@ import msgspec
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
-from mcs.text.phrases import CONTROL, printable
+from mcs.text.phrases import CONTROL_CHARACTERS, replace_control_characters
 
 _WIDE_COLUMNS = 160
 
@@ -19,7 +19,7 @@ _WIDE_COLUMNS = 160
 def echo_json(value: object) -> None:
     """Print a value as JSON; control characters are escaped, so readers get them unchanged."""
     text = (value if isinstance(value, bytes) else msgspec.json.encode(value)).decode()
-    click.echo(CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", text))
+    click.echo(CONTROL_CHARACTERS.sub(lambda found: f"\\u{ord(found[0]):04x}", text))
 
 
 class Output(Console):
@@ -34,7 +34,7 @@ class Output(Console):
     ) -> Iterable[Segment]:
         """See ``Console.render``."""
         for text, style, control in super().render(renderable, options):
-            yield Segment(text if control else printable(text), style, control)
+            yield Segment(text if control else replace_control_characters(text), style, control)
 
 
 def create_wide_output() -> Output:

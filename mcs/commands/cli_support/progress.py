@@ -21,7 +21,7 @@ from rich.progress import (
 from rich.text import Text
 
 from mcs.query.progress import QueryProgress
-from mcs.text.phrases import printable
+from mcs.text.phrases import replace_control_characters
 
 _LINE_S: Final = 5.0
 
@@ -134,7 +134,7 @@ class StepDisplay:
         self._waiting[subject] = text
         if self._console.is_terminal:
             lines = [f"{name}: {each}" for name, each in self._waiting.items() if each]
-            self._status.update(Text(printable("\n".join(lines)), overflow="fold"))
+            self._status.update(Text(replace_control_characters("\n".join(lines)), overflow="fold"))
         elif text not in {"", self._printed} and time.monotonic() - self._printed_s >= _LINE_S:
             self._printed = text
             self._print("… ", f"{subject}: {text}")
@@ -149,7 +149,7 @@ class StepDisplay:
 
     def _print(self, mark: str, text: str, color: str = "green") -> None:
         self._printed_s = time.monotonic()
-        self._console.print(Text.assemble((mark, color), printable(text)), soft_wrap=True)
+        self._console.print(Text.assemble((mark, color), replace_control_characters(text)), soft_wrap=True)
 
 
 class _Rate(ProgressColumn):

@@ -15,7 +15,7 @@ from mcs.commands.cli_support.progress import QueryProgressDisplay
 from mcs.log.moments import parse_moment
 from mcs.query.events import parse_pod
 from mcs.query.history import History
-from mcs.text.amounts import since_ns
+from mcs.text.amounts import parse_since_ns
 
 T = TypeVar("T")
 
@@ -50,7 +50,7 @@ def check_event_filter(*, pod: str, since: str) -> None:
     if pod:
         parse_pod(pod)
     if since:
-        since_ns(since, time.time())
+        parse_since_ns(since, time.time())
 
 
 def _find_command_name() -> str:

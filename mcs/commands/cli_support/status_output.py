@@ -14,9 +14,9 @@ from mcs.query.status.status_table import (
     format_log_size,
     status_view,
 )
-from mcs.text.amounts import clock_time
-from mcs.text.phrases import phrase
-from mcs.text.styles import paint
+from mcs.text.amounts import format_clock_time
+from mcs.text.phrases import build_text
+from mcs.text.styles import to_rich_text
 
 
 def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
@@ -33,7 +33,7 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
         return
     console = Output()
     if at:
-        console.print(paint(phrase("As it was at ", f"{clock_time(time_ns, date=True)} UTC")))
+        console.print(to_rich_text(build_text("As it was at ", f"{format_clock_time(time_ns, date=True)} UTC")))
     elif source.folder:
         console.print(exported_view(source.folder, time_ns))
     # Suggested commands that are longer than the line must stay whole, to be copied.

@@ -11,7 +11,7 @@ import click
 from mcs.commands.cli_support.options import option
 
 if TYPE_CHECKING:
-    from mcs.planning.workload import Workload
+    from mcs.planning.workload import SimulatedWorkload
 
 _MOST_PODS: Final = 1_000_000
 
@@ -31,10 +31,10 @@ def load_workload(
     nodes: int | None = None,
     pods: int | None = None,
     seed: int = 0,
-) -> Workload:
+) -> SimulatedWorkload:
     """Generate the workload of a model, or read it from the files of a trace."""
-    from mcs.planning.estimate.alibaba_trace import read
-    from mcs.planning.estimate.synthetic import MODELS, Size, generate
+    from mcs.planning.estimate.alibaba_trace import read_trace
+    from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 
     models = [name for name in names if name in MODELS]
     if models and len(names) > 1:
@@ -44,13 +44,13 @@ def load_workload(
             raise click.UsageError(
                 f"--pods {pods}: a model has {_MOST_PODS} pods at most, which take hours"
             )
-        defaults = Size()
-        size = Size(clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods)
-        return generate(models[0], size, seed)
+        defaults = WorkloadSize()
+        size = WorkloadSize(clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods)
+        return generate_workload(models[0], size, seed)
     paths = [Path(name) for name in names]
     for path in paths:
         if not os.path.isfile(path):  # noqa: PTH113 (a name that is too long is no file either)
             raise click.UsageError(f"{path}: no such file, and no model ({', '.join(MODELS)})")
     if nodes is not None:
         raise click.UsageError("--nodes is for models: a trace has its own nodes")
-    return read(paths, clusters=clusters, seed=seed, limit=pods)
+    return read_trace(paths, clusters=clusters, seed=seed, limit=pods)

@@ -16,7 +16,7 @@ from mcs.decisions.capacity.kernel import RANK_BITS, Matrix
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKinds
 from mcs.decisions.node_fit import DEFAULT_PODS
 from mcs.events.constraints import Constraints, Toleration
-from mcs.projections.node_usage import Column, NodeUsage, Rows, wrap_int64
+from mcs.projections.node_usage import Column, NodeUsageTable, Rows, wrap_int64
 from mcs.projections.nodes import NodeState, NodeTable
 from mcs.quantities import MAX_AMOUNT, PODS, Resources
 
@@ -29,7 +29,7 @@ UNKNOWN_RESOURCE: Final = "\0"
 _TOLERATES_ALL: Final = Constraints(tolerations=(Toleration(operator="Exists"),))
 
 
-class NodeColumns:
+class CapacityColumns:
     """The capacity of the nodes of several clusters, each of which has a range of rows.
 
     When the list of changes is full or the arrays grow, a new list starts, and readers must
@@ -88,7 +88,7 @@ class NodeColumns:
 
     def refresh(self) -> None:
         """Read the changes from the inventory, and drop the reservations that were not folded."""
-        changed: list[tuple[int, NodeUsage]] = []
+        changed: list[tuple[int, NodeUsageTable]] = []
         rows = len(self.nodes)
         for number, name in enumerate(self.clusters):
             usage = self._inventory.usage.get(name)
@@ -107,7 +107,7 @@ class NodeColumns:
         if changed:
             self._read([(usage, *self._reload_nodes(number, usage)) for number, usage in changed])
 
-    def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
+    def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
         number = self.numbers[cluster]
         row = self._inventory.usage[cluster].rows[node]
@@ -126,12 +126,12 @@ class NodeColumns:
         self._free[0, row] -= sign
         self.position[number] += 1
 
-    def used(self, cluster: str, name: str) -> Resources:
+    def get_used(self, cluster: str, name: str) -> Resources:
         """Return the non-zero amounts charged to a node, including this cycle's reservations."""
         node = self._inventory.nodes.get(cluster, {}).get(name)
         number = self.numbers.get(cluster)
         if node is None or number is None:
-            return self._inventory.used(cluster, name)
+            return self._inventory.get_used(cluster, name)
         row = self.rows[number].start + self._inventory.usage[cluster].rows[name]
         taken = (self.offered[:, row] - self.free[:, row]).tolist()
         return {each: amount for each, amount in zip(self.resources, taken, strict=True) if amount}
@@ -145,7 +145,7 @@ class NodeColumns:
             self.left[:, number] = _sum_capped(np.maximum(self.free[:, rows], 0) * schedulable)
             self._added[number] = self.position[number]
 
-    def _reload_nodes(self, number: int, usage: NodeUsage) -> tuple[int, Rows]:
+    def _reload_nodes(self, number: int, usage: NodeUsageTable) -> tuple[int, Rows]:
         """Read the changed nodes of a cluster from the inventory.
 
         Returns:
@@ -165,14 +165,14 @@ class NodeColumns:
         ]
         if renewed:
             self._observe(number, renewed, [current_nodes.get(usage.names[row]) for row in renewed])
-        overcommitments = self._inventory.overcommitted(usage.cluster)
+        overcommitments = self._inventory.list_overcommitments(usage.cluster)
         if overcommitments != self.overcommitments.get(number, []):
             each = {**self.overcommitments, number: overcommitments}
             self.overcommitments = {number: debts for number, debts in each.items() if debts}
             self.position[number] += 1
         return begin, np.array([*rows], np.intp)
 
-    def _read(self, changed: list[tuple[NodeUsage, int, Rows]]) -> None:
+    def _read(self, changed: list[tuple[NodeUsageTable, int, Rows]]) -> None:
         """Recompute the free amounts in the given rows of several clusters."""
         rows = np.concatenate([begin + each for _, begin, each in changed])
         used, end = np.zeros((len(self.resources), len(rows)), np.int64), 0
@@ -192,8 +192,8 @@ class NodeColumns:
         begin, at = self.rows[number].start, np.array(rows, np.intp) + self.rows[number].start
         self._add_resources(name for node in nodes if node for name in node.allocatable)
         self.position[number] += 1
-        self.offered[:, at] = [[offered(node, name) for node in nodes] for name in self.resources]
-        kind = np.array([self.kinds.of(node) for node in nodes], np.int64)
+        self.offered[:, at] = [[get_allocatable(node, name) for node in nodes] for name in self.resources]
+        kind = np.array([self.kinds.get_number(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
         for row, node in zip(rows, nodes, strict=True):
             self.nodes[begin + row] = node
@@ -258,7 +258,7 @@ class NodeColumns:
 class ClusterTotals(Mapping[str, Column]):
     """A mapping from each resource to its total per cluster, computed on first access."""
 
-    def __init__(self, columns: NodeColumns, select: Callable[[NodeColumns], Matrix]) -> None:
+    def __init__(self, columns: CapacityColumns, select: Callable[[CapacityColumns], Matrix]) -> None:
         self._columns = columns
         self._select = select
 
@@ -274,7 +274,7 @@ class ClusterTotals(Mapping[str, Column]):
         return len(self._columns.resources)
 
 
-def offered(node: NodeState | None, resource: str) -> int:
+def get_allocatable(node: NodeState | None, resource: str) -> int:
     """Return a node's allocatable amount of a resource, or 0 if it has none."""
     if node is None:
         return 0

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from mcs.decisions.node_fit import filter_reason
+from mcs.decisions.node_fit import find_node_exclusion
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.errors import BadQuantity
 from mcs.events.constraints import Constraints, Taint, Term
@@ -40,7 +40,7 @@ class NodeKinds:
         self.prices: list[int] = [DEAREST]
         self._numbers: dict[_Key, int] = {}
 
-    def of(self, node: NodeState | None) -> int:
+    def get_number(self, node: NodeState | None) -> int:
         """Return the number of a node's kind, and register the kind if it is new."""
         if node is None:
             return NO_NODE
@@ -78,7 +78,7 @@ class NodeFilter:
         if node is None:
             return _NO_NODE
         if self._by_name:
-            return filter_reason(self._constraints, node)
+            return find_node_exclusion(self._constraints, node)
         return self.reason_for_kind(kind)
 
     def reason_for_kind(self, kind: int) -> Excluded | None:
@@ -94,7 +94,7 @@ class NodeFilter:
         self._evaluate_new_kinds(len(self._kinds.examples) - 1)
         return self._open
 
-    def any_of(self, nodes: list[NodeState | None], present: Iterable[int]) -> bool:
+    def has_passing_node(self, nodes: list[NodeState | None], present: Iterable[int]) -> bool:
         """Return whether any of the nodes passes. `present` holds the kinds of those nodes."""
         by_kind = self.by_kind
         if by_kind is not None:
@@ -113,7 +113,7 @@ class NodeFilter:
             return by_kind[kinds[rows]]
         selected = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
         flags = [
-            node is not None and not filter_reason(self._constraints, node) for node in selected
+            node is not None and not find_node_exclusion(self._constraints, node) for node in selected
         ]
         return np.array(flags, np.bool_)
 
@@ -121,7 +121,7 @@ class NodeFilter:
         if kind < len(self._reasons):
             return
         for example in self._kinds.examples[len(self._reasons) :]:
-            self._reasons.append(filter_reason(self._constraints, example) if example else _NO_NODE)
+            self._reasons.append(find_node_exclusion(self._constraints, example) if example else _NO_NODE)
         self._open = np.array([not reason for reason in self._reasons], np.bool_)
 
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
-from mcs.decisions.capacity.node_columns import ClusterTotals, NodeColumns
+from mcs.decisions.capacity.node_columns import ClusterTotals, CapacityColumns
 from mcs.decisions.capacity.node_filter import NodeFilter, require_term
 from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, ShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
@@ -79,7 +79,7 @@ class Ranking:
         self.reasons: dict[str, Verdict] = {}
 
 
-class Weights:
+class PreferenceWeights:
     """The total weight of a pod's node preferences in each cluster.
 
     A preference counts if it matches a node that the pod may use. The nodes of a cluster are read
@@ -87,7 +87,7 @@ class Weights:
     when the pod first fits there.
     """
 
-    def __init__(self, columns: NodeColumns, preferences: Sequence[tuple[int, NodeFilter]]) -> None:
+    def __init__(self, columns: CapacityColumns, preferences: Sequence[tuple[int, NodeFilter]]) -> None:
         # The weights are valid as long as this version equals that of the columns.
         self.layouts = columns.layouts
         self._columns = columns
@@ -95,13 +95,13 @@ class Weights:
         self._weights_by_cluster = np.zeros(len(columns.clusters), np.int64)
         self._unread = np.ones(len(columns.clusters), np.int64)
 
-    def among(self, replicas: Column) -> Column:
+    def get_weights(self, replicas: Column) -> Column:
         """Return the weights by cluster. They are valid for the clusters in which the pod fits."""
         for number in np.flatnonzero(replicas * self._unread).tolist():
             self._weights_by_cluster[number], self._unread[number] = self._compute_weight(number), 0
         return self._weights_by_cluster
 
-    def of(self, cluster: str) -> int:
+    def get_weight(self, cluster: str) -> int:
         """Return the total weight in one cluster."""
         number = self._columns.numbers.get(cluster)
         return 0 if number is None else self._compute_weight(number)
@@ -109,11 +109,11 @@ class Weights:
     def _compute_weight(self, number: int) -> int:
         nodes = self._columns.nodes[self._columns.rows[number]]
         present = self._columns.present[number]
-        weight = sum(n for n, node in self._preferences if node.any_of(nodes, present))
+        weight = sum(n for n, node in self._preferences if node.has_passing_node(nodes, present))
         return min(weight, _MAX_WEIGHT)
 
 
-class Scores:
+class ClusterScores:
     """The cached capacity and scores of clusters for each pod shape.
 
     Attributes:
@@ -125,22 +125,22 @@ class Scores:
 
     def __init__(self, inventory: NodeTable, clusters: Sequence[str] | None = None) -> None:
         self.clusters = tuple(sorted(inventory.usage) if clusters is None else clusters)
-        self._columns = NodeColumns(inventory, self.clusters)
+        self._columns = CapacityColumns(inventory, self.clusters)
         self._shapes: dict[bytes, ShapeCapacity] = {}
         self._eligible: dict[bytes, EligibleNodes] = {}
         self._rankings: OrderedDict[object, Ranking] = OrderedDict()
         self._node_filter: dict[bytes, NodeFilter] = {}
-        self._weights: dict[bytes, Weights] = {}
+        self._weights: dict[bytes, PreferenceWeights] = {}
         self._totals = ClusterTotals(self._columns, lambda columns: columns.totals)
         self._free = ClusterTotals(self._columns, lambda columns: columns.left)
         self.settled: object = None
         self.passing: tuple[object, dict[object, PassFlags]] = (None, {})
 
     @classmethod
-    def of(cls, inventory: NodeTable, clusters: Sequence[str]) -> Scores:
+    def from_cache(cls, inventory: NodeTable, clusters: Sequence[str]) -> ClusterScores:
         """Return the refreshed scores from the inventory's cache, or create and cache new ones."""
         cached = inventory.cache
-        if isinstance(cached, Scores) and cached.clusters == tuple(clusters) and not cached.grown:
+        if isinstance(cached, ClusterScores) and cached.clusters == tuple(clusters) and not cached.is_oversized:
             cached.refresh()
             return cached
         inventory.cache = scores = cls(inventory, clusters)
@@ -157,7 +157,7 @@ class Scores:
         return int(self.position.sum())
 
     @property
-    def grown(self) -> bool:
+    def is_oversized(self) -> bool:
         """Whether the cache should be rebuilt, because it holds far more node kinds than nodes."""
         columns = self._columns
         return len(columns.kinds.examples) > 2 * len(columns.nodes) + _SPARE_KINDS
@@ -198,7 +198,7 @@ class Scores:
             node_filter = self._node_filter[rules] = NodeFilter(constraints, self._columns.kinds)
         return node_filter
 
-    def weights(self, constraints: Constraints) -> Weights:
+    def weights(self, constraints: Constraints) -> PreferenceWeights:
         """Return the total weights of a pod's node preferences in each cluster."""
         rules = _encoder.encode(constraints)
         weights = self._weights.get(rules)
@@ -207,7 +207,7 @@ class Scores:
                 (each.weight, self._get_node_filter(require_term(constraints, each.term)))
                 for each in constraints.preferred
             ]
-            weights = self._weights[rules] = Weights(self._columns, preferences)
+            weights = self._weights[rules] = PreferenceWeights(self._columns, preferences)
         return weights
 
     def ranking(self, key: object, shape: ShapeCapacity, source: str, where: PassFlags) -> Ranking:
@@ -237,13 +237,13 @@ class Scores:
             row = shape.choose(ranking.among, score)
             node = columns.nodes[row] if row >= 0 else None
             return (node.cluster, node.name) if node is not None else None
-        scores = self.scored(ranking, policy)
+        scores = self.compute_scores(ranking, policy)
         if not (scores >= 0).any():
             return None
         best = int(scores.argmax())
         return self.clusters[best], shape.best(best)
 
-    def scored(self, ranking: Ranking, policy: Scoring) -> Column:
+    def compute_scores(self, ranking: Ranking, policy: Scoring) -> Column:
         """Return the score of each cluster, which is `EXCLUDED` where the pod cannot run."""
         replicas = self.replicas(ranking)
         candidates = self.candidates(ranking.source, replicas)
@@ -275,13 +275,13 @@ class Scores:
         verdict, total = self.verdict(shape, number), int(shape.replicas[number])
         return ClusterFit(total, verdict, shape.best(number) if isinstance(verdict, Fits) else "")
 
-    def book(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
+    def reserve(self, cluster: str, node: str, requests: Resources, sign: int = 1) -> None:
         """Reserve a pod's requests on a node until the next `refresh`. Sign -1 undoes that."""
-        self._columns.book(cluster, node, requests, sign)
+        self._columns.reserve(cluster, node, requests, sign)
 
-    def used(self, cluster: str, node: str) -> Resources:
+    def get_used(self, cluster: str, node: str) -> Resources:
         """Return the amounts charged to a node, including this cycle's reservations."""
-        return self._columns.used(cluster, node)
+        return self._columns.get_used(cluster, node)
 
     def replicas(self, ranking: Ranking) -> Column:
         """Return the number of pods that fit in each cluster, or 0 where the filters exclude it."""

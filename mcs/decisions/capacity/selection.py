@@ -20,11 +20,11 @@ from mcs.decisions.capacity.scores import (
     NEVER_COMPUTED,
     ClusterFit,
     Ranking,
-    Scores,
+    ClusterScores,
 )
 from mcs.decisions.cluster_filter import ClusterFilter
-from mcs.decisions.growth import seconds
-from mcs.decisions.node_fit import fits_empty
+from mcs.decisions.growth import get_unix_seconds
+from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, Preferring
 from mcs.decisions.policies.registry import recorded
@@ -32,20 +32,20 @@ from mcs.decisions.policies.sums import Sum, as_sum
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
-from mcs.projections.prospects import is_prospective, new_node
+from mcs.projections.prospects import is_prospective, build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
 
 
-class Choice(NamedTuple):
+class NodeChoice(NamedTuple):
     """The cluster and node that were chosen for a pod."""
 
     target: str
     node: str
 
 
-class Selection:
+class ClusterSelector:
     """A chooser of clusters and nodes, based on a state and the reservations made since."""
 
     def __init__(
@@ -62,7 +62,7 @@ class Selection:
         self.filter = ClusterFilter(state)
         clusters = self.filter.clusters
         table = nodes or state.inventory
-        self.scores = Scores(table, clusters) if apart else Scores.of(table, clusters)
+        self.scores = ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
         self._state, self._apart = state, apart
         filter_key, passing = self.scores.passing
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
@@ -74,13 +74,13 @@ class Selection:
         self._sum = as_sum(self._policy, self.scores.candidates())
 
     @cached_property
-    def growth(self) -> Selection | None:
+    def scale_up_selector(self) -> ClusterSelector | None:
         """The selector for prospective nodes, or None if no cluster can scale up."""
         prospects = self._state.inventory.prospects
         if not prospects.pools:
             return None
-        prospects.rest(self._state.rests.pools(self._state.elapsed_ms).keys())
-        return Selection(self._state, apart=self._apart, nodes=prospects)
+        prospects.set_backed_off(self._state.rests.get_active_pools(self._state.elapsed_ms).keys())
+        return ClusterSelector(self._state, apart=self._apart, nodes=prospects)
 
     def version(self, state: State) -> object:
         """Return a value that stays equal as long as all choices and verdicts do."""
@@ -91,12 +91,12 @@ class Selection:
             state.backlog.queue.version,
             self._policy_text,
             # Time alone can end a pool's back-off, or make a pod old enough for a scale-up.
-            growing and (*state.rests.pools(state.elapsed_ms),),
-            growing and state.policy.grow_after_s > 0 and seconds(state),
+            growing and (*state.rests.get_active_pools(state.elapsed_ms),),
+            growing and state.policy.grow_after_s > 0 and get_unix_seconds(state),
             growing and [usage.position for usage in state.inventory.usage.values()],
         )
 
-    def choose(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> Choice | None:
+    def choose(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> NodeChoice | None:
         """Return the best cluster and node for the next pod of a class, or None if none fits.
 
         If `among` is given, only those clusters are considered.
@@ -105,36 +105,36 @@ class Selection:
         if prepared is None:
             prepared = self.prepared[pods] = self._prepare_scoring(pods)
         best = self.scores.best(*prepared)
-        return Choice(*best) if best is not None else None
+        return NodeChoice(*best) if best is not None else None
 
-    def replicas(self, pods: EquivalenceClass, cluster: str) -> int:
+    def count_replicas(self, pods: EquivalenceClass, cluster: str) -> int:
         """Return the number of additional pods of a class that fit in a cluster."""
         return self.scores.fit(pods.requests, pods.constraints, cluster).total
 
-    def open_to(self, pods: EquivalenceClass) -> tuple[str, ...]:
+    def list_allowed_clusters(self, pods: EquivalenceClass) -> tuple[str, ...]:
         """Return the names of the clusters that pass the filters for a class of pods."""
         flags = self.filter.passes(pods.key).tolist()
         return tuple(n for n, flag in zip(self.filter.clusters, flags, strict=True) if flag)
 
-    def book(self, choice: Choice, requests: Resources) -> None:
+    def reserve(self, choice: NodeChoice, requests: Resources) -> None:
         """Reserve a pod's requests on the chosen node."""
-        self._get_selector(choice).scores.book(choice.target, choice.node, requests)
+        self._get_selector(choice).scores.reserve(choice.target, choice.node, requests)
 
     def fit(self, proxy: Proxy, cluster: str) -> ClusterFit:
         """Return how a pod fits into a cluster, regardless of the cluster filters."""
         return self.scores.fit(proxy.requests, proxy.constraints, cluster)
 
-    def unbook(self, choice: Choice, requests: Resources) -> None:
+    def cancel_reservation(self, choice: NodeChoice, requests: Resources) -> None:
         """Cancel the reservation of a pod's requests on a node."""
         selector = self._get_selector(choice)
-        selector.scores.book(choice.target, choice.node, requests, -1)
+        selector.scores.reserve(choice.target, choice.node, requests, -1)
         # Preference weights were computed only for clusters in which the pod fit, and that set may
         # have grown.
         selector.prepared.clear()
 
     def ranking(self, pods: EquivalenceClass) -> dict[str, int]:
         """Return the score of each cluster that can run the next pod of a class."""
-        scores = self.scores.scored(*self._prepare_scoring(pods)[:2])
+        scores = self.scores.compute_scores(*self._prepare_scoring(pods)[:2])
         pairs = zip(self.filter.clusters, scores.tolist(), strict=True)
         return {name: score for name, score in pairs if score >= 0}
 
@@ -156,34 +156,34 @@ class Selection:
         if not changed and ranking.reasons:
             return ranking.reasons
         for number in changed:
-            if why := self.filter.filter_reason(key, number):
+            if why := self.filter.find_exclusion(key, number):
                 ranking.verdicts[number] = why
             else:
                 capacity_verdict = self.scores.verdict(ranking.shape, number)
                 ranking.verdicts[number] = self.filter.verdict(number, capacity_verdict)
         ranking.judged[:] = self.scores.position
         reasons = dict(zip(self.filter.clusters, ranking.verdicts, strict=True))
-        reasons |= self.filter.beyond(key)
+        reasons |= self.filter.get_non_target_verdicts(key)
         ranking.reasons = reasons
         return reasons
 
     def _get_pool_backoff_verdicts(self, pods: EquivalenceClass) -> VerdictsByCluster:
         """Return verdicts for the clusters that only a pool's back-off keeps from scaling up."""
         verdicts: VerdictsByCluster = {}
-        pools, open_to = self._state.inventory.prospects.pools, self.open_to(pods)
-        for key, backoff in self._state.rests.pools(self._state.elapsed_ms).items():
+        pools, open_to = self._state.inventory.prospects.pools, self.list_allowed_clusters(pods)
+        for key, backoff in self._state.rests.get_active_pools(self._state.elapsed_ms).items():
             if key in pools and key[0] in open_to:
-                node = new_node(key[0], pools[key].seen, "")
-                if fits_empty(pods.requests, pods.constraints, node):
+                node = build_prospective_node(key[0], pools[key].seen, "")
+                if fits_empty_node(pods.requests, pods.constraints, node):
                     # This text is stored in decisions, so it must not change.
                     why = f"pool {key[1]}: {backoff.reason}"
                     verdicts[key[0]] = Excluded(reason=Exclusion.BACKOFF, detail=why)
         return verdicts
 
-    def _get_selector(self, choice: Choice) -> Selection:
+    def _get_selector(self, choice: NodeChoice) -> ClusterSelector:
         """Return the selector that holds the chosen node, which is either real or prospective."""
-        if is_prospective(choice.node) and self.growth is not None:
-            return self.growth
+        if is_prospective(choice.node) and self.scale_up_selector is not None:
+            return self.scale_up_selector
         return self
 
     def _prepare_scoring(
@@ -193,7 +193,7 @@ class Selection:
         ranking = self._get_ranking(pods, among)
         if not pods.constraints.preferred:
             return ranking, self._policy, self._sum
-        weights = self.scores.weights(pods.constraints).among(self.scores.replicas(ranking))
+        weights = self.scores.weights(pods.constraints).get_weights(self.scores.replicas(ranking))
         policy = Preferring(self._policy, POINTS * weights)
         return ranking, policy, as_sum(policy, self.scores.candidates(ranking.source))
 

@@ -15,7 +15,7 @@ from mcs.decisions.capacity.kernel import (
     extract_replicas,
     subtract_owed,
 )
-from mcs.decisions.capacity.node_columns import UNKNOWN_RESOURCE, NodeColumns
+from mcs.decisions.capacity.node_columns import UNKNOWN_RESOURCE, CapacityColumns
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter
 from mcs.decisions.node_fit import MAX_REPLICAS
 from mcs.decisions.policies.sums import Sum
@@ -31,7 +31,7 @@ PassFlags = npt.NDArray[np.bool_]
 class EligibleNodes:
     """The nodes that pass one node filter, as a flag for each row of the capacity columns."""
 
-    def __init__(self, columns: NodeColumns, node_filter: NodeFilter) -> None:
+    def __init__(self, columns: CapacityColumns, node_filter: NodeFilter) -> None:
         self.node_filter = node_filter
         self.rows: PassFlags = np.zeros(0, np.bool_)
         self._columns = columns
@@ -55,7 +55,7 @@ class ShapeCapacity:
         rooms: The replicas in each cluster, before overcommitted reservations are subtracted.
     """
 
-    def __init__(self, columns: NodeColumns, requests: Resources, eligible: EligibleNodes) -> None:
+    def __init__(self, columns: CapacityColumns, requests: Resources, eligible: EligibleNodes) -> None:
         self.requests = requests
         self.rooms = np.zeros(len(columns.clusters), np.int64)
         self._eligible = eligible

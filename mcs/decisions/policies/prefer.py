@@ -14,7 +14,7 @@ import numpy as np
 from mcs.decisions.policies.candidates import SCALE, Candidates, Column
 from mcs.decisions.policies.most_replicas import MostReplicas
 from mcs.errors import BadName, BadSettings
-from mcs.names import cluster_name
+from mcs.names import parse_cluster_name
 from mcs.quantities import Resources
 
 # The score of the first listed cluster, which exceeds any number of replicas.
@@ -39,7 +39,7 @@ class Prefer(msgspec.Struct, frozen=True):
             BadSettings: The list is empty or too long, or has a duplicate or an invalid name.
         """
         try:
-            clusters = tuple(cluster_name(name.strip()) for name in argument.split(","))
+            clusters = tuple(parse_cluster_name(name.strip()) for name in argument.split(","))
         except BadName as error:
             raise BadSettings(f"prefer: {error}") from error
         if len(set(clusters)) < len(clusters):

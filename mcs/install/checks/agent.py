@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from mcs.deployment.manifests import UI
+from mcs.deployment.manifests import UI_APP
 from mcs.install.checks.api_server import ANSWERS
 from mcs.install.checks.check import Check, Problem, command, kubectl
 from mcs.install.checks.cluster_facts import ACCOUNT, ClusterFacts
@@ -83,7 +83,7 @@ def _unready(*, page: bool) -> Callable[[ClusterFacts], Iterator[Problem]]:
 
     def find(facts: ClusterFacts) -> Iterator[Problem]:
         for each in facts.workloads:
-            if each.ready < each.wanted and page is (each.name == UI):
+            if each.ready < each.wanted and page is (each.name == UI_APP):
                 why = f": {each.problem}" if each.problem else ""
                 pods = ("describe", "pods", "-l", f"app.kubernetes.io/name={each.name}")
                 yield Problem(
@@ -164,7 +164,7 @@ def _version(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _capacity(facts: ClusterFacts) -> Iterator[Problem]:
-    if facts.member is not None and not facts.member.current:
+    if facts.member is not None and not facts.member.is_capacity_known:
         yield Problem(
             "the scheduler does not know its nodes yet, and places no pods there",
             logs(facts),

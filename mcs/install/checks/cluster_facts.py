@@ -12,7 +12,7 @@ from mcs.install.checks.api_server import ApiServerFacts
 from mcs.install.checks.check import missing_context
 from mcs.kubernetes.kinds import NAMESPACES
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.state import State
 from mcs.settings import SOURCE, TARGET
 
@@ -98,7 +98,7 @@ class ClusterFacts(ApiServerFacts, frozen=True, kw_only=True):
     without_results: tuple[str, ...] = ()
 
     @property
-    def member(self) -> Member | None:
+    def member(self) -> ClusterMember | None:
         """The cluster in the log; None: it never joined, or was removed, or there is no log."""
         found = self.state.membership.members.get(self.name) if self.state else None
         return found if found is not None and not found.removed else None

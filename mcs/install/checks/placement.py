@@ -11,7 +11,7 @@ from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import is_open_to
 from mcs.kubernetes.objects.results import RESULTS_ROLE
-from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, virtual_node
+from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_virtual_node_name
 
 _ENABLED: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
 
@@ -72,7 +72,7 @@ def _virtual_nodes(facts: ClusterFacts) -> Iterator[Problem]:
     for target in facts.targets() if facts.is_source else ():
         if target not in facts.virtual_nodes:
             yield Problem(
-                f"node {virtual_node(target)} is missing: no pod can run in {target}", logs(facts)
+                f"node {format_virtual_node_name(target)} is missing: no pod can run in {target}", logs(facts)
             )
 
 
@@ -80,14 +80,14 @@ def _reachable(facts: ClusterFacts) -> Iterator[Problem]:
     for target, node in sorted(facts.virtual_nodes.items()):
         if not node.address:
             yield Problem(
-                f"node {virtual_node(target)} has no address: kubectl logs, exec and top do not "
+                f"node {format_virtual_node_name(target)} has no address: kubectl logs, exec and top do not "
                 f"work for pods in {target}",
                 "start the agent with --node-address, as `mcs manifests agent` does",
                 warning=True,
             )
         elif node.error:
             yield Problem(
-                f"the API server does not reach node {virtual_node(target)} at {node.address}, for "
+                f"the API server does not reach node {format_virtual_node_name(target)} at {node.address}, for "
                 f"kubectl logs, exec and top: {node.error}",
                 "let API servers connect to the agent's pods, ports 10250 to 11249 (firewall)",
                 warning=True,

@@ -18,12 +18,12 @@ from mcs.kubernetes.admission.policies import (
     build_rule,
     cel_is_gated,
     cel_label,
-    policy_binding,
+    build_policy_binding,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
-from mcs.kubernetes.objects.gateway_slices import GATEWAY, MANAGED_BY, SLICES
+from mcs.kubernetes.objects.gateway_slices import GATEWAY_MANAGER, MANAGED_BY_LABEL, ENDPOINT_SLICES
 from mcs.names import (
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,
@@ -100,7 +100,7 @@ def build_agent_policies(namespace: str, user: str, keys: Keys) -> list[Json]:
         *_build_restriction(
             "mcs-agent-endpoints",
             user,
-            [build_rule(_WRITE_OPERATIONS, [SLICES.plural], group=SLICES.group)],
+            [build_rule(_WRITE_OPERATIONS, [ENDPOINT_SLICES.plural], group=ENDPOINT_SLICES.group)],
             f"({_CREATED} || {_cel_is_gateway_slice('oldObject')}) && "
             f"({_DELETED} || {_cel_is_gateway_slice('object')})",
             "write only the EndpointSlices of its gateway",
@@ -139,7 +139,7 @@ def _build_restriction(
         namespaces=namespaces,
         objects=objects,
     )
-    return [restriction, policy_binding(name)]
+    return [restriction, build_policy_binding(name)]
 
 
 def _cel_allows_pod_write(namespace: str, keys: Keys) -> str:
@@ -216,7 +216,7 @@ def _build_service_policy(user: str, keys: Keys) -> list[Json]:
 
 def _cel_is_gateway_slice(variable: str) -> str:
     """Return a CEL expression that matches an EndpointSlice that the gateway manages."""
-    return f"{cel_label(variable, MANAGED_BY)} == {quote_cel(GATEWAY)}"
+    return f"{cel_label(variable, MANAGED_BY_LABEL)} == {quote_cel(GATEWAY_MANAGER)}"
 
 
 def _cel_allows_node_write() -> str:

@@ -41,7 +41,7 @@ def build_annotations_policy(agent: str, keys: Keys) -> Json:
             (keys.creator_groups, groups),
         )
     )
-    protected = (*keys.creators(), keys.placement)
+    protected = (*keys.get_creator_keys(), keys.placement)
     changed = " || ".join(map(cel_annotation_changed, protected))
     return build_policy(
         ANNOTATIONS_POLICY,
@@ -68,7 +68,7 @@ def build_bindings_policy(agent: str, keys: Keys) -> Json:
     labels. The policies for pods do not see that change.
     """
     protected = {
-        "annotations": (*keys.creators(), keys.placement),
+        "annotations": (*keys.get_creator_keys(), keys.placement),
         "labels": (keys.proxy_uid, keys.attempt, keys.source),
     }
     has_protected_key = " || ".join(

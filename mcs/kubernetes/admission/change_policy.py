@@ -35,7 +35,7 @@ _MESSAGES: Final = {
 """The refusal message for each subresource. The empty key stands for the pod itself."""
 
 
-def changes_policy(keys: Keys) -> Json:
+def build_changes_policy(keys: Keys) -> Json:
     """Build the policy that refuses the changes to a pod that mcs cannot support.
 
     The policy refuses ephemeral containers and resizing for proxies, changes to the election

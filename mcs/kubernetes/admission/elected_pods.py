@@ -19,19 +19,19 @@ from mcs.events.constraints import Group
 from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import Creator
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.dependencies import dependencies
+from mcs.kubernetes.objects.dependencies import list_dependencies
 from mcs.kubernetes.observations import check_log_size, measure_log_bytes
-from mcs.kubernetes.pods.cluster_labels import requires_any
+from mcs.kubernetes.pods.cluster_labels import requires_any_label
 from mcs.kubernetes.pods.constraints import extract_constraints
 from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_group
 from mcs.kubernetes.pods.proxy import (
     add_gate,
     add_proxy_tolerations,
     build_proxy_spec,
-    is_gated,
-    is_proxy,
+    has_gate,
+    is_proxy_spec,
     remove_gate,
     restore_user_spec,
     tolerates_virtual_nodes,
@@ -60,7 +60,7 @@ class PodAdmission(msgspec.Struct, frozen=True, kw_only=True):
     log_bytes: int = 0
 
 
-class Refused(msgspec.Struct, frozen=True, kw_only=True):
+class PodRefusal(msgspec.Struct, frozen=True, kw_only=True):
     """The webhook's decision to refuse a pod.
 
     Attributes:
@@ -72,7 +72,7 @@ class Refused(msgspec.Struct, frozen=True, kw_only=True):
     code: int
 
 
-def mutate(
+def admit_pod(
     pod: Mapping[str, object],
     keys: Keys,
     *,
@@ -82,7 +82,7 @@ def mutate(
     home: str = "",
     labels: Mapping[str, str] = {},
     away: str = "",
-) -> PodAdmission | Refused:
+) -> PodAdmission | PodRefusal:
     """Decide whether to accept a new or updated pod, and how to patch it.
 
     Args:
@@ -101,7 +101,7 @@ def mutate(
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     name = _format_pod_name(metadata, namespace)
     # A new pod already looks like a proxy if it is a copy of one, or if the webhook is reinvoked.
-    is_copy = is_proxy(spec)
+    is_copy = is_proxy_spec(spec)
     if old is not None:
         return _admit_update(pod, old, keys, namespace)
     if not is_copy and not has_elect_annotation(annotations, keys):
@@ -109,21 +109,21 @@ def mutate(
     try:
         user_spec = _recover_user_spec(spec, annotations, keys)
     except BadManifest as error:
-        return Refused(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
+        return PodRefusal(message=_describe_incomplete_copy(name, error, keys), code=_INVALID)
     pinned_to = annotations.get(keys.clustername, "").strip()
-    may_stay = bool(home) and pinned_to in {"", home} and not requires_any(user_spec, labels)
+    may_stay = bool(home) and pinned_to in {"", home} and not requires_any_label(user_spec, labels)
     fallback_reason = f"{away}, so it runs in this cluster" if away and may_stay else ""
     if reason := _explain_not_elected(metadata, user_spec.get("nodeName"), keys) or fallback_reason:
         patch = _patch_to_ordinary_pod(metadata, spec, user_spec, keys)
         return PodAdmission(operations=patch, warnings=(f"pod {name} is not elected: {reason}",))
     user_pod = _decode_with_spec(pod, user_spec)
-    description = extract_constraints(user_pod.spec), dependencies(user_spec)
+    description = extract_constraints(user_pod.spec), list_dependencies(user_spec)
     if problem := check_log_size(description):
-        return Refused(message=f"pod {name}: {problem}", code=_TOO_LARGE)
+        return PodRefusal(message=f"pod {name}: {problem}", code=_TOO_LARGE)
     try:
         group = parse_group(user_pod, keys)
     except BadGroup as error:
-        return Refused(message=f"pod {name}: {error}", code=_INVALID)
+        return PodRefusal(message=f"pod {name}: {error}", code=_INVALID)
     wanted, aside = (add_gate(user_spec), {}) if may_stay else build_proxy_spec(user_spec)
     trusted = (creator or Creator()).to_annotations(keys)
     unsized_group = find_native_group_name(user_pod) if group is None else ""
@@ -136,7 +136,7 @@ def mutate(
         warnings=(
             *_warn_about_missing_group_size(name, unsized_group, keys),
             # The user of a controller-created pod was already warned about its template.
-            *(_list_hints(pod, keys) if not items(metadata, "ownerReferences") else ()),
+            *(_list_hints(pod, keys) if not get_list(metadata, "ownerReferences") else ()),
         ),
         # A reinvocation must not count the same pod twice.
         log_bytes=0 if is_copy else _LIFETIME_LOG_BYTES + measure_log_bytes(description),
@@ -157,7 +157,7 @@ def _decode_with_spec(pod: Mapping[str, object], user_spec: Json) -> Pod:
 
 def _admit_update(
     pod: Mapping[str, object], old: Mapping[str, object], keys: Keys, namespace: str
-) -> PodAdmission | Refused:
+) -> PodAdmission | PodRefusal:
     """Decide on an update of a pod, and restore the changes by mcs that the update overwrites.
 
     For example, `kubectl apply` replaces the tolerations and the scheduling gates as a whole.
@@ -166,17 +166,17 @@ def _admit_update(
     old_spec = cast(Json, old.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     old_annotations = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
-    trusted = {key: str(old_annotations[key]) for key in keys.creators() if key in old_annotations}
+    trusted = {key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations}
     if keys.placement in old_annotations:
         # The agent may change the placement. An admission policy stops all other users.
         trusted[keys.placement] = annotations.get(
             keys.placement, str(old_annotations[keys.placement])
         )
-    if is_gated(old_spec) or not (is_proxy(spec) or is_proxy(old_spec)):
-        annotation_patch = tuple(_patch_annotations(metadata, trusted, remove=keys.creators()))
-        if not is_gated(old_spec) or _opens_gate_on_purpose(pod, old, keys):
+    if has_gate(old_spec) or not (is_proxy_spec(spec) or is_proxy_spec(old_spec)):
+        annotation_patch = tuple(_patch_annotations(metadata, trusted, remove=keys.get_creator_keys()))
+        if not has_gate(old_spec) or _opens_gate_on_purpose(pod, old, keys):
             return PodAdmission(operations=annotation_patch)
-        gate = () if is_gated(spec) else _patch_spec(spec, add_gate(spec))
+        gate = () if has_gate(spec) else _patch_spec(spec, add_gate(spec))
         return PodAdmission(
             operations=(*annotation_patch, *_add_finalizer(metadata, keys.finalizer), *gate),
             warnings=_warn_about_kept_gate(_format_pod_name(metadata, namespace), spec, old_spec),
@@ -186,13 +186,13 @@ def _admit_update(
         kept = {**spec, "schedulerName": old_spec.get("schedulerName")}
         user_spec = restore_user_spec(kept, annotations.get(keys.set_aside, ""))
     except BadManifest as error:
-        return Refused(
+        return PodRefusal(
             message=_describe_incomplete_copy(_format_pod_name(metadata, namespace), error, keys),
             code=_INVALID,
         )
     decoded_spec = _decode_with_spec(pod, user_spec).spec
-    if problem := check_log_size((extract_constraints(decoded_spec), dependencies(user_spec))):
-        return Refused(
+    if problem := check_log_size((extract_constraints(decoded_spec), list_dependencies(user_spec))):
+        return PodRefusal(
             message=f"pod {_format_pod_name(metadata, namespace)}: {problem}", code=_TOO_LARGE
         )
     if old_spec.get("schedulerName") == SCHEDULER_NAME:
@@ -200,8 +200,8 @@ def _admit_update(
     else:
         # `restore_user_spec` omits the default tolerations, but the API server forbids removing
         # them.
-        defaults = filter(is_default_toleration, items(spec, "tolerations"))
-        tolerations, aside = add_proxy_tolerations([*items(user_spec, "tolerations"), *defaults])
+        defaults = filter(is_default_toleration, get_list(spec, "tolerations"))
+        tolerations, aside = add_proxy_tolerations([*get_list(user_spec, "tolerations"), *defaults])
         wanted = {**spec, "tolerations": tolerations}
     return PodAdmission(
         operations=(
@@ -223,15 +223,15 @@ def _opens_gate_on_purpose(
     return (
         "deletionTimestamp" in get_dict(old, "metadata")
         or keys.placement in now
-        or (is_proxy(spec) and not is_gated(spec))
+        or (is_proxy_spec(spec) and not has_gate(spec))
         or (now.get(keys.force_local) == "true" and before.get(keys.force_local) != "true")
     )
 
 
 def _warn_about_kept_gate(name: str, spec: Json, old_spec: Json) -> tuple[str, ...]:
     """Return a warning if the gate of mcs is the only gate that an update tried to remove."""
-    if is_gated(spec) or len(items(spec, "schedulingGates")) + 1 < len(
-        items(old_spec, "schedulingGates")
+    if has_gate(spec) or len(get_list(spec, "schedulingGates")) + 1 < len(
+        get_list(old_spec, "schedulingGates")
     ):
         return ()
     return (f"pod {name} keeps the scheduling gate {GATE} until mcs has chosen a cluster",)
@@ -285,7 +285,7 @@ def _explain_not_elected(metadata: Json, node_name: object, keys: Keys) -> str:
 def _is_controlled_by(kind: str, metadata: Json) -> bool:
     return any(
         reference.get("kind") == kind and reference.get("controller")
-        for reference in items(metadata, "ownerReferences")
+        for reference in get_list(metadata, "ownerReferences")
     )
 
 
@@ -325,14 +325,14 @@ def _patch_proxy_metadata(
 
 def _list_reserved_annotations(keys: Keys) -> tuple[str, ...]:
     """Return the annotations that only mcs may write on a user's pod."""
-    return (keys.set_aside, keys.placement, keys.delegate_name, *keys.creators())
+    return (keys.set_aside, keys.placement, keys.delegate_name, *keys.get_creator_keys())
 
 
 def _patch_to_ordinary_pod(
     metadata: Json, spec: Json, user_spec: Json, keys: Keys
 ) -> tuple[Json, ...]:
     """Return the operations that remove the changes by mcs from a pod that is not elected."""
-    if not is_proxy(spec):
+    if not is_proxy_spec(spec):
         return tuple(_patch_annotations(metadata, {}, remove=_list_reserved_annotations(keys)))
     finalizers = cast(list[str], metadata.get("finalizers") or [])
     others = [finalizer for finalizer in finalizers if finalizer != keys.finalizer]
@@ -379,9 +379,9 @@ def _patch_spec(spec: Json, wanted: Json) -> Iterator[Json]:
             yield {"op": "remove", "path": f"/spec/{_escape_pointer(key)}"}
         elif spec.get(key) != wanted[key] and not (
             key == "tolerations"
-            and len(items(spec, key)) == len(items(wanted, key))
-            and {*map(make_toleration_key, items(spec, key))}
-            == {*map(make_toleration_key, items(wanted, key))}
+            and len(get_list(spec, key)) == len(get_list(wanted, key))
+            and {*map(make_toleration_key, get_list(spec, key))}
+            == {*map(make_toleration_key, get_list(wanted, key))}
         ):
             yield {"op": "add", "path": f"/spec/{_escape_pointer(key)}", "value": wanted[key]}
 

@@ -26,7 +26,7 @@ class EvictionReview(msgspec.Struct, frozen=True, kw_only=True):
     pod: PodKey
     dry_run: bool = False
 
-    def answer(self, refusal: str) -> bytes:
+    def encode_response(self, refusal: str) -> bytes:
         """Encode the response, which allows the eviction if the message `refusal` is empty.
 
         A refusal has status 429, like a refusal by a PodDisruptionBudget, so `kubectl drain` and
@@ -42,7 +42,7 @@ class EvictionReview(msgspec.Struct, frozen=True, kw_only=True):
         return encode_review_response(self.uid, refusal=status)
 
 
-def eviction_review(body: bytes) -> EvictionReview:
+def decode_eviction_review(body: bytes) -> EvictionReview:
     """Decode the AdmissionReview (v1) of an eviction.
 
     Raises:

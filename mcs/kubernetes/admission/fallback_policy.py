@@ -19,7 +19,7 @@ from mcs.kubernetes.admission.policies import (
     cel_is_elected,
     cel_is_gated,
     cel_is_ungated_proxy,
-    policy_binding,
+    build_policy_binding,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
@@ -54,7 +54,7 @@ def build_fallback_policy(keys: Keys) -> list[Json]:
         namespaces=OPTED_IN_SELECTOR,
     )
     cast(Json, fallback["spec"])["paramKind"] = {"apiVersion": "v1", "kind": "Node"}
-    binding = policy_binding(FALLBACK_POLICY)
+    binding = build_policy_binding(FALLBACK_POLICY)
     cast(Json, binding["spec"])["paramRef"] = {
         "selector": {"matchLabels": {keys.local: "true"}},
         "parameterNotFoundAction": "Allow",

@@ -51,7 +51,7 @@ _OK: Final = 200
 _BAD_REQUEST: Final = 400
 
 
-def hint_review(body: bytes, keys: Keys) -> tuple[int, bytes]:
+def review_hints(body: bytes, keys: Keys) -> tuple[int, bytes]:
     """Return the HTTP status and body that allow an AdmissionReview (v1), with any warnings."""
     try:
         request = decode_review_request(body)

@@ -22,7 +22,7 @@ def has_elect_annotation(annotations: Mapping[str, str], keys: Keys) -> bool:
     return value is not None and value.strip().lower() not in OPT_OUT_VALUES
 
 
-def asks(pod: Pod, keys: Keys) -> bool:
+def requests_election(pod: Pod, keys: Keys) -> bool:
     """Return whether a pod's annotations or scheduler name show that mcs should place it."""
     annotations = pod.metadata.annotations or {}
     return (
@@ -32,7 +32,7 @@ def asks(pod: Pod, keys: Keys) -> bool:
     )
 
 
-def why_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:
+def explain_not_elected(pod: Pod, namespace: Namespace | None, keys: Keys) -> str:
     """Return a message that explains why a pod is not a proxy, and what its user can do.
 
     Args:

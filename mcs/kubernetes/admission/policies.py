@@ -19,7 +19,7 @@ from typing import Final
 
 from mcs.kubernetes.admission.not_elected import OPT_OUT_VALUES
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.nodes.virtual_nodes import OURS
+from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS
 from mcs.kubernetes.pods import tolerations
 from mcs.names import (
     GATE,
@@ -36,7 +36,7 @@ PROXIES_POLICY: Final = "mcs-proxies"
 DELEGATES_POLICY: Final = "mcs-delegates"
 NODES_POLICY: Final = "mcs-virtual-nodes"
 
-API: Final = "admissionregistration.k8s.io/v1"
+ADMISSION_API: Final = "admissionregistration.k8s.io/v1"
 OPTED_IN_SELECTOR: Final[Json] = {"matchLabels": {NAMESPACE_LABEL: NAMESPACE_ENABLED}}
 NOT_OPTED_IN_SELECTOR: Final[Json] = {
     "matchExpressions": [
@@ -45,7 +45,7 @@ NOT_OPTED_IN_SELECTOR: Final[Json] = {
 }
 
 
-def proxies_policy() -> Json:
+def build_proxies_policy() -> Json:
     """Build the policy that refuses pods that look like proxies outside opted-in namespaces."""
     return build_policy(
         PROXIES_POLICY,
@@ -113,7 +113,7 @@ def build_nodes_policy() -> Json:
                 "and receives heartbeats from that cluster. To delete the node anyway, add --force"
             )
         ],
-        objects={"matchLabels": dict(OURS)},
+        objects={"matchLabels": dict(VIRTUAL_NODE_LABELS)},
     )
 
 
@@ -139,7 +139,7 @@ def build_policy(
         objects: A label selector for objects.
     """
     return {
-        "apiVersion": API,
+        "apiVersion": ADMISSION_API,
         "kind": "ValidatingAdmissionPolicy",
         "metadata": {"name": name},
         "spec": {
@@ -157,10 +157,10 @@ def build_policy(
     }
 
 
-def policy_binding(name: str, action: str = "Deny") -> Json:
+def build_policy_binding(name: str, action: str = "Deny") -> Json:
     """Build the binding that applies a policy to the whole cluster, to `Deny` or to `Warn`."""
     return {
-        "apiVersion": API,
+        "apiVersion": ADMISSION_API,
         "kind": "ValidatingAdmissionPolicyBinding",
         "metadata": {"name": name},
         "spec": {"policyName": name, "validationActions": [action]},
@@ -201,7 +201,7 @@ def cel_is_ungated_proxy(variable: str) -> str:
     # toleration as a proxy, and its user could turn it into a real proxy without admission.
     is_ours = " && ".join(
         f"t.?{field}.orValue('') == {quote_cel(str(value))}"
-        for field, value in tolerations.OURS[0].items()
+        for field, value in tolerations.PROXY_TOLERATIONS[0].items()
     )
     return (
         f"({spec}.?schedulerName.orValue('') == {quote_cel(SCHEDULER_NAME)} || "

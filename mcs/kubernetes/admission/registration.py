@@ -32,7 +32,7 @@ from mcs.kubernetes.admission.fallback_policy import cel_depends_on_cluster_labe
 from mcs.kubernetes.admission.gate_policies import cel_drops_gate_or_finalizer
 from mcs.kubernetes.admission.hints import WORKLOAD_API_GROUPS, cel_has_similar_key
 from mcs.kubernetes.admission.policies import (
-    API,
+    ADMISSION_API,
     OPTED_IN_SELECTOR,
     build_named_expressions,
     build_rule,
@@ -45,23 +45,23 @@ from mcs.kubernetes.admission.policies import (
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.names import Keys
 
 WEBHOOK: Final = "mcs-elected-pods"
 """The name of the MutatingWebhookConfiguration."""
-PATH: Final = "/mutate"
+PODS_PATH: Final = "/mutate"
 EVICTION_PATH: Final = "/evict"
 RESULTS_PATH: Final = "/results"
 WORKLOADS_PATH: Final = "/workloads"
 HINTS_PATH: Final = "/hints"
 WORKLOAD_RESOURCES: Final = ("deployments", "replicasets", "statefulsets")
-TIMEOUT_S: Final = 10
+WEBHOOK_TIMEOUT_S: Final = 10
 HINT_TIMEOUT_S: Final = 2
 """The timeout of the hints webhook, which is short because it only produces warnings."""
 FALLBACK_TIMEOUT_S: Final = 3
 """The timeout after which the API server admits a pod without mcs, if it may run locally."""
-ANSWERS: Final = {"mcs/webhook-paths": "as-registered"}
+SECRET_PATHS_ANNOTATION: Final = {"mcs/webhook-paths": "as-registered"}
 """The pod annotation of agents that serve secret paths. Older agents serve only plain paths."""
 
 _LOCAL_CLUSTER_PATTERN: Final = re.compile(r"in \['', '([^']+)'\]")
@@ -70,13 +70,13 @@ _WRITTEN_BY_DELEGATE: Final = (
 )
 
 
-class Url(msgspec.Struct, frozen=True):
+class WebhookUrl(msgspec.Struct, frozen=True):
     """The address of a webhook server outside the cluster, as `https://host:port`."""
 
     url: str
 
 
-class Service(msgspec.Struct, frozen=True, kw_only=True):
+class WebhookService(msgspec.Struct, frozen=True, kw_only=True):
     """The Service through which the API server reaches a webhook server inside the cluster."""
 
     namespace: str
@@ -90,8 +90,8 @@ class Service(msgspec.Struct, frozen=True, kw_only=True):
         return (name, f"{name}.cluster.local", f"{self.name}.{self.namespace}")
 
 
-def webhook_configuration(
-    at: Url | Service,
+def build_webhook_configuration(
+    at: WebhookUrl | WebhookService,
     ca_bundle: bytes,
     keys: Keys,
     *,
@@ -146,13 +146,13 @@ def webhook_configuration(
         "failurePolicy": "Fail",
     }
     return {
-        "apiVersion": API,
+        "apiVersion": ADMISSION_API,
         "kind": "MutatingWebhookConfiguration",
         "metadata": {"name": WEBHOOK},
         "webhooks": [
-            *(_build_election_webhooks(at, ca_bundle, keys, home, PATH + suffix) if source else []),
+            *(_build_election_webhooks(at, ca_bundle, keys, home, PODS_PATH + suffix) if source else []),
             *(
-                [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, PATH + suffix)]
+                [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, PODS_PATH + suffix)]
                 if source
                 else []
             ),
@@ -162,7 +162,7 @@ def webhook_configuration(
 
 
 def _build_election_webhooks(
-    at: Url | Service, ca_bundle: bytes, keys: Keys, home: str, path: str
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, home: str, path: str
 ) -> list[Json]:
     """Build the webhooks for elected pods.
 
@@ -195,7 +195,7 @@ def _build_election_webhooks(
     return [{**required, "matchConditions": build_named_expressions(remote_only)}, optional]
 
 
-def _build_restore_webhook(at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+def _build_restore_webhook(at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str) -> Json:
     """Build the webhook that restores the gate, the finalizer and the annotations of mcs.
 
     If the agent is unavailable, the admission policies refuse the update and explain what to do.
@@ -212,13 +212,13 @@ def _build_restore_webhook(at: Url | Service, ca_bundle: bytes, keys: Keys, path
     }
 
 
-def _build_webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+def _build_webhook(name: str, at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str) -> Json:
     """Build the fields that most webhooks share, including the failure policy `Ignore`."""
     client: Json = {"caBundle": base64.b64encode(ca_bundle).decode()}
     match at:
-        case Url(url=url):
+        case WebhookUrl(url=url):
             client["url"] = url.rstrip("/") + path
-        case Service(namespace=namespace, name=service, port=port):
+        case WebhookService(namespace=namespace, name=service, port=port):
             client["service"] = {
                 "namespace": namespace,
                 "name": service,
@@ -231,7 +231,7 @@ def _build_webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, p
         "namespaceSelector": OPTED_IN_SELECTOR,
         "objectSelector": {},
         "matchPolicy": "Equivalent",
-        "timeoutSeconds": TIMEOUT_S,
+        "timeoutSeconds": WEBHOOK_TIMEOUT_S,
         "failurePolicy": "Ignore",
         "reinvocationPolicy": "Never",
         "sideEffects": "None",
@@ -239,7 +239,7 @@ def _build_webhook(name: str, at: Url | Service, ca_bundle: bytes, keys: Keys, p
     }
 
 
-def registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
+def list_registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
     """Return the paths on which a stored configuration makes API servers call the webhooks."""
     hooks = cast(list[Json], registered.get("webhooks") or [])
     clients = [cast(Json, entry.get("clientConfig") or {}) for entry in hooks]
@@ -251,13 +251,13 @@ def registered_paths(registered: Mapping[str, object]) -> frozenset[str]:
     )
 
 
-def registered_word(registered: Mapping[str, object]) -> str:
+def find_path_secret(registered: Mapping[str, object]) -> str:
     """Return the secret that ends all registered paths, or "" if they do not share one."""
-    secrets = {path[1:].partition("/")[2] for path in registered_paths(registered)}
+    secrets = {path[1:].partition("/")[2] for path in list_registered_paths(registered)}
     return secrets.pop() if len(secrets) == 1 else ""
 
 
-def registered_home(registered: Mapping[str, object]) -> str:
+def find_fallback_cluster(registered: Mapping[str, object]) -> str:
     """Return the cluster name in the webhook for pods that may run locally without the agent.
 
     Return an empty string if the configuration refuses all elected pods while the agent is
@@ -267,7 +267,7 @@ def registered_home(registered: Mapping[str, object]) -> str:
     return match[1] if match else ""
 
 
-def drift(wanted: Mapping[str, object], actual: Mapping[str, object]) -> Json | None:
+def build_drift_patch(wanted: Mapping[str, object], actual: Mapping[str, object]) -> Json | None:
     """Return a merge patch that restores the top-level fields of `wanted`, or None if they match.
 
     Fields that others have added, such as labels and API server defaults, do not count as drift.
@@ -300,7 +300,7 @@ def _cel_needs_election(keys: Keys) -> str:
     a gated pod, only a change of the creator matches, because the restore webhook protects the
     gate.
     """
-    changed = " || ".join(map(cel_annotation_changed, keys.creators()))
+    changed = " || ".join(map(cel_annotation_changed, keys.get_creator_keys()))
     is_proxy, was_proxy, was_gated = (
         cel_is_ungated_proxy("object"),
         cel_is_ungated_proxy("oldObject"),
@@ -322,7 +322,7 @@ def _cel_drops_marks(keys: Keys) -> str:
         f"{cel_has_annotation('oldObject', keys.placement)} && "
         f"!{cel_has_annotation('object', keys.placement)}"
     )
-    changes_creator = " || ".join(map(cel_annotation_changed, keys.creators()))
+    changes_creator = " || ".join(map(cel_annotation_changed, keys.get_creator_keys()))
     return f"{changes_creator} || ({drops_placement}) || ({cel_drops_gate_or_finalizer(keys)})"
 
 
@@ -335,7 +335,7 @@ def _cel_may_run_locally(home: str, keys: Keys) -> str:
     is_elected = cel_is_elected("object.metadata", keys)
     pinned = f"object.metadata.?annotations[?{quote_cel(keys.clustername)}].orValue('').trim()"
     is_copy = f"{cel_is_gated('object')} || ({cel_is_ungated_proxy('object')})"
-    has_rule = cel_depends_on_cluster_labels(quote_cel(f",{CLUSTER_LABEL}={home},"))
+    has_rule = cel_depends_on_cluster_labels(quote_cel(f",{CLUSTER_NAME_LABEL}={home},"))
     # `find_fallback_cluster` finds the cluster's name in this expression.
     return f"{is_elected} && {pinned} in ['', {quote_cel(home)}] && !({is_copy}) && !({has_rule})"
 

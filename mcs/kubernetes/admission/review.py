@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.kubernetes.admission.elected_pods import PodAdmission, Refused, mutate
+from mcs.kubernetes.admission.elected_pods import PodAdmission, PodRefusal, admit_pod
 from mcs.kubernetes.admission.review_response import (
     AdmissionRequest,
     decode_review_request,
@@ -25,7 +25,7 @@ _TOO_MANY_REQUESTS: Final = 429
 _encode: Final = msgspec.json.Encoder().encode
 
 
-def review(
+def review_pod(
     body: bytes,
     keys: Keys,
     over_budget: Callable[[str, int], str] = lambda _namespace, _size: "",
@@ -50,11 +50,11 @@ def review(
     """
     try:
         request = decode_review_request(body)
-        admit = partial(mutate, keys=keys, home=home, labels=labels, away=away)
+        admit = partial(admit_pod, keys=keys, home=home, labels=labels, away=away)
         decision = _decide(request, admit)
         if isinstance(decision, PodAdmission) and decision.log_bytes and not request.dry_run:
             reason = over_budget(request.namespace, decision.log_bytes)
-            decision = Refused(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
+            decision = PodRefusal(message=reason, code=_TOO_MANY_REQUESTS) if reason else decision
     except (msgspec.DecodeError, UnicodeError) as error:
         return _BAD_REQUEST, _encode_error(f"the body is not a valid AdmissionReview: {error}")
     # These errors mean that the body is valid JSON, but a field of the pod has the wrong type.
@@ -63,14 +63,14 @@ def review(
     match decision:
         case PodAdmission(operations=operations, warnings=warnings):
             return _OK, encode_review_response(request.uid, patch=operations, warnings=warnings)
-        case Refused(message=message, code=code):
+        case PodRefusal(message=message, code=code):
             refusal: Json = {"message": message, "code": code}
             return _OK, encode_review_response(request.uid, refusal=refusal)
 
 
 def _decide(
-    request: AdmissionRequest, admit: Callable[..., PodAdmission | Refused]
-) -> PodAdmission | Refused:
+    request: AdmissionRequest, admit: Callable[..., PodAdmission | PodRefusal]
+) -> PodAdmission | PodRefusal:
     if request.operation not in {"CREATE", "UPDATE", ""} or request.sub_resource:
         # The API server sends such a request only if the webhook is registered incorrectly.
         return PodAdmission()

@@ -9,8 +9,8 @@ import msgspec
 
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import Camel, Metadata, Object, Service
-from mcs.kubernetes.objects.gateway_slices import forwarded
-from mcs.kubernetes.status.reachability import joined, serves
+from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports
+from mcs.kubernetes.status.reachability import is_network_joined, depends_on_readiness
 from mcs.names import Keys
 
 _NO_TRAFFIC: Final = "no traffic from this cluster and are not ready"
@@ -42,12 +42,12 @@ class WorkloadReview(msgspec.Struct, frozen=True, kw_only=True):
     pods: Metadata
     subdomain: str = ""
 
-    def answer(self, warnings: Sequence[str]) -> bytes:
+    def encode_response(self, warnings: Sequence[str]) -> bytes:
         """Encode the response, which always allows the workload."""
         return encode_review_response(self.uid, warnings=warnings)
 
 
-def workload_review(body: bytes) -> WorkloadReview:
+def decode_workload_review(body: bytes) -> WorkloadReview:
     """Decode the AdmissionReview (v1) of a workload.
 
     Raises:
@@ -63,7 +63,7 @@ def workload_review(body: bytes) -> WorkloadReview:
     )
 
 
-def warnings(
+def list_service_warnings(
     review: WorkloadReview,
     services: Iterable[Service],
     home: str,
@@ -81,14 +81,14 @@ def warnings(
     """
     pods = review.pods
     target = (pods.annotations or {}).get(keys.clustername, "").strip()
-    if joined(target, (home, *patterns)) if target else "*" in patterns:
+    if is_network_joined(target, (home, *patterns)) if target else "*" in patterns:
         return []
     location = f"in cluster {target}" if target else "in other clusters"
     labels = pods.labels or {}
     return [
         f"Service {service.metadata.name} selects these pods. Pods that run {location} get "
-        + (_SLOW_TRAFFIC if forwarded(service.spec) else _NO_TRAFFIC)
+        + (_SLOW_TRAFFIC if list_forwardable_ports(service.spec) else _NO_TRAFFIC)
         + ", unless the pod networks are joined (mcs agent --joined-network)"
         for service in services
-        if serves(service.spec, labels, peers=service.metadata.name == review.subdomain)
+        if depends_on_readiness(service.spec, labels, peers=service.metadata.name == review.subdomain)
     ]

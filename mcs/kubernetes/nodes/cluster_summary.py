@@ -10,7 +10,7 @@ from mcs.events.observations import NodeObserved
 from mcs.quantities import PODS, Resources, bounded
 
 
-class Summary(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterSummary(msgspec.Struct, frozen=True, kw_only=True):
     """The capacity totals of a cluster.
 
     Attributes:
@@ -26,9 +26,9 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     pods: int
 
 
-def summary(
+def summarize_cluster(
     nodes: Iterable[NodeObserved], used: Mapping[str, Resources], pods: Mapping[str, int]
-) -> Summary:
+) -> ClusterSummary:
     """Add up the capacity of a cluster's real nodes, which takes about 20 ms for 5,000 nodes.
 
     Args:
@@ -46,7 +46,7 @@ def summary(
             totals[name] = totals.get(name, 0) + amount
         for name, amount in compute_free_capacity(node, used.get(node.name, {}), on_node).items():
             free[name] = free.get(name, 0) + amount
-    return Summary(totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count)
+    return ClusterSummary(totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count)
 
 
 def compute_free_capacity(node: NodeObserved, used: Mapping[str, int], pods: int) -> Resources:

@@ -46,7 +46,7 @@ class PodRequest(msgspec.Struct, frozen=True, array_like=True):
     method: str = "GET"
     headers: Headers = ()
 
-    def target(self, namespace: str, name: str) -> str:
+    def build_path(self, namespace: str, name: str) -> str:
         """Return the API server path and query that make this request for another pod."""
         query = (("container", self.container), *self.query) if self.container else self.query
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/{self.subresource}"
@@ -74,7 +74,7 @@ _UPGRADE_HEADERS: Final = ("connection", "upgrade", "x-stream-protocol-version")
 _WEBSOCKET_PREFIX: Final = "sec-websocket-"
 
 
-def parse(method: str, target: str, headers: Headers) -> PodRequest | None:
+def parse_kubelet_request(method: str, target: str, headers: Headers) -> PodRequest | None:
     """Parse a kubelet API request, or return None if it is not about a pod's subresource."""
     url = urlsplit(target)
     first, *rest = (unquote(part) for part in url.path.strip("/").split("/"))
@@ -96,11 +96,11 @@ def parse(method: str, target: str, headers: Headers) -> PodRequest | None:
         container=container,
         query=tuple(parameter for parameter in query if parameter is not None),
         method=method,
-        headers=passed(headers),
+        headers=select_upgrade_headers(headers),
     )
 
 
-def passed(headers: Headers) -> Headers:
+def select_upgrade_headers(headers: Headers) -> Headers:
     """Return only the headers that negotiate an upgrade, so that no credentials are forwarded."""
     return tuple(
         (name, value)
@@ -109,7 +109,7 @@ def passed(headers: Headers) -> Headers:
     )
 
 
-def node_subresource(path: str) -> str:
+def find_node_subresource(path: str) -> str:
     """Return the subresource of `nodes` that a user needs permission for to request a path.
 
     The mapping is the same as in pkg/kubelet/server/auth.go.

@@ -89,7 +89,7 @@ def parse_pool(text: str) -> NodePoolObserved:
     )
 
 
-def limited_growth(pools: Iterable[NodePoolObserved]) -> Resources:
+def sum_scale_up_capacity(pools: Iterable[NodePoolObserved]) -> Resources:
     """Return the total capacity that the node pools can still add.
 
     A pool without a CPU limit counts as zero, because a share of unlimited capacity is meaningless.
@@ -139,7 +139,7 @@ KARPENTER_POOLS: Final = Kind(
 )
 
 
-def karpenter_pool(pool: KarpenterPool) -> NodePoolObserved | None:
+def observe_karpenter_pool(pool: KarpenterPool) -> NodePoolObserved | None:
     """Return the capacity that Karpenter can still add to a pool, or None if it cannot scale up.
 
     The capacity is the pool's limits minus its current resources, because only the cloud provider

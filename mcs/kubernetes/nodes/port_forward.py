@@ -36,13 +36,13 @@ _MAX_FRAME_BYTES: Final = 1024 * 1024
 """The largest frame that is accepted. Kubelets send at most 32 KiB."""
 
 
-def port_request(namespace: str, pod: str, port: int) -> PodRequest:
+def build_port_forward_request(namespace: str, pod: str, port: int) -> PodRequest:
     """Build the request that opens a connection to a port of a pod."""
     query = (("ports", str(port)),)
     return PodRequest(Subresource.PORT_FORWARD, namespace, pod, "", query, headers=_HEADERS)
 
 
-def framed(data: bytes) -> bytes:
+def encode_data_frame(data: bytes) -> bytes:
     """Wrap data for the pod in a WebSocket frame on the data channel."""
     size = len(data) + 1
     # The length values 126 and 127 announce a 16-bit and a 64-bit length.
@@ -55,7 +55,7 @@ def framed(data: bytes) -> bytes:
     return b"".join((bytes([_BINARY]), length, _MASK, bytes([_DATA]), data))
 
 
-class PortFrames:
+class PortForwardDecoder:
     """An incremental decoder for the WebSocket frames that a kubelet sends.
 
     Attributes:
@@ -67,7 +67,7 @@ class PortFrames:
         self._buffer = b""
         self._open_channels = set[int]()
 
-    def data(self, received: bytes) -> bytes:
+    def feed(self, received: bytes) -> bytes:
         """Add received bytes, and return the pod's data from all frames that are now complete.
 
         Raises:

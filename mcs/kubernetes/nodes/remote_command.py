@@ -26,19 +26,19 @@ _FIN_FLAG: Final = b"\x01"
 """The flag that marks the last frame of a stream."""
 
 
-def has_status(headers: Headers) -> bool:
+def ends_with_status(headers: Headers) -> bool:
     """Return whether the response headers select a protocol that ends with an exit status."""
     return ("x-stream-protocol-version", _PROTOCOL) in [(k.lower(), v) for k, v in headers]
 
 
-class CommandStatus:
+class ExitStatusTracker:
     """A tracker that reads a kubelet's SPDY frames to detect whether the exit status was sent."""
 
     def __init__(self) -> None:
         self._buffer = b""
         self._status_sent = False
 
-    def whole(self, data: bytes) -> bytes:
+    def feed(self, data: bytes) -> bytes:
         """Add received bytes, and return the frames that are now complete.
 
         An incomplete frame is held back, so that a failure frame can always follow the output.
@@ -53,7 +53,7 @@ class CommandStatus:
         self._buffer = data[offset:]
         return data[:offset]
 
-    def failure(self, message: str) -> bytes:
+    def build_failure_frame(self, message: str) -> bytes:
         """Return a frame that fails the command, or no bytes if its status was already sent."""
         if self._status_sent:
             return b""

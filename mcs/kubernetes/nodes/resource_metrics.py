@@ -38,7 +38,7 @@ class PodMetrics(Object, frozen=True, kw_only=True):
 POD_METRICS: Final = Kind(PodMetrics, "PodMetrics", "pods", api="metrics.k8s.io/v1beta1")
 
 
-class Usage(msgspec.Struct, frozen=True, array_like=True):
+class ContainerUsage(msgspec.Struct, frozen=True, array_like=True):
     """The cumulative CPU time and the current memory use of a container.
 
     Attributes:
@@ -56,13 +56,13 @@ class Usage(msgspec.Struct, frozen=True, array_like=True):
     at_s: float
 
 
-class Meters:
+class UsageCounters:
     """The cumulative usage counters of containers, by the UID of their pod."""
 
     def __init__(self) -> None:
-        self._counters: dict[str, dict[str, Usage]] = {}
+        self._counters: dict[str, dict[str, ContainerUsage]] = {}
 
-    def add(self, uid: str, metrics: PodMetrics, at_s: float) -> tuple[Usage, ...]:
+    def add(self, uid: str, metrics: PodMetrics, at_s: float) -> tuple[ContainerUsage, ...]:
         """Add a pod's metrics from the Unix time `at_s`, and return its updated counters.
 
         Raises:
@@ -79,13 +79,13 @@ class Meters:
         self._counters[uid] = counted
         return tuple(counted.values())
 
-    def keep(self, uids: Iterable[str]) -> None:
+    def retain(self, uids: Iterable[str]) -> None:
         """Drop the counters of all pods except those with the given UIDs."""
         kept = set(uids)
         self._counters = {uid: counters for uid, counters in self._counters.items() if uid in kept}
 
 
-def exposition(used: Mapping[tuple[str, str], Iterable[Usage]]) -> str:
+def format_resource_metrics(used: Mapping[tuple[str, str], Iterable[ContainerUsage]]) -> str:
     """Format container usage in the Prometheus text format, as a kubelet does.
 
     The keys of `used` are the namespace and name of each pod. The usage of the node is the sum over
@@ -117,12 +117,12 @@ def _format_sample(name: str, labels: tuple[str, str, str], value: float, at: in
 
 
 def _accumulate(
-    metrics: ContainerMetrics, previous: Usage | None, at_s: float, window_s: float
-) -> Usage:
+    metrics: ContainerMetrics, previous: ContainerUsage | None, at_s: float, window_s: float
+) -> ContainerUsage:
     """Return a container's counters after adding its current CPU rate for the elapsed time."""
     cores = parse(CPU, metrics.usage.get(CPU, "0")) / 1000
     memory = parse(MEMORY, metrics.usage.get(MEMORY, "0"))
     if previous is None:
-        return Usage(metrics.name, cores * window_s, memory, at_s - window_s, at_s)
+        return ContainerUsage(metrics.name, cores * window_s, memory, at_s - window_s, at_s)
     cpu_s = previous.cpu_s + cores * max(0.0, at_s - previous.at_s)
-    return Usage(metrics.name, cpu_s, memory, previous.start_s, max(at_s, previous.at_s))
+    return ContainerUsage(metrics.name, cpu_s, memory, previous.start_s, max(at_s, previous.at_s))

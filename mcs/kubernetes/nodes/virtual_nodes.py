@@ -15,13 +15,13 @@ import msgspec
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Node, NodeAddress, Pod
-from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, virtual_node
+from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, Keys, format_virtual_node_name
 from mcs.quantities import PODS
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 LEASE_SECONDS: Final = 40
 TAINT_MANIFEST: Final[Json] = {"key": VIRTUAL_NODE_TAINT, "value": PROVIDER, "effect": "NoSchedule"}
-OURS: Final = {VIRTUAL_NODE_TAINT: PROVIDER}
+VIRTUAL_NODE_LABELS: Final = {VIRTUAL_NODE_TAINT: PROVIDER}
 """The label by which admission policies recognize virtual nodes and their related objects."""
 
 CLUSTER_READY_REASON: Final = "ClusterReady"
@@ -42,7 +42,7 @@ virtual nodes.
 """
 
 
-def node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}) -> Json:
+def build_node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}) -> Json:
     """Build the manifest of a new virtual node. `build_node_status_patch` then sets its status.
 
     Pass `cluster_labels` only if the target is the source cluster itself. The node then records
@@ -51,7 +51,7 @@ def node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, str] = {
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": virtual_node(target), **_build_metadata(target, keys, cluster_labels)},
+        "metadata": {"name": format_virtual_node_name(target), **_build_metadata(target, keys, cluster_labels)},
         "spec": {"taints": [dict(TAINT_MANIFEST)], "providerID": make_provider_id(target, keys)},
     }
 
@@ -77,7 +77,7 @@ def make_provider_id(target: str, keys: Keys) -> str:
     the node. The ID must have three parts, with a dot in the first part, or the Cluster Autoscaler
     stops working on GCE and on Alibaba Cloud.
     """
-    return f"{PROVIDER}://{keys.domain}/targets/{virtual_node(target)}"
+    return f"{PROVIDER}://{keys.domain}/targets/{format_virtual_node_name(target)}"
 
 
 def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
@@ -94,11 +94,11 @@ def build_node_labels(target: str, keys: Keys) -> dict[str, str]:
         "node.kubernetes.io/exclude-from-external-load-balancers": "true",
         # By convention, the add-ons of several clouds avoid nodes with this label.
         "type": "virtual-kubelet",
-        **OURS,
+        **VIRTUAL_NODE_LABELS,
     }
 
 
-def node_patch(
+def build_node_patch(
     node: Node, target: str, keys: Keys, cluster_labels: Mapping[str, str] = {}
 ) -> Json | None:
     """Return a merge patch that repairs a virtual node's metadata and spec, or None if intact.
@@ -130,9 +130,9 @@ def node_patch(
 
 KUBELET_PORT: Final = 10250
 """The port of the first virtual node, which is also the default port of a kubelet."""
-KUBELET_PORTS: Final = 1000
+KUBELET_PORT_COUNT: Final = 1000
 """The size of the port range that starts at `KUBELET_PORT`. Each virtual node uses one port."""
-AUTHENTICATION: Final = "extension-apiserver-authentication"
+AUTHENTICATION_CONFIG_MAP: Final = "extension-apiserver-authentication"
 """The ConfigMap in kube-system in which every API server publishes its client CA."""
 
 
@@ -143,19 +143,19 @@ Otherwise an API server uses SPDY, on which a broken connection looks like a suc
 """
 
 
-class Endpoint(NamedTuple):
+class KubeletAddress(NamedTuple):
     """The IP address and port at which API servers reach the kubelet API of a virtual node."""
 
     address: str
     port: int
 
 
-def status_patch(
+def build_node_status_patch(
     node: Node,
     kubernetes: str,
     *,
     lost: bool = False,
-    endpoint: Endpoint | None = None,
+    endpoint: KubeletAddress | None = None,
     declare: bool = False,
     at: str,
 ) -> Json | None:
@@ -189,7 +189,7 @@ def status_patch(
     return {"status": changes} if changes else None
 
 
-def _diff_endpoint(node: Node, endpoint: Endpoint) -> Json:
+def _diff_endpoint(node: Node, endpoint: KubeletAddress) -> Json:
     """Return the changes to the address and port. The patch replaces addresses by their type."""
     changes: Json = {}
     address = {"type": "InternalIP", "address": endpoint.address}
@@ -200,7 +200,7 @@ def _diff_endpoint(node: Node, endpoint: Endpoint) -> Json:
     return changes
 
 
-def binding(
+def build_binding(
     pod: Pod,
     node: str,
     labels: Mapping[str, str] | None = None,
@@ -219,7 +219,7 @@ def binding(
     }
 
 
-def lease_manifest(node: Node, *, holder: str, at: str) -> Json:
+def build_lease_manifest(node: Node, *, holder: str, at: str) -> Json:
     """Build the Lease that keeps a virtual node ready, and that is deleted with the node.
 
     `at` is the current time in RFC 3339 format with microseconds.
@@ -230,7 +230,7 @@ def lease_manifest(node: Node, *, holder: str, at: str) -> Json:
         "metadata": {
             "name": node.metadata.name,
             "namespace": LEASE_NAMESPACE,
-            "labels": dict(OURS),
+            "labels": dict(VIRTUAL_NODE_LABELS),
             "ownerReferences": [
                 {
                     "apiVersion": "v1",
@@ -248,7 +248,7 @@ def lease_manifest(node: Node, *, holder: str, at: str) -> Json:
     }
 
 
-def lease_patch(*, holder: str, at: str) -> Json:
+def build_lease_patch(*, holder: str, at: str) -> Json:
     """Return the merge patch that renews the Lease of a virtual node."""
     return {"spec": {"holderIdentity": holder, "renewTime": at}}
 

@@ -11,28 +11,28 @@ from typing import Final
 from mcs.events.observations import ClusterHeartbeat
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind, Unread
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.quantities import render
 
-CLUSTER_SET: Final = "multicluster.x-k8s.io/clusterset"
-MANAGER: Final = "x-k8s.io/cluster-manager"
-MCS: Final = "mcs"
-PROFILES: Final = Kind(
+CLUSTER_SET_LABEL: Final = "multicluster.x-k8s.io/clusterset"
+MANAGER_LABEL: Final = "x-k8s.io/cluster-manager"
+MANAGER_NAME: Final = "mcs"
+CLUSTER_PROFILES: Final = Kind(
     Unread, "ClusterProfile", "clusterprofiles", api="multicluster.x-k8s.io/v1alpha1"
 )
 
 
-def profile(name: str) -> Json:
+def build_profile(name: str) -> Json:
     """Build the ClusterProfile of a member cluster, without its status."""
     return {
-        "apiVersion": PROFILES.api,
-        "kind": PROFILES.name,
-        "metadata": {"name": name, "labels": {MANAGER: MCS}},
-        "spec": {"displayName": name, "clusterManager": {"name": MCS}},
+        "apiVersion": CLUSTER_PROFILES.api,
+        "kind": CLUSTER_PROFILES.name,
+        "metadata": {"name": name, "labels": {MANAGER_LABEL: MANAGER_NAME}},
+        "spec": {"displayName": name, "clusterManager": {"name": MANAGER_NAME}},
     }
 
 
-def profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
+def build_profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since: str) -> Json:
     """Build the status of a ClusterProfile, with the cluster's allocatable and free capacity.
 
     Args:
@@ -41,7 +41,7 @@ def profile_status(name: str, beat: ClusterHeartbeat, *, lost: bool, since: str)
         lost: Whether the cluster is lost.
         since: The time at which `lost` last changed, in RFC 3339 format.
     """
-    properties = {CLUSTER_LABEL: name, "nodes": str(beat.nodes)}
+    properties = {CLUSTER_NAME_LABEL: name, "nodes": str(beat.nodes)}
     for prefix, amounts in ("allocatable", beat.allocatable), ("free", beat.free):
         properties |= {
             f"{prefix}.{resource}": render(resource, amounts[resource])

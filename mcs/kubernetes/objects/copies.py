@@ -23,40 +23,40 @@ from mcs.kubernetes.kinds import LAST_APPLIED, Kind, ManagedMetadata, Metadata, 
 from mcs.kubernetes.objects.dependencies import (
     CLAIM_TEMPLATE,
     CONFIG_MAP,
-    COPIED,
+    COPIED_KINDS,
     SECRET,
-    dependencies,
+    list_dependencies,
     find_references,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
 from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
 from mcs.names import MAX_POD_NAME, Keys
 
-KINDS: Final[Mapping[str, Kind[Unread]]] = {
+COPY_KINDS_BY_NAME: Final[Mapping[str, Kind[Unread]]] = {
     CONFIG_MAP: Kind(Unread, CONFIG_MAP, "configmaps"),
     SECRET: Kind(Unread, SECRET, "secrets"),
     CLAIM_TEMPLATE: Kind(Unread, CLAIM_TEMPLATE, "resourceclaimtemplates", api=DEVICE_API),
 }
-TOKEN_TYPE: Final = "kubernetes.io/service-account-token"  # noqa: S105 # the type of a Secret
+TOKEN_SECRET_TYPE: Final = "kubernetes.io/service-account-token"  # noqa: S105 # the type of a Secret
 _CONTENT_FIELDS: Final = ("type", "immutable", "data", "binaryData", "spec")
 _DIGEST_LENGTH: Final = 16
 _INVALID_NAME_CHARACTER: Final = re.compile(r"[^a-z0-9.-]")
 
 
-def with_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
+def redirect_to_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
     """Return a pod spec that refers to copies, and the objects in `source` that must be copied."""
-    copied = tuple(dict.fromkeys(item for item in dependencies(spec) if item.kind in COPIED))
+    copied = tuple(dict.fromkeys(item for item in list_dependencies(spec) if item.kind in COPIED_KINDS))
     if copied:
         spec = deepcopy(spec)
         for parent, field, dependency in [*find_references(spec)]:
-            if dependency.kind in COPIED:
-                parent[field] = copy_name(source, dependency.name)
+            if dependency.kind in COPIED_KINDS:
+                parent[field] = make_copy_name(source, dependency.name)
     return spec, copied
 
 
 # Thousands of pods refer to the same few objects.
 @lru_cache(maxsize=4096)
-def copy_name(source: str, name: str) -> str:
+def make_copy_name(source: str, name: str) -> str:
     """Return the name of an object's copy: `<source>-<name>-<digest>`, at most 253 characters."""
     digest = hashlib.sha256(f"{source}/{name}".encode()).hexdigest()[:_DIGEST_LENGTH]
     plain = _INVALID_NAME_CHARACTER.sub("-", f"{source}-{name}")
@@ -69,7 +69,7 @@ def encode_copies_annotation(copied: tuple[Dependency, ...]) -> str:
 
 
 @lru_cache(maxsize=1024)
-def decoded(annotation: str) -> tuple[Dependency, ...] | None:
+def decode_copies_annotation(annotation: str) -> tuple[Dependency, ...] | None:
     """Decode the list of copied objects in a delegate's annotation, or return None if invalid."""
     if not annotation:
         return ()
@@ -87,8 +87,8 @@ def restore_original_names(
     `annotations` and `labels` are those of the delegate.
     """
     source = labels.get(keys.source, "")
-    used = decoded(annotations.get(keys.copies, "")) or ()
-    names = {copy_name(source, item.name): item for item in used}
+    used = decode_copies_annotation(annotations.get(keys.copies, "")) or ()
+    names = {make_copy_name(source, item.name): item for item in used}
 
     def restore(match: re.Match[str]) -> str:
         dependency = names.get(match[0])
@@ -97,7 +97,7 @@ def restore_original_names(
     return re.sub(rf"{re.escape(source)}-[-a-z0-9.]*[a-z0-9]", restore, text)
 
 
-def content(object: Json) -> Json:
+def extract_copy_content(object: Json) -> Json:
     """Return the fields of an object that its copy gets.
 
     Labels and annotations are not copied, because one annotation contains the manifest that kubectl
@@ -106,17 +106,17 @@ def content(object: Json) -> Json:
     return {key: object[key] for key in _CONTENT_FIELDS if object.get(key) is not None}
 
 
-def copy_manifest(content: Json, keys: Keys, *, source: str, name: str) -> Json:
+def build_copy_manifest(content: Json, keys: Keys, *, source: str, name: str) -> Json:
     """Build the manifest for the copy of the object `name` from the cluster `source`."""
     metadata = {
-        "name": copy_name(source, name),
+        "name": make_copy_name(source, name),
         "labels": {keys.source: source},
         "annotations": {keys.copy_of: name},
     }
     return {**content, "metadata": metadata}
 
 
-def copy_patch(manifest: Json, present: Metadata) -> Json:
+def build_copy_patch(manifest: Json, present: Metadata) -> Json:
     """Return a strategic merge patch that gives a copy the content of `manifest`.
 
     The patch fails with a conflict if the copy has changed since `present` was read.

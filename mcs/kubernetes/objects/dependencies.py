@@ -21,8 +21,8 @@ PRIORITY_CLASS: Final = "PriorityClass"
 RUNTIME_CLASS: Final = "RuntimeClass"
 STORAGE_CLASS: Final = "StorageClass"
 CSI_DRIVER: Final = "CSIDriver"
-CLASSES: Final = frozenset({PRIORITY_CLASS, RUNTIME_CLASS, STORAGE_CLASS, CSI_DRIVER})
-COPIED: Final = (CONFIG_MAP, SECRET, CLAIM_TEMPLATE)
+CLASS_KINDS: Final = frozenset({PRIORITY_CLASS, RUNTIME_CLASS, STORAGE_CLASS, CSI_DRIVER})
+COPIED_KINDS: Final = (CONFIG_MAP, SECRET, CLAIM_TEMPLATE)
 PRESENT_IN_EVERY_CLUSTER: Final = frozenset(
     {(SERVICE_ACCOUNT, "default"), (CONFIG_MAP, "kube-root-ca.crt")}
 )
@@ -123,7 +123,7 @@ def find_references(parent: Json, tree: _FieldTree = _SPEC) -> Iterator[NameRefe
                 yield NameReference(parent, field, dependency)
 
 
-def dependencies(spec: Json) -> tuple[Dependency, ...]:
+def list_dependencies(spec: Json) -> tuple[Dependency, ...]:
     """Return the objects that a pod spec refers to, sorted by kind and name.
 
     An object is optional only if every reference to it is optional. Each object appears once,
@@ -138,7 +138,7 @@ def dependencies(spec: Json) -> tuple[Dependency, ...]:
     return tuple(by_key[key] for key in sorted(by_key))
 
 
-def needs(candidates: Iterable[Dependency]) -> tuple[Dependency, ...]:
+def select_required_in_target(candidates: Iterable[Dependency]) -> tuple[Dependency, ...]:
     """Return the dependencies that must already exist in a target.
 
     These exclude optional objects, and ConfigMaps and Secrets, which are copied. Agents report a

@@ -171,7 +171,7 @@ class DeviceSelector(NamedTuple):
     required: tuple[tuple[str, object], ...]
 
 
-class Offer(NamedTuple):
+class ClassifiedDevice(NamedTuple):
     """The node of a device, and the resource names of all classes that select the device."""
 
     node: str
@@ -185,7 +185,7 @@ class DeviceAllocation(NamedTuple):
     devices: tuple[DeviceId, ...]
 
 
-def selection(item: DeviceClass) -> DeviceSelector:
+def parse_device_class(item: DeviceClass) -> DeviceSelector:
     """Return the resource names and the required device attributes of a DeviceClass."""
     names = [DEVICE_CLASS_PREFIX + item.metadata.name]
     if item.spec.extended_resource_name:
@@ -198,7 +198,7 @@ def selection(item: DeviceClass) -> DeviceSelector:
     return DeviceSelector(tuple(names), tuple(required))
 
 
-def devices(item: ResourceSlice) -> SliceDevices:
+def parse_resource_slice(item: ResourceSlice) -> SliceDevices:
     """Return the devices of a ResourceSlice, except those that a taint makes unavailable."""
     driver, pool = sys.intern(item.spec.driver), sys.intern(item.spec.pool.name)
     usable = tuple(
@@ -213,7 +213,7 @@ def devices(item: ResourceSlice) -> SliceDevices:
     return SliceDevices((driver, pool), item.spec.pool.generation, usable)
 
 
-def current(slices: Iterable[SliceDevices]) -> Iterator[Device]:
+def select_current_devices(slices: Iterable[SliceDevices]) -> Iterator[Device]:
     """Return the devices in the highest generation of each pool.
 
     Drivers update their slices one at a time, so older generations can still exist.
@@ -229,7 +229,7 @@ def current(slices: Iterable[SliceDevices]) -> Iterator[Device]:
     )
 
 
-def use(item: ResourceClaim) -> DeviceAllocation | None:
+def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
     """Return the devices that a claim has taken, or None if it has taken none.
 
     If several pods share the claim, the devices count for the first pod. Devices that several
@@ -246,13 +246,13 @@ def use(item: ResourceClaim) -> DeviceAllocation | None:
     return DeviceAllocation(pods[0].uid, taken) if taken else None
 
 
-def offers(published: Iterable[Device], classes: Sequence[DeviceSelector]) -> dict[DeviceId, Offer]:
+def classify_devices(published: Iterable[Device], classes: Sequence[DeviceSelector]) -> dict[DeviceId, ClassifiedDevice]:
     """Return the node and the resource names of each device.
 
     A device that is moving to another slice can be in both slices, but is returned only once.
     """
     return {
-        device.id: Offer(
+        device.id: ClassifiedDevice(
             device.node,
             frozenset(
                 name
@@ -265,13 +265,13 @@ def offers(published: Iterable[Device], classes: Sequence[DeviceSelector]) -> di
     }
 
 
-def of_nodes(offered: Mapping[DeviceId, Offer]) -> dict[str, Resources]:
+def count_devices_by_node(offered: Mapping[DeviceId, ClassifiedDevice]) -> dict[str, Resources]:
     """Return the device counts of each node. The empty key has devices that nodes share."""
     return _count_by_holder((offer.node, offer) for offer in offered.values())
 
 
-def of_pods(
-    offered: Mapping[DeviceId, Offer], used: Iterable[DeviceAllocation]
+def count_devices_by_pod(
+    offered: Mapping[DeviceId, ClassifiedDevice], used: Iterable[DeviceAllocation]
 ) -> dict[str, Resources]:
     """Return the counts of allocated devices for each pod UID."""
     return _count_by_holder(
@@ -282,12 +282,12 @@ def of_pods(
     )
 
 
-def device_requests(requests: Resources) -> Resources:
+def select_device_requests(requests: Resources) -> Resources:
     """Return the part of a pod's requests that is for devices of a DeviceClass."""
     return {name: count for name, count in requests.items() if name.startswith(DEVICE_CLASS_PREFIX)}
 
 
-def _count_by_holder(pairs: Iterable[tuple[str, Offer]]) -> dict[str, Resources]:
+def _count_by_holder(pairs: Iterable[tuple[str, ClassifiedDevice]]) -> dict[str, Resources]:
     counts: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for holder, offer in pairs:
         counts[holder].update(offer.names)

@@ -20,9 +20,9 @@ from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Camel, Kind, Object, Pod, ServicePort, ServiceSpec
 from mcs.kubernetes.objects.shared_services import HEADLESS
 
-MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
-GATEWAY: Final = "mcs-gateway"
-SERVICE: Final = "kubernetes.io/service-name"
+MANAGED_BY_LABEL: Final = "endpointslice.kubernetes.io/managed-by"
+GATEWAY_MANAGER: Final = "mcs-gateway"
+SERVICE_NAME_LABEL: Final = "kubernetes.io/service-name"
 
 
 class EndpointPort(Camel, frozen=True, kw_only=True):
@@ -55,7 +55,7 @@ class EndpointSlice(Object, frozen=True, kw_only=True):
     ports: tuple[EndpointPort, ...] | None = None
 
 
-SLICES: Final = Kind(EndpointSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1")
+ENDPOINT_SLICES: Final = Kind(EndpointSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1")
 
 
 class _ContainerPort(Camel, frozen=True, kw_only=True):
@@ -75,12 +75,12 @@ class _Spec(Camel, frozen=True, kw_only=True):
 _specs: Final = msgspec.json.Decoder(_Spec | None)
 
 
-def slice_name(service: str) -> str:
+def make_slice_name(service: str) -> str:
     """Return the name of the gateway's EndpointSlice for a Service."""
-    return f"{service}-{GATEWAY}"
+    return f"{service}-{GATEWAY_MANAGER}"
 
 
-def forwarded(spec: ServiceSpec) -> tuple[ServicePort, ...]:
+def list_forwardable_ports(spec: ServiceSpec) -> tuple[ServicePort, ...]:
     """Return the ports of a Service that the gateway can serve, which are its TCP ports.
 
     A headless Service has no such ports, because each of its pods needs its own address.
@@ -89,7 +89,7 @@ def forwarded(spec: ServiceSpec) -> tuple[ServicePort, ...]:
     return tuple(port for port in ports if port.protocol in (None, "TCP"))
 
 
-def named_ports(pod: Pod) -> dict[str, int]:
+def get_named_ports(pod: Pod) -> dict[str, int]:
     """Return the port numbers of a proxy's named container ports, by name."""
     spec = _specs.decode(pod.origin.spec) if pod.origin else None
     containers = (*(spec.init_containers or ()), *spec.containers) if spec else ()
@@ -101,7 +101,7 @@ def named_ports(pod: Pod) -> dict[str, int]:
     }
 
 
-def slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
+def build_slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
     """Build the content of the EndpointSlice for a gateway at `address`.
 
     `ports` maps each Service port to the gateway port that serves it.
@@ -121,9 +121,9 @@ def slice_spec(address: str, ports: Mapping[ServicePort, int]) -> EndpointSlice:
     )
 
 
-def slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
+def build_slice_manifest(service: str, uid: str, spec: EndpointSlice) -> Json:
     """Build the manifest of an EndpointSlice, owned by the Service with this name and UID."""
     owner = {"apiVersion": "v1", "kind": "Service", "name": service, "uid": uid}
-    labels = {MANAGED_BY: GATEWAY, SERVICE: service}
-    metadata = {"name": slice_name(service), "labels": labels, "ownerReferences": [owner]}
+    labels = {MANAGED_BY_LABEL: GATEWAY_MANAGER, SERVICE_NAME_LABEL: service}
+    metadata = {"name": make_slice_name(service), "labels": labels, "ownerReferences": [owner]}
     return {**msgspec.to_builtins(spec), "metadata": metadata}

@@ -20,7 +20,7 @@ Spec = Mapping[str, Any]
 """The `spec` of a NetworkPolicy, or a part of it."""
 
 
-class Client(NamedTuple):
+class IngressClient(NamedTuple):
     """The client of a connection, as NetworkPolicies see it.
 
     Attributes:
@@ -37,7 +37,7 @@ class Client(NamedTuple):
     labels: Labels = {}
 
 
-def isolating(policies: Iterable[Spec], labels: Labels) -> list[Spec]:
+def select_isolating_policies(policies: Iterable[Spec], labels: Labels) -> list[Spec]:
     """Return the policies of a namespace that restrict ingress to a pod with these labels."""
     return [
         policy
@@ -47,8 +47,8 @@ def isolating(policies: Iterable[Spec], labels: Labels) -> list[Spec]:
     ]
 
 
-def admits(
-    policies: Sequence[Spec], namespace: str, client: Client, port: int, names: Iterable[str] = ()
+def is_ingress_allowed(
+    policies: Sequence[Spec], namespace: str, client: IngressClient, port: int, names: Iterable[str] = ()
 ) -> bool:
     """Return whether a client may open a TCP connection to a port of a pod.
 
@@ -91,12 +91,12 @@ def _is_port(rule: Spec, port: int, names: Iterable[str]) -> bool:
     return bool(first <= port <= rule.get("endPort", first))
 
 
-def _covers_client(peers: Sequence[Spec] | None, namespace: str, client: Client) -> bool:
+def _covers_client(peers: Sequence[Spec] | None, namespace: str, client: IngressClient) -> bool:
     """Return whether a rule's peers include this client. A rule without peers covers everyone."""
     return not peers or any(_is_peer(peer, namespace, client) for peer in peers)
 
 
-def _is_peer(peer: Spec, namespace: str, client: Client) -> bool:
+def _is_peer(peer: Spec, namespace: str, client: IngressClient) -> bool:
     if block := peer.get("ipBlock"):
         excluded = [_is_in_cidr(client.address, cidr) for cidr in block.get("except") or ()]
         return _is_in_cidr(client.address, block["cidr"]) and not any(excluded)

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import Final, cast
 
 from mcs.errors import BadSettings
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Kind, Unread
 from mcs.names import Keys
 from mcs.quantities import parse, render
@@ -25,7 +25,7 @@ CLUSTER_QUEUES: Final = Kind(
 _SHARE: Final = re.compile(r"(100|[1-9]?[0-9])%\Z")
 
 
-def quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> Json | None:
+def build_quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> Json | None:
     """Return the object to apply to give a ClusterQueue its share of `capacity`.
 
     Return None if the quotas are up to date.
@@ -37,11 +37,11 @@ def quota_patch(queue: Json, capacity: Mapping[str, int], keys: Keys) -> Json | 
     share = str(get_dict(metadata, "annotations").get(keys.quota, ""))
     if not _SHARE.match(share):
         raise BadSettings(f"annotation {keys.quota} is {share!r}: use a percentage from 0% to 100%")
-    groups = copy.deepcopy(items(get_dict(queue, "spec"), "resourceGroups"))
+    groups = copy.deepcopy(get_list(get_dict(queue, "spec"), "resourceGroups"))
     changed = False
     for group in groups:
-        flavors = items(group, "flavors")
-        for quota in items(flavors[0], "resources") if len(flavors) == 1 else ():
+        flavors = get_list(group, "flavors")
+        for quota in get_list(flavors[0], "resources") if len(flavors) == 1 else ():
             name = cast(str, quota["name"])
             amount = capacity.get(name, 0) * int(share[:-1]) // 100
             if parse(name, str(quota["nominalQuota"])) != amount:

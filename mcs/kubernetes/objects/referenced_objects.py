@@ -39,7 +39,7 @@ from mcs.kubernetes.objects.dependencies import PRESENT_IN_EVERY_CLUSTER
 from mcs.kubernetes.objects.priority_classes import MAX_SOURCES, format_priority_class
 from mcs.names import ALL_SOURCES, NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS
 
-REPORTED: Final[tuple[Kind[Any], ...]] = (
+REPORTED_KINDS: Final[tuple[Kind[Any], ...]] = (
     NAMESPACES,
     SERVICE_ACCOUNTS,
     CLAIMS,
@@ -58,7 +58,7 @@ _KINDS_WITH_SOURCE_LABELS: Final = (NAMESPACES, SERVICE_ACCOUNTS, CLAIMS)
 """The kinds whose labels name the source clusters that may use them."""
 
 
-def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
+def observe_object(kind: Kind[Any], item: Object) -> ObjectObserved | None:
     """Return the observation of an object, or None if the scheduler need not know about it.
 
     That applies to objects that new delegates cannot use, and to objects that every cluster has.
@@ -71,7 +71,7 @@ def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
         return None
     namespace, labels = metadata.namespace, metadata.labels or {}
     if kind in _KINDS_WITH_SOURCE_LABELS:
-        value = ",".join(sources(labels))
+        value = ",".join(list_allowed_sources(labels))
     if kind is NAMESPACES:
         if labels.get(NAMESPACE_LABEL) != NAMESPACE_ENABLED:
             return None
@@ -87,7 +87,7 @@ def object_observed(kind: Kind[Any], item: Object) -> ObjectObserved | None:
     return ObjectObserved(kind=kind.name, name=metadata.name, namespace=namespace, value=value)
 
 
-def sources(labels: Mapping[str, str]) -> list[str]:
+def list_allowed_sources(labels: Mapping[str, str]) -> list[str]:
     """Return the sorted source clusters that an object's labels allow, or `ALL` for all of them."""
     allowed = sorted(
         key.removeprefix(SOURCE_LABELS)
@@ -102,7 +102,7 @@ def is_open_to(source: str, value: str) -> bool:
     return parse_allowed_sources(value).is_open_to(source)
 
 
-def opening(kind: str, name: str, namespace: str, source: str) -> str:
+def format_label_command(kind: str, name: str, namespace: str, source: str) -> str:
     """Return the kubectl command that lets the pods of `source` use an object."""
     label = f"{SOURCE_LABELS}{source}={NAMESPACE_ENABLED}"
     if kind == PRIORITY_CLASSES.name:

@@ -7,7 +7,7 @@ target to the source before the proxy finishes.
 In a target, the delegate writes the result under its own name, because two sources and the target
 itself may run the same workflow at the same time. The instance ID `MCS_INSTANCE_ID` keeps the
 target's Argo controllers from handling the pod and its result. It also marks the result for the
-webhook in `result_review`.
+webhook in `review_task_result`.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from typing import Final, cast
 import msgspec
 
 from mcs.events.constraints import Dependency
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import ROLES, Kind, Metadata, OwnerReference, Pod, Unread
 
 TASK_RESULTS: Final = Kind(
     Unread, "WorkflowTaskResult", "workflowtaskresults", api="argoproj.io/v1alpha1"
 )
-NAMED_BY: Final = "workflows.argoproj.io/node-id"
+NODE_ID_ANNOTATION: Final = "workflows.argoproj.io/node-id"
 """The pod annotation that contains the name of the pod's task result."""
 INSTANCE_LABEL: Final = "workflows.argoproj.io/controller-instanceid"
 """The label that assigns a pod or result to one Argo controller. Other controllers ignore it."""
@@ -42,7 +42,7 @@ _UNCOPIED_FIELDS: Final = ("apiVersion", "kind", "metadata", "status")
 """The top-level fields of a result that are not copied, because the source sets them."""
 
 
-class Result(msgspec.Struct, frozen=True, array_like=True):
+class TaskResult(msgspec.Struct, frozen=True, array_like=True):
     """The part of a WorkflowTaskResult that a target sends to the source.
 
     Attributes:
@@ -56,19 +56,19 @@ class Result(msgspec.Struct, frozen=True, array_like=True):
 
 def list_result_dependencies(pod: Pod) -> tuple[Dependency, ...]:
     """Return the objects that a target must have so that the pod can write its task result."""
-    return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if name_at_home(pod) else ()
+    return (Dependency(kind=ROLES.name, name=RESULTS_ROLE),) if get_result_name(pod) else ()
 
 
 def isolate_task_result(delegate: Json) -> Json:
     """Return the delegate, changed to write its result under its own name and instance ID."""
     metadata, spec = cast(Json, delegate["metadata"]), cast(Json, delegate["spec"])
-    if NAMED_BY not in cast(Json, metadata["annotations"]):
+    if NODE_ID_ANNOTATION not in cast(Json, metadata["annotations"]):
         return delegate
     labels = {**cast(Json, metadata["labels"]), INSTANCE_LABEL: MCS_INSTANCE_ID}
     writers: Json = {
         group: [
             _configure_executor(container, str(metadata["name"]))
-            for container in items(spec, group)
+            for container in get_list(spec, group)
         ]
         for group in _CONTAINERS
         if group in spec
@@ -76,14 +76,14 @@ def isolate_task_result(delegate: Json) -> Json:
     return {**delegate, "metadata": {**metadata, "labels": labels}, "spec": {**spec, **writers}}
 
 
-def result(manifest: Json) -> Result:
+def extract_task_result(manifest: Json) -> TaskResult:
     """Return the part of a WorkflowTaskResult object that is copied to the source."""
     labels = cast(Json, manifest["metadata"]).get("labels") or {}
     fields = {key: value for key, value in manifest.items() if key not in _UNCOPIED_FIELDS}
-    return Result(labels=cast(dict[str, str], labels), fields=fields)
+    return TaskResult(labels=cast(dict[str, str], labels), fields=fields)
 
 
-def at_home(task_result: Result, proxy: Pod) -> Json:
+def build_source_result(task_result: TaskResult, proxy: Pod) -> Json:
     """Build the WorkflowTaskResult to write in the source cluster.
 
     The name, the owners and any labels that the proxy also has are taken from the proxy, so a
@@ -108,7 +108,7 @@ def at_home(task_result: Result, proxy: Pod) -> Json:
         "apiVersion": TASK_RESULTS.api,
         "kind": TASK_RESULTS.name,
         "metadata": {
-            "name": name_at_home(proxy),
+            "name": get_result_name(proxy),
             "namespace": meta.namespace,
             "labels": labels,
             "ownerReferences": owners,
@@ -116,7 +116,7 @@ def at_home(task_result: Result, proxy: Pod) -> Json:
     }
 
 
-def is_same(present: Metadata, wanted: Json) -> bool:
+def has_same_owner(present: Metadata, wanted: Json) -> bool:
     """Return whether an existing task result shares an owner with the manifest `wanted`.
 
     Users control the annotation with the result's name, so an object with that name may belong to
@@ -127,9 +127,9 @@ def is_same(present: Metadata, wanted: Json) -> bool:
     return any(owner.uid in uids for owner in present.owner_references or ())
 
 
-def name_at_home(pod: Pod) -> str:
+def get_result_name(pod: Pod) -> str:
     """Return the name of a pod's task result in its source, or "" if the pod writes none."""
-    return (pod.metadata.annotations or {}).get(NAMED_BY, "")
+    return (pod.metadata.annotations or {}).get(NODE_ID_ANNOTATION, "")
 
 
 def _configure_executor(container: Json, name: str) -> Json:

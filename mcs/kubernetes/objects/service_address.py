@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple, cast
 
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Node
-from mcs.kubernetes.pods.ownership import is_virtual
+from mcs.kubernetes.pods.ownership import is_virtual_node
 
 _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP")
 """The usable types of node addresses, in order of preference."""
 
 
-class Address(NamedTuple):
+class ServiceAddress(NamedTuple):
     """The host name or IP address, and the port, at which a Service is reachable."""
 
     host: str
     port: int
 
 
-def load_balancer(service: Json) -> Address | None:
+def find_load_balancer_address(service: Json) -> ServiceAddress | None:
     """Return the address of a Service's load balancer, or None if it has none yet."""
-    for ingress in items(get_dict(get_dict(service, "status"), "loadBalancer"), "ingress"):
-        return Address(
+    for ingress in get_list(get_dict(get_dict(service, "status"), "loadBalancer"), "ingress"):
+        return ServiceAddress(
             str(ingress.get("ip") or ingress["hostname"]), _get_first_port(service, "port")
         )
     return None
 
 
-def awaits_load_balancer(service: Json) -> bool:
+def is_load_balancer_coming(service: Json) -> bool:
     """Return whether a controller is creating a load balancer for a Service.
 
     Cloud providers first add a finalizer, so that they can delete the load balancer later. Without
@@ -38,7 +38,7 @@ def awaits_load_balancer(service: Json) -> bool:
     return bool(get_dict(service, "metadata").get("finalizers"))
 
 
-def node_port(service: Json, nodes: Iterable[Node], current: str = "") -> Address | None:
+def find_node_port_address(service: Json, nodes: Iterable[Node], current: str = "") -> ServiceAddress | None:
     """Return the address of a Service's node port on a real node, or None if there is none.
 
     The `current` host is kept as long as a node still has that address.
@@ -51,15 +51,15 @@ def node_port(service: Json, nodes: Iterable[Node], current: str = "") -> Addres
             address,
         )
         for node in nodes
-        if not is_virtual(node)
+        if not is_virtual_node(node)
         for address in node.status.addresses or ()
         if address.type in _ADDRESS_TYPES
     ]
     port = _get_first_port(service, "nodePort")
     if not candidates or not port:
         return None
-    return Address(min(candidates, key=lambda candidate: candidate[:3])[3].address, port)
+    return ServiceAddress(min(candidates, key=lambda candidate: candidate[:3])[3].address, port)
 
 
 def _get_first_port(service: Json, field: str) -> int:
-    return cast(int, items(get_dict(service, "spec"), "ports")[0].get(field, 0))
+    return cast(int, get_list(get_dict(service, "spec"), "ports")[0].get(field, 0))

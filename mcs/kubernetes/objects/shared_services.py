@@ -38,7 +38,7 @@ def is_reserved_name(name: str) -> bool:
     return _RESERVED_NAME.fullmatch(name) is not None
 
 
-def portable(spec: ServiceSpec) -> ServiceSpec | None:
+def make_portable_spec(spec: ServiceSpec) -> ServiceSpec | None:
     """Return a Service spec without its cluster IP and type, or None if it selects no pods."""
     if spec.type == "ExternalName" or not spec.selector:
         return None
@@ -50,12 +50,12 @@ def portable(spec: ServiceSpec) -> ServiceSpec | None:
     )
 
 
-def narrowed(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
+def restrict_to_source(spec: ServiceSpec, source: str, keys: Keys) -> ServiceSpec:
     """Return the Service spec with a selector that matches only the delegates of one source."""
     return msgspec.structs.replace(spec, selector={**(spec.selector or {}), keys.source: source})
 
 
-def copy_manifest(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
+def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json:
     """Build the manifest for the copy of a Service, with a `spec` from `restrict_to_source`."""
     annotations = {keys.copy_of: name}
     metadata = {"name": name, "labels": {keys.source: source}, "annotations": annotations}
@@ -65,7 +65,7 @@ def copy_manifest(name: str, spec: ServiceSpec, source: str, keys: Keys) -> Json
     return manifest
 
 
-def copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str) -> Json:
+def build_service_copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str) -> Json:
     """Return a merge patch that makes a copy equal to `manifest`.
 
     The patch fails with a conflict if the copy has changed since `resource_version`.
@@ -83,7 +83,7 @@ def copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_versi
     }
 
 
-def copied_from(service: Service, keys: Keys) -> str:
+def find_copy_source(service: Service, keys: Keys) -> str:
     """Return the source of a copy, or an empty string if the Service belongs to its own cluster.
 
     A copy belongs to its own cluster once another client has changed its spec, applied a manifest

@@ -15,11 +15,11 @@ from typing import Final, cast
 
 from mcs.errors import BadName
 from mcs.events.constraints import Preference, Requirement, Term
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Camel, Kind, Object
-from mcs.names import cluster_name
+from mcs.names import parse_cluster_name
 
-CLUSTER_LABEL: Final = "cluster.clusterset.k8s.io"
+CLUSTER_NAME_LABEL: Final = "cluster.clusterset.k8s.io"
 """The label whose value is the name of the cluster (sigs.k8s.io/about-api)."""
 
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
@@ -39,7 +39,7 @@ class ClusterProperty(Object, frozen=True, kw_only=True):
     spec: _PropertySpec = _PropertySpec()
 
 
-PROPERTIES: Final = tuple(
+CLUSTER_PROPERTY_KINDS: Final = tuple(
     Kind(
         ClusterProperty,
         "ClusterProperty",
@@ -52,7 +52,7 @@ PROPERTIES: Final = tuple(
 """The API versions of ClusterProperty, with the newest version first."""
 
 
-def property_labels(properties: Iterable[ClusterProperty]) -> dict[str, str]:
+def convert_properties_to_labels(properties: Iterable[ClusterProperty]) -> dict[str, str]:
     """Return the cluster properties whose name and value are valid for a label."""
     values = {item.metadata.name: item.spec.value for item in properties}
     valid = (
@@ -63,7 +63,7 @@ def property_labels(properties: Iterable[ClusterProperty]) -> dict[str, str]:
     return dict(islice(valid, _MAX_PROPERTIES))
 
 
-def preferred_clusters(text: str) -> tuple[Preference, ...]:
+def parse_preferred_clusters(text: str) -> tuple[Preference, ...]:
     """Convert a list of cluster names, such as `onprem,aws`, into node affinity preferences.
 
     Each cluster is preferred over all later ones under any policy, because a weight of 100 counts
@@ -72,7 +72,7 @@ def preferred_clusters(text: str) -> tuple[Preference, ...]:
     Raises:
         BadName: A name is not a valid cluster name, or the list is too long.
     """
-    names = [cluster_name(part.strip()) for part in text.split(",")] if text.strip() else []
+    names = [parse_cluster_name(part.strip()) for part in text.split(",")] if text.strip() else []
     if len(names) > _MAX_PREFERRED:
         raise BadName(
             f"the list has {len(names)} clusters, but at most {_MAX_PREFERRED} are allowed"
@@ -80,24 +80,24 @@ def preferred_clusters(text: str) -> tuple[Preference, ...]:
     return tuple(
         Preference(
             weight=100 * (len(names) - rank),
-            term=Term(labels=(Requirement(key=CLUSTER_LABEL, operator="In", values=(name,)),)),
+            term=Term(labels=(Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(name,)),)),
         )
         for rank, name in enumerate(names)
     )
 
 
-def requires_any(spec: Json, labels: Mapping[str, str]) -> bool:
+def requires_any_label(spec: Json, labels: Mapping[str, str]) -> bool:
     """Return whether a pod's node selector or required affinity uses any of these label keys."""
-    terms = items(_get_required_affinity(spec), "nodeSelectorTerms")
+    terms = get_list(_get_required_affinity(spec), "nodeSelectorTerms")
     keys = {
         str(expression.get("key"))
         for term in terms
-        for expression in items(term, "matchExpressions")
+        for expression in get_list(term, "matchExpressions")
     }
     return not labels.keys().isdisjoint(keys | get_dict(spec, "nodeSelector").keys())
 
 
-def without_fulfilled(
+def remove_satisfied_requirements(
     spec: Json, labels: Mapping[str, str], nodes: Iterable[Mapping[str, str]] = ()
 ) -> Json:
     """Return the pod spec without the node requirements that the cluster's labels satisfy.
@@ -108,7 +108,7 @@ def without_fulfilled(
         nodes: The labels of each node. If a node has a label with the key of a cluster label, the
             node's own value applies to that node.
     """
-    if not requires_any(spec, labels):
+    if not requires_any_label(spec, labels):
         return spec
     values = {key: {value} for key, value in labels.items()}
     for node_labels in nodes:
@@ -120,7 +120,7 @@ def without_fulfilled(
         key: value for key, value in selector.items() if values.get(key) != {value}
     }
     if required := _get_required_affinity(spec):
-        terms = [_reduce_term(term, values) for term in items(required, "nodeSelectorTerms")]
+        terms = [_reduce_term(term, values) for term in get_list(required, "nodeSelectorTerms")]
         affinity = dict(get_dict(get_dict(spec, "affinity"), "nodeAffinity"))
         # A term without remaining requirements matches every node, but Kubernetes treats an empty
         # term as matching none. The required affinity must therefore be removed.
@@ -148,7 +148,7 @@ def _reduce_term(term: Json, values: Mapping[str, AbstractSet[str]]) -> Json | N
     Returns:
         The remaining term, or None if no node can satisfy the term.
     """
-    expressions, fields = items(term, "matchExpressions"), items(term, "matchFields")
+    expressions, fields = get_list(term, "matchExpressions"), get_list(term, "matchFields")
     if not (expressions or fields):
         return None
     remaining = []

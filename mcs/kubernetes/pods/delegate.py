@@ -6,7 +6,7 @@ overhead and service account token, and reject other values.
 
 The delegate keeps the pod's labels, except those that are meant only for controllers in the source
 (see `source_only_keys`). The executor replaces the pod's controller with an object in the target,
-so that no other controller adopts the delegate (see `delegate_sets`).
+so that no other controller adopts the delegate (see `get_delegate_set_kind`).
 
 A pod that is placed in its source cluster needs no delegate, unless the webhook admitted it as a
 remote-only proxy.
@@ -22,9 +22,9 @@ from typing import Final, NamedTuple, cast
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED
-from mcs.kubernetes.objects.copies import encode_copies_annotation, with_copies
+from mcs.kubernetes.objects.copies import encode_copies_annotation, redirect_to_copies
 from mcs.kubernetes.objects.results import isolate_task_result
 from mcs.kubernetes.pods import tolerations
 from mcs.kubernetes.pods.home_keys import is_source_only_key
@@ -97,7 +97,7 @@ class _PodSchema(msgspec.Struct):
     spec: _Spec | None = None
 
 
-def delegate_manifest(
+def build_delegate_manifest(
     manifest: str,
     *,
     keys: Keys,
@@ -142,7 +142,7 @@ def delegate_manifest(
         raise BadManifest(f"unreadable manifest: {error}") from error
     annotations = cast(dict[str, str], get_dict(metadata, "annotations"))
     marks = _get_delegate_keys(keys)
-    spec, copied = with_copies(spec, source) if target != source else (spec, ())
+    spec, copied = redirect_to_copies(spec, source) if target != source else (spec, ())
     delegate: Json = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -167,7 +167,7 @@ def delegate_manifest(
         "spec": spec,
     }
     delegate = delegate if target == source else isolate_task_result(delegate)
-    digest = "" if "status" in user_pod else manifest_digest(manifest)
+    digest = "" if "status" in user_pod else compute_manifest_digest(manifest)
     return _add_sync_annotations(delegate, digest, keys)
 
 
@@ -185,7 +185,7 @@ def _add_sync_annotations(delegate: Json, digest: str, keys: Keys) -> Json:
     return delegate
 
 
-def manifest_digest(manifest: str) -> str:
+def compute_manifest_digest(manifest: str) -> str:
     """Return the digest that identifies a user's pod in the log."""
     return hashlib.blake2b(manifest.encode(), digest_size=_DIGEST_BYTES).hexdigest()
 
@@ -216,7 +216,7 @@ def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, st
     return {
         key: annotations[key]
         for key in sorted(annotations)
-        if (not keys.ours(key) or key in keys.creators())
+        if (not keys.is_mcs_key(key) or key in keys.get_creator_keys())
         and key != LAST_APPLIED
         and not is_source_only_key(key)
     }
@@ -224,7 +224,7 @@ def _select_annotations(annotations: dict[str, str], keys: Keys) -> dict[str, st
 
 def _select_owners(metadata: Json, *, is_remote: bool) -> Json:
     """Return the source's owner references, which the executor replaces with a DelegateSet."""
-    owners = items(metadata, "ownerReferences")
+    owners = get_list(metadata, "ownerReferences")
     return {"ownerReferences": owners} if owners and is_remote else {}
 
 
@@ -256,7 +256,7 @@ def _remove_source_fields(user_spec: Json) -> Json:
         for kind in CONTAINER_FIELDS:
             if kind in spec:
                 spec[kind] = [
-                    _remove_mounts(container, tokens) for container in items(user_spec, kind)
+                    _remove_mounts(container, tokens) for container in get_list(user_spec, kind)
                 ]
     return spec
 
@@ -266,14 +266,14 @@ def _find_token_volumes(spec: Json) -> set[object]:
 
     A volume of another type at the token's path hides the token on purpose, and is not included.
     """
-    volumes = items(spec, "volumes")
+    volumes = get_list(spec, "volumes")
     if not volumes:
         return set()
     mounted = {
         mount.get("name")
         for kind in CONTAINER_FIELDS
-        for container in items(spec, kind)
-        for mount in items(container, "volumeMounts")
+        for container in get_list(spec, kind)
+        for mount in get_list(container, "volumeMounts")
         if str(mount.get("mountPath", "")).rstrip("/") == TOKEN_PATH
     }
     return {
@@ -285,7 +285,7 @@ def _find_token_volumes(spec: Json) -> set[object]:
 
 
 def _remove_mounts(container: Json, volumes: set[object]) -> Json:
-    mounts = items(container, "volumeMounts")
+    mounts = get_list(container, "volumeMounts")
     kept = [mount for mount in mounts if mount.get("name") not in volumes]
     if len(kept) == len(mounts):
         return container

@@ -18,7 +18,7 @@ from typing import cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import Condition, Pod, TolerationSpec
 from mcs.kubernetes.pods.mirror_record import (
     DEADLINE_KEY,
@@ -32,7 +32,7 @@ from mcs.kubernetes.pods.mirror_record import (
 from mcs.names import Keys
 
 
-def spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
+def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
     """Return a strategic merge patch that gives a delegate the spec of the manifest `wanted`.
 
     Return None if the spec is up to date.
@@ -46,7 +46,7 @@ def spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
     if deadline_s is not None and not copied.was_copied(DEADLINE_KEY, str(deadline_s)):
         patch["activeDeadlineSeconds"] = deadline_s
     present = pod.spec.tolerations or ()
-    declared = msgspec.convert(items(spec, "tolerations"), tuple[TolerationSpec, ...])
+    declared = msgspec.convert(get_list(spec, "tolerations"), tuple[TolerationSpec, ...])
     if not {*declared} <= {*present}:
         # If two tolerations differ only in their time limit, the shorter limit applies. The new
         # toleration must therefore replace the old one.
@@ -60,7 +60,7 @@ def spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
     return {**_build_base_patch(pod, {}), "spec": patch} if patch else None
 
 
-def status_patch(pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str) -> Json | None:
+def build_conditions_patch(pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str) -> Json | None:
     """Return a `pods/status` patch that copies readiness gate conditions to a delegate.
 
     Args:
@@ -94,7 +94,7 @@ def status_patch(pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str) 
     }
 
 
-def metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> Json:
+def build_metadata_patch(pod: Pod, wanted: Json, keys: Keys, *, digest: str) -> Json:
     """Return a strategic merge patch that gives a delegate the labels and annotations of `wanted`.
 
     The patch also stores `digest`, the digest of the user's pod. It does not remove values that a

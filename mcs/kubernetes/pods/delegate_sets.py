@@ -42,20 +42,20 @@ class DelegateSet(Object, frozen=True, kw_only=True):
     spec: DelegateSetSpec = DelegateSetSpec()
 
 
-class Workload(NamedTuple):
+class SourceWorkload(NamedTuple):
     """The kind and name of a pod's controller in the source. Both are empty for a bare pod."""
 
     kind: str = ""
     name: str = ""
 
     @property
-    def scales(self) -> bool:
+    def may_have_scale(self) -> bool:
         """Whether the kind of the workload may have a scale subresource."""
         return self.kind not in KINDS_WITHOUT_SCALE
 
 
 @lru_cache(maxsize=4)
-def delegate_sets(keys: Keys) -> Kind[DelegateSet]:
+def get_delegate_set_kind(keys: Keys) -> Kind[DelegateSet]:
     """Return the DelegateSet kind, whose API group is the domain of `keys`."""
     return Kind(DelegateSet, "DelegateSet", "delegatesets", api=f"{keys.domain}/v1")
 
@@ -66,19 +66,19 @@ def find_controller(metadata: Metadata) -> OwnerReference | None:
     return next((owner for owner in owners if owner.controller), None)
 
 
-def workload(metadata: Metadata) -> Workload:
+def find_workload(metadata: Metadata) -> SourceWorkload:
     """Return the workload of a pod, which is its controller or the Deployment of its ReplicaSet."""
     owner = find_controller(metadata)
     if owner is None:
-        return Workload()
+        return SourceWorkload()
     template_hash = (metadata.labels or {}).get("pod-template-hash")
     # A Deployment names each ReplicaSet after itself and the hash of the pod template.
     if owner.kind == "ReplicaSet" and template_hash and owner.name.endswith(f"-{template_hash}"):
-        return Workload("Deployment", owner.name.removesuffix(f"-{template_hash}"))
-    return Workload(owner.kind, owner.name)
+        return SourceWorkload("Deployment", owner.name.removesuffix(f"-{template_hash}"))
+    return SourceWorkload(owner.kind, owner.name)
 
 
-def set_name(source: str, source_workload: Workload) -> str:
+def make_delegate_set_name(source: str, source_workload: SourceWorkload) -> str:
     """Return the DelegateSet name `<source>.<kind>.<name>`, or `<source>` for bare pods.
 
     A name that is too long is truncated and ends with ten hex digits of its SHA-256.
@@ -94,21 +94,21 @@ def set_name(source: str, source_workload: Workload) -> str:
     return f"{name[: _MAX_NAME - _DIGEST_LENGTH - 1].rstrip('-.')}-{digest}"
 
 
-def is_counted(name: str) -> bool:
+def has_replica_count(name: str) -> bool:
     """Return whether the DelegateSet with this name belongs to a workload, and so has replicas."""
     # The set for bare pods is named after the source, and cluster names contain no dots.
     return "." in name
 
 
-def set_of(pod: Pod, kind: Kind[DelegateSet]) -> str:
+def find_delegate_set_name(pod: Pod, kind: Kind[DelegateSet]) -> str:
     """Return the name of a delegate's DelegateSet, or an empty string if it has none."""
     owner = find_controller(pod.metadata)
     is_delegate_set = owner is not None and (owner.kind, owner.api_version) == (kind.name, kind.api)
     return owner.name if owner is not None and is_delegate_set else ""
 
 
-def manifest(
-    kind: Kind[DelegateSet], name: str, source: str, source_workload: Workload, replicas: int
+def build_delegate_set(
+    kind: Kind[DelegateSet], name: str, source: str, source_workload: SourceWorkload, replicas: int
 ) -> Json:
     """Build the manifest of a new DelegateSet."""
     description = f"{source_workload.kind}/{source_workload.name}" if source_workload.kind else ""
@@ -120,7 +120,7 @@ def manifest(
     }
 
 
-def owners(
+def build_delegate_owners(
     namespace: Namespace, delegate_set: DelegateSet | None, kind: Kind[DelegateSet]
 ) -> list[Json]:
     """Return the owner references of a new delegate: its DelegateSet, if any, and its namespace.

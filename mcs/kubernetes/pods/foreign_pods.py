@@ -14,10 +14,10 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Container, Pod
-from mcs.kubernetes.observations import phase_of
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.ownership import has_proxy_toleration, is_daemon_set_pod
 from mcs.kubernetes.status.reachability import is_ready
-from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
 from mcs.names import SCHEDULER_NAME
 
 VIRTUAL_NODE_REASON: Final = "VirtualNode"
@@ -29,7 +29,7 @@ _CONDITIONS: Final = (
 )
 
 
-class Step(Enum):
+class ForeignPodStep(Enum):
     """The next action that the agent takes for a foreign pod.
 
     Attributes:
@@ -39,25 +39,25 @@ class Step(Enum):
     """
 
     BIND = "bind"
-    SHOW = "show"
+    WRITE_STATUS = "show"
     REMOVE = "remove"
 
 
-def next_step(pod: Pod) -> Step | None:
+def choose_next_step(pod: Pod) -> ForeignPodStep | None:
     """Return the next action for a foreign pod on a virtual node, or None if there is none."""
     if pod.metadata.deletion_timestamp:
         # If the grace period is already zero, only finalizers keep the pod, and another delete
         # request would have no effect.
-        return Step.REMOVE if pod.metadata.deletion_grace_period_seconds else None
+        return ForeignPodStep.REMOVE if pod.metadata.deletion_grace_period_seconds else None
     if not pod.spec.node_name:
         waits = pod.spec.scheduling_gates or pod.spec.scheduler_name == SCHEDULER_NAME
         # If the pod has the toleration of proxies, a Binding would turn it into a proxy that
         # bypassed admission.
-        return None if waits or has_proxy_toleration(pod) else Step.BIND
-    return None if phase_of(pod).ended or (is_ready(pod) and is_daemon_set_pod(pod)) else Step.SHOW
+        return None if waits or has_proxy_toleration(pod) else ForeignPodStep.BIND
+    return None if get_phase(pod).ended or (is_ready(pod) and is_daemon_set_pod(pod)) else ForeignPodStep.WRITE_STATUS
 
 
-def shown(pod: Pod, *, at: str) -> Json | None:
+def build_foreign_status_patch(pod: Pod, *, at: str) -> Json | None:
     """Return the status patch that marks a DaemonSet pod as running and any other pod as failed.
 
     `at` is the current time in RFC 3339 format.
@@ -69,10 +69,10 @@ def shown(pod: Pod, *, at: str) -> Json | None:
             "mcs has placed"
         )
         changes: Json = {"phase": "Failed", "reason": VIRTUAL_NODE_REASON, "message": message}
-        return patch_of(pod, changes=changes)
+        return build_status_patch(pod, changes=changes)
     since = pod.status.start_time or at
     wanted = [Condition(type=type, status="True") for type in _CONDITIONS]
-    return patch_of(
+    return build_status_patch(
         pod,
         changes={
             "phase": "Running",

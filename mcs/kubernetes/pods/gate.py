@@ -27,7 +27,7 @@ _REMOVE_GATE: Final[Json] = {"schedulingGates": [{"$patch": "delete", "name": GA
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
-def run_here(
+def build_run_local_patch(
     pod: Pod, placement: PlacementId, keys: Keys, tolerations: Sequence[Json] = ()
 ) -> Json:
     """Return the patch that lets a gated pod run in its source cluster with extra `tolerations`."""
@@ -46,7 +46,7 @@ def run_here(
     }
 
 
-def run_elsewhere(pod: Pod, keys: Keys) -> Json:
+def build_run_remote_patch(pod: Pod, keys: Keys) -> Json:
     """Return the patch that removes a pod's gate and restricts the pod to virtual nodes."""
     patch = _build_tolerations_patch(pod, keys)
     selector = {VIRTUAL_NODE_TAINT: PROVIDER}
@@ -56,7 +56,7 @@ def run_elsewhere(pod: Pod, keys: Keys) -> Json:
     }
 
 
-def leave(pod: Pod, keys: Keys) -> Json:
+def build_relocation_patch(pod: Pod, keys: Keys) -> Json:
     """Return the patch that prepares an ungated local pod for binding to a virtual node.
 
     Until the agent binds the pod, kube-scheduler can still bind it to a real node.
@@ -65,7 +65,7 @@ def leave(pod: Pod, keys: Keys) -> Json:
     return {**patch, "metadata": {**cast(Json, patch["metadata"]), "finalizers": [keys.finalizer]}}
 
 
-def stay(pod: Pod, keys: Keys) -> Json | None:
+def build_cancel_relocation_patch(pod: Pod, keys: Keys) -> Json | None:
     """Return the patch that undoes `build_relocation_patch` for a pod that can no longer move.
 
     A pod cannot move once it has a local node or is being deleted. Return None if the pod can still

@@ -16,7 +16,7 @@ from typing import Final, cast
 
 from msgspec.structs import replace
 
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import Condition, Pod
 from mcs.names import Keys
 
@@ -83,7 +83,7 @@ def build_delegate_record(delegate: Json, keys: Keys) -> str:
 def list_images(spec: Json) -> Iterator[tuple[str, str, str]]:
     """Yield the spec field, the name and the image of each container and init container."""
     for kind in ("containers", "initContainers"):
-        for container in items(spec, kind):
+        for container in get_list(spec, kind):
             yield kind, str(container.get("name")), str(container.get("image") or "")
 
 
@@ -117,7 +117,7 @@ def get_unmirrored_annotations(pod: Pod, keys: Keys) -> dict[str, str]:
     return {
         key: annotations[key]
         for key in sorted(annotations)
-        if not keys.ours(key) and not record.was_copied(key, annotations[key])
+        if not keys.is_mcs_key(key) and not record.was_copied(key, annotations[key])
     }
 
 

@@ -30,13 +30,13 @@ _pods: Final = msgspec.json.Decoder(Pod)
 _raw_pods: Final = msgspec.json.Decoder(_RawPod)
 
 
-def decoded(data: bytes | Raw) -> Pod:
+def decode_pod(data: bytes | Raw) -> Pod:
     """Decode a pod from JSON, and attach its `Origin` if a delegate may be created for it.
 
     Raises:
         msgspec.DecodeError: The data is not a valid pod.
     """
-    return with_origin(_pods.decode(data), data)
+    return attach_origin(_pods.decode(data), data)
 
 
 def needs_origin(pod: Pod) -> bool:
@@ -45,7 +45,7 @@ def needs_origin(pod: Pod) -> bool:
     return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
 
 
-def with_origin(pod: P, data: bytes | Raw) -> P:
+def attach_origin(pod: P, data: bytes | Raw) -> P:
     """Return the pod with its `Origin` taken from the JSON `data`, if the pod needs one."""
     if not needs_origin(pod):
         return pod

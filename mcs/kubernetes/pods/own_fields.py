@@ -17,7 +17,7 @@ from typing import Final, cast
 
 import msgspec
 
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.names import Keys
 
 SELF_LOOKUP_VARIABLES: Final = frozenset({"ACTIONS_RUNNER_POD_NAME"})
@@ -65,7 +65,7 @@ def set_spark_driver_pod_name(spec: Json, name: str) -> None:
     `spark-submit` writes the proxy's name into the driver's properties file. A command-line
     argument overrides that file.
     """
-    for container in items(spec, "containers"):
+    for container in get_list(spec, "containers"):
         arguments = cast(list[str], container.get("args") or [])
         pairs = list(pairwise(arguments))
         if _PROPERTIES in pairs:
@@ -78,14 +78,14 @@ def _find_field_refs(spec: Json) -> Iterator[Json]:
     parents = [
         get_dict(variable, "valueFrom")
         for kind in _CONTAINERS
-        for container in items(spec, kind)
-        for variable in items(container, "env")
+        for container in get_list(spec, kind)
+        for variable in get_list(container, "env")
         if not _needs_delegate_name(variable)
     ]
-    for volume in items(spec, "volumes"):
-        sources = [volume, *items(get_dict(volume, "projected"), "sources")]
+    for volume in get_list(spec, "volumes"):
+        sources = [volume, *get_list(get_dict(volume, "projected"), "sources")]
         for source in sources:
-            parents += items(get_dict(source, "downwardAPI"), "items")
+            parents += get_list(get_dict(source, "downwardAPI"), "items")
     return (get_dict(parent, "fieldRef") for parent in parents if "fieldRef" in parent)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, cast
 
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -22,7 +22,7 @@ def expand_match_label_keys(spec: Json, labels: Mapping[str, str]) -> None:
         selector = rule.get("labelSelector")
         if not isinstance(selector, dict):
             continue
-        expressions = list(items(selector, "matchExpressions"))
+        expressions = list(get_list(selector, "matchExpressions"))
         existing = {
             (item.get("key"), item.get("operator"), *cast(Sequence[str], item.get("values") or ()))
             for item in expressions
@@ -39,9 +39,9 @@ def expand_match_label_keys(spec: Json, labels: Mapping[str, str]) -> None:
 
 def _list_selector_rules(spec: Json) -> list[Json]:
     """Return all topology spread constraints and pod affinity terms of a pod spec."""
-    result = list(items(spec, "topologySpreadConstraints"))
+    result = list(get_list(spec, "topologySpreadConstraints"))
     for kind in ("podAffinity", "podAntiAffinity"):
         rules = get_dict(get_dict(spec, "affinity"), kind)
-        result += items(rules, _REQUIRED)
-        result += [get_dict(item, "podAffinityTerm") for item in items(rules, _PREFERRED)]
+        result += get_list(rules, _REQUIRED)
+        result += [get_dict(item, "podAffinityTerm") for item in get_list(rules, _PREFERRED)]
     return result

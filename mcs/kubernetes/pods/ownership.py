@@ -16,9 +16,9 @@ from mcs.names import (
     ClusterName,
     Keys,
     PlacementId,
-    cluster_name,
-    is_virtual_name,
-    placement_id,
+    parse_cluster_name,
+    is_virtual_node_name,
+    format_placement_id,
     split_placement,
 )
 
@@ -28,14 +28,14 @@ _TOLERATION: Final = TolerationSpec(
 )
 
 
-class Owner(NamedTuple):
+class DelegateOwner(NamedTuple):
     """The source cluster and the placement that a delegate belongs to."""
 
     source: ClusterName
     placement: PlacementId
 
 
-class Role(Enum):
+class PodRole(Enum):
     """The role that a pod has for mcs.
 
     Attributes:
@@ -48,12 +48,12 @@ class Role(Enum):
 
     PROXY = "proxy"
     DELEGATE = "delegate"
-    HOME = "home"
+    LOCAL = "home"
     FOREIGN = "foreign"
     OTHER = "other"
 
 
-def owner(pod: Pod, keys: Keys) -> Owner | None:
+def find_delegate_owner(pod: Pod, keys: Keys) -> DelegateOwner | None:
     """Return the source and placement in a pod's labels, or None if it is not a delegate."""
     labels = pod.metadata.labels or {}
     uid, attempt, source = (
@@ -64,24 +64,24 @@ def owner(pod: Pod, keys: Keys) -> Owner | None:
     try:
         # This call only validates the labels.
         split_placement(f"{uid}.{attempt}")
-        return Owner(source=cluster_name(source), placement=placement_id(uid, int(attempt)))
+        return DelegateOwner(source=parse_cluster_name(source), placement=format_placement_id(uid, int(attempt)))
     except BadName:
         return None
 
 
-def role(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = frozenset()) -> Role:
+def classify_pod(pod: Pod, keys: Keys, *, virtual_nodes: AbstractSet[str] = frozenset()) -> PodRole:
     """Return the role of a pod, given the names of this cluster's virtual nodes."""
-    if owner(pod, keys) is not None:
-        return Role.DELEGATE
+    if find_delegate_owner(pod, keys) is not None:
+        return PodRole.DELEGATE
     if is_proxy(pod):
-        return Role.PROXY
-    if home_placement(pod, keys) is not None:
-        return Role.HOME
-    node = node_of(pod)
+        return PodRole.PROXY
+    if find_local_placement(pod, keys) is not None:
+        return PodRole.LOCAL
+    node = find_node_name(pod)
     # An unbound DaemonSet pod counts as foreign whatever its node is, because the pod can be
     # observed before its virtual node.
     foreign = node in virtual_nodes or (node and not pod.spec.node_name)
-    return Role.FOREIGN if foreign else Role.OTHER
+    return PodRole.FOREIGN if foreign else PodRole.OTHER
 
 
 def is_proxy(pod: Pod) -> bool:
@@ -99,7 +99,7 @@ def is_proxy(pod: Pod) -> bool:
     is_routed_to_mcs = (
         pod.spec.scheduler_name == SCHEDULER_NAME
         or (pod.spec.node_selector or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER
-        or is_virtual_name(pod.spec.node_name)
+        or is_virtual_node_name(pod.spec.node_name)
     )
     return is_routed_to_mcs and has_proxy_toleration(pod)
 
@@ -114,17 +114,17 @@ def is_gated(pod: Pod) -> bool:
     return _GATE in (pod.spec.scheduling_gates or ())
 
 
-def home_placement(pod: Pod, keys: Keys) -> PlacementId | None:
+def find_local_placement(pod: Pod, keys: Keys) -> PlacementId | None:
     """Return the placement of an elected pod that runs in its source cluster, or else None."""
     value = (pod.metadata.annotations or {}).get(keys.placement, "")
     uid, _, attempt = value.rpartition(".")
     # A copy of a local pod has the same annotation, but a different UID.
     if not uid or uid != pod.metadata.uid:
         return None
-    return placement_id(uid, int(attempt)) if attempt.isdecimal() else None
+    return format_placement_id(uid, int(attempt)) if attempt.isdecimal() else None
 
 
-def node_of(pod: Pod) -> str:
+def find_node_name(pod: Pod) -> str:
     """Return the node that a pod is bound to or that its DaemonSet created it for, or else "".
 
     The DaemonSet controller names the node in each term of the pod's node affinity.
@@ -144,6 +144,6 @@ def is_daemon_set_pod(pod: Pod) -> bool:
     return any(reference.controller and reference.kind == "DaemonSet" for reference in owners)
 
 
-def is_virtual(node: Node) -> bool:
+def is_virtual_node(node: Node) -> bool:
     """Return whether a node is a virtual node of mcs."""
     return (node.metadata.labels or {}).get(VIRTUAL_NODE_TAINT) == PROVIDER

@@ -28,9 +28,9 @@ from typing import Final, cast
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.pods import tolerations
-from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, is_virtual_name
+from mcs.names import GATE, PROVIDER, SCHEDULER_NAME, VIRTUAL_NODE_TAINT, is_virtual_node_name
 
 PLACEHOLDER_CLAIM: Final = "mcs-set-aside"
 """The nonexistent claim that a proxy names in place of the claims that were set aside."""
@@ -55,14 +55,14 @@ class _SetAside(msgspec.Struct, rename="camel"):
 
 def add_gate(spec: Mapping[str, object]) -> Json:
     """Return the pod spec with the scheduling gate of mcs."""
-    others = [item for item in items(spec, "schedulingGates") if item != _GATE]
+    others = [item for item in get_list(spec, "schedulingGates") if item != _GATE]
     return {**spec, "schedulingGates": [*others, _GATE]}
 
 
 def remove_gate(spec: Mapping[str, object]) -> Json:
     """Return the pod spec without the scheduling gate of mcs."""
     result = dict(spec)
-    if is_gated(spec):
+    if has_gate(spec):
         _drop_gate(result)
     return result
 
@@ -87,9 +87,9 @@ def restore_toleration_limits(lifted: Sequence[Json], set_aside: str) -> list[Js
     return tolerations.restore_unreachable_limit(lifted, aside)
 
 
-def is_gated(spec: Mapping[str, object]) -> bool:
+def has_gate(spec: Mapping[str, object]) -> bool:
     """Return whether a pod spec has the scheduling gate of mcs."""
-    return _GATE in items(spec, "schedulingGates")
+    return _GATE in get_list(spec, "schedulingGates")
 
 
 def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
@@ -99,17 +99,17 @@ def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
     if spec.get("schedulerName", DEFAULT_SCHEDULER) != DEFAULT_SCHEDULER:
         aside["schedulerName"] = spec["schedulerName"]
     result["schedulerName"] = SCHEDULER_NAME
-    declared = items(spec, "tolerations")
+    declared = get_list(spec, "tolerations")
     if hidden := tolerations.select_set_aside(declared):
         aside["tolerations"] = hidden
     result["tolerations"] = tolerations.to_proxy_tolerations(declared)
-    if ephemeral := [item for item in items(spec, "volumes") if "ephemeral" in item]:
+    if ephemeral := [item for item in get_list(spec, "volumes") if "ephemeral" in item]:
         aside["volumes"] = ephemeral
         result["volumes"] = [
             {"name": item.get("name"), **_PLACEHOLDER_VOLUME} if "ephemeral" in item else item
-            for item in items(spec, "volumes")
+            for item in get_list(spec, "volumes")
         ]
-    if claims := items(spec, "resourceClaims"):
+    if claims := get_list(spec, "resourceClaims"):
         aside["resourceClaims"] = list(claims)
         result["resourceClaims"] = [
             {"name": item.get("name"), **_PLACEHOLDER_RESOURCE} for item in claims
@@ -119,18 +119,18 @@ def build_proxy_spec(spec: Mapping[str, object]) -> tuple[Json, Json]:
 
 def tolerates_virtual_nodes(spec: Mapping[str, object]) -> bool:
     """Return whether a pod spec has the toleration that mcs gives to proxies."""
-    return tolerations.contains_proxy_toleration(items(spec, "tolerations"))
+    return tolerations.contains_proxy_toleration(get_list(spec, "tolerations"))
 
 
-def is_proxy(spec: Mapping[str, object]) -> bool:
+def is_proxy_spec(spec: Mapping[str, object]) -> bool:
     """Return whether a pod spec belongs to a proxy or a copy of one, which only mcs can run."""
     selector = cast(Json, spec.get("nodeSelector") or {})
     is_routed_to_mcs = (
         spec.get("schedulerName") == SCHEDULER_NAME
         or _selects_virtual_nodes(selector)
-        or is_virtual_name(cast(str, spec.get("nodeName")))
+        or is_virtual_node_name(cast(str, spec.get("nodeName")))
     )
-    return is_gated(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
+    return has_gate(spec) or (is_routed_to_mcs and tolerates_virtual_nodes(spec))
 
 
 def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
@@ -142,7 +142,7 @@ def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
     aside = _decode_set_aside(set_aside)
     result = dict(spec)
     had_gate = _drop_gate(result)
-    declared = list(items(spec, "tolerations"))
+    declared = list(get_list(spec, "tolerations"))
     if tolerates_virtual_nodes(spec):
         declared = tolerations.to_user_tolerations(declared, aside.tolerations, lifted=had_gate)
     if had_gate:
@@ -176,7 +176,7 @@ def restore_user_spec(spec: Mapping[str, object], set_aside: str) -> Json:
         if field in spec:
             by_name = {item.get("name"): item for item in originals}
             result[field] = [
-                _replace_placeholder(item, placeholder, by_name) for item in items(spec, field)
+                _replace_placeholder(item, placeholder, by_name) for item in get_list(spec, field)
             ]
     return result
 
@@ -187,8 +187,8 @@ def _drop_gate(spec: Json) -> bool:
     Returns:
         Whether the pod has the gate or had it before.
     """
-    gates, selector = items(spec, "schedulingGates"), cast(Json, spec.get("nodeSelector") or {})
-    bound = is_virtual_name(cast(str, spec.get("nodeName")))
+    gates, selector = get_list(spec, "schedulingGates"), cast(Json, spec.get("nodeSelector") or {})
+    bound = is_virtual_node_name(cast(str, spec.get("nodeName")))
     had_gate = bound and spec.get("schedulerName") != SCHEDULER_NAME
     for field, others, is_present in (
         ("schedulingGates", [item for item in gates if item != _GATE], _GATE in gates),

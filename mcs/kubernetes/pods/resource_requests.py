@@ -41,7 +41,7 @@ class _ContainerResources(Camel, frozen=True, kw_only=True):
 _container_resources = msgspec.json.Decoder(tuple[_ContainerResources, ...] | None)
 
 
-def effective_requests(spec: PodSpec) -> Resources:
+def compute_pod_requests(spec: PodSpec) -> Resources:
     """Return the resources that an unbound pod requests (`computePodResourceRequest`).
 
     Raises:

@@ -17,13 +17,13 @@ import msgspec
 from mcs.errors import BadManifest
 from mcs.events.observations import ProxyObserved
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
-from mcs.kubernetes.json_data import Json, get_dict, items
+from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.claim_templates import ClaimTemplate, with_claims
-from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, dependencies
-from mcs.kubernetes.pods.constraints import extract_constraints, gates
+from mcs.kubernetes.objects.claim_templates import ClaimTemplate, add_claim_requests
+from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE, list_dependencies
+from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
 from mcs.kubernetes.pods.pod_groups import parse_group
-from mcs.kubernetes.pods.resource_requests import effective_requests
+from mcs.kubernetes.pods.resource_requests import compute_pod_requests
 from mcs.names import Keys
 
 MAX_PODS: Final = 10_000
@@ -55,7 +55,7 @@ class PodTemplate(NamedTuple):
     spec: Json
     claims: Mapping[str, ClaimTemplate] = {}
 
-    def proxy(self, keys: Keys, *, number: int, source: str, created: str) -> ProxyObserved:
+    def observe_proxy(self, keys: Keys, *, number: int, source: str, created: str) -> ProxyObserved:
         """Return the observation that the agent of `source` would report for one of the pods.
 
         Raises:
@@ -79,18 +79,18 @@ class PodTemplate(NamedTuple):
             name=f"{self.name}#{number}",
             created=created,
             digest=self.name,
-            requests=effective_requests(pod.spec),
+            requests=compute_pod_requests(pod.spec),
             constraints=extract_constraints(pod.spec),
             priority=pod.spec.priority or 0,
-            gates=gates(pod.spec),
-            dependencies=dependencies(spec),
+            gates=list_foreign_gates(pod.spec),
+            dependencies=list_dependencies(spec),
             pinned_to=pinned,
             may_stay=pinned in {"", source},
             group=parse_group(pod, keys),
         )
-        return with_claims(proxy, self.claims)
+        return add_claim_requests(proxy, self.claims)
 
-    def proxies(
+    def observe_proxies(
         self, keys: Keys, *, numbers: Iterable[int], source: str, created: str
     ) -> list[ProxyObserved]:
         """Return the result of `observe_proxy` for each pod number.
@@ -104,10 +104,10 @@ class PodTemplate(NamedTuple):
                 name = f"{self.name}#{number}"
                 pods.append(msgspec.structs.replace(pods[0], uid=name, name=name))
             else:
-                pods.append(self.proxy(keys, number=number, source=source, created=created))
+                pods.append(self.observe_proxy(keys, number=number, source=source, created=created))
         return pods
 
-    def elected(self, keys: Keys) -> bool:
+    def is_elected(self, keys: Keys) -> bool:
         """Return whether the template has the annotation that elects its pods."""
         return has_elect_annotation(
             cast(dict[str, str], get_dict(self.metadata, "annotations")), keys
@@ -117,7 +117,7 @@ class PodTemplate(NamedTuple):
 _CONTAINERS: Final = ("containers", "initContainers")
 
 
-def pod_templates(documents: Sequence[object], namespace: str = "") -> list[PodTemplate]:
+def find_pod_templates(documents: Sequence[object], namespace: str = "") -> list[PodTemplate]:
     """Return the pod templates in a list of YAML documents.
 
     Args:
@@ -129,7 +129,7 @@ def pod_templates(documents: Sequence[object], namespace: str = "") -> list[PodT
     """
     templates, visited = list[PodTemplate](), 0
     claims = defaultdict[str, dict[str, ClaimTemplate]](dict)
-    for item, (claim_namespace, name) in stated(documents, CLAIM_TEMPLATE, namespace):
+    for item, (claim_namespace, name) in find_objects_of_kind(documents, CLAIM_TEMPLATE, namespace):
         # An invalid claim template is ignored, because the API server would not create it.
         with contextlib.suppress(msgspec.ValidationError):
             claims[claim_namespace][name] = msgspec.convert(item, ClaimTemplate)
@@ -157,7 +157,7 @@ def pod_templates(documents: Sequence[object], namespace: str = "") -> list[PodT
     return templates
 
 
-def stated(
+def find_objects_of_kind(
     documents: Iterable[object], kind: str, namespace: str
 ) -> Iterator[tuple[Json, tuple[str, str]]]:
     """Yield each object of a kind in the documents, together with its namespace and name.
@@ -268,7 +268,7 @@ def _parse_template(node: Json, context: _WalkContext) -> PodTemplate | None:
 def _default_requests(spec: Json, kind: str) -> list[Json]:
     """Return the containers with each missing request set to its limit, as the API server does."""
     containers = []
-    for container in items(spec, kind):
+    for container in get_list(spec, kind):
         resources = get_dict(container, "resources")
         requests = {**get_dict(resources, "limits"), **get_dict(resources, "requests")}
         containers.append({**container, "resources": {**resources, "requests": requests}})

@@ -21,12 +21,12 @@ from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
 Toleration = Mapping[str, object]
 
-NOT_READY: Final = "node.kubernetes.io/not-ready"
+NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
 NO_EXECUTE: Final = "NoExecute"
 DEFAULT_SECONDS: Final = 300
 
-OURS: Final[tuple[dict[str, object], ...]] = (
+PROXY_TOLERATIONS: Final[tuple[dict[str, object], ...]] = (
     {
         "key": VIRTUAL_NODE_TAINT,
         "operator": "Equal",
@@ -45,12 +45,12 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
     `not-ready`. Any other NoExecute taint on the virtual node then evicts the pod at once.
     """
     visible = (
-        {**item, "key": NOT_READY} if _limits_unreachable(item) else item
+        {**item, "key": NOT_READY_TAINT} if _limits_unreachable(item) else item
         for item in declared
         if not (_limits_unreachable(item) and item.get("key"))
     )
-    kept = {make_toleration_key(item): dict(item) for item in visible if item not in OURS}
-    return [*kept.values(), *map(dict, OURS)]
+    kept = {make_toleration_key(item): dict(item) for item in visible if item not in PROXY_TOLERATIONS}
+    return [*kept.values(), *map(dict, PROXY_TOLERATIONS)]
 
 
 def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, object]]:
@@ -60,13 +60,13 @@ def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, ob
     server does not let an update remove a toleration.
     """
     stand_ins = (
-        {**item, "key": NOT_READY}
+        {**item, "key": NOT_READY_TAINT}
         for item in declared
         if _limits_unreachable(item) and not item.get("key")
     )
     lifted = (_remove_time_limit(item) if _limits_unreachable(item) else item for item in declared)
     return [
-        *{make_toleration_key(item): dict(item) for item in (*stand_ins, *lifted, *OURS)}.values()
+        *{make_toleration_key(item): dict(item) for item in (*stand_ins, *lifted, *PROXY_TOLERATIONS)}.values()
     ]
 
 
@@ -81,12 +81,12 @@ def restore_unreachable_limit(
     limits = [
         cast(int, item["tolerationSeconds"]) for item in originals if _limits_unreachable(item)
     ]
-    others = (*originals, *(item for item in lifted if item not in OURS))
+    others = (*originals, *(item for item in lifted if item not in PROXY_TOLERATIONS))
     if not limits and not any(map(_tolerates_unreachable, others)):
         # The pod had only the default toleration, which is never set aside.
         limits = [DEFAULT_SECONDS]
     limit = {"tolerationSeconds": min(limits)} if limits else {}
-    return [{**item, **limit} if item == OURS[1] else dict(item) for item in lifted]
+    return [{**item, **limit} if item == PROXY_TOLERATIONS[1] else dict(item) for item in lifted]
 
 
 def select_set_aside(declared: Sequence[Toleration]) -> list[dict[str, object]]:
@@ -114,10 +114,10 @@ def to_user_tolerations(
         lifted: Whether `lift_unreachable_limits` produced the proxy's tolerations.
     """
     trusted = [item for item in originals if _may_be_set_aside(item)]
-    stand_ins = [{**item, "key": NOT_READY} for item in trusted if not item.get("key")]
+    stand_ins = [{**item, "key": NOT_READY_TAINT} for item in trusted if not item.get("key")]
     if lifted:
-        stand_ins += [_remove_time_limit(item) for item in trusted if item not in OURS]
-    left_out = {*map(make_toleration_key, OURS), *map(make_toleration_key, stand_ins)}
+        stand_ins += [_remove_time_limit(item) for item in trusted if item not in PROXY_TOLERATIONS]
+    left_out = {*map(make_toleration_key, PROXY_TOLERATIONS), *map(make_toleration_key, stand_ins)}
     visible = [dict(item) for item in on_proxy if make_toleration_key(item) not in left_out]
     visible_keys = {*map(make_toleration_key, visible)}
     return visible + [
@@ -132,7 +132,7 @@ def make_toleration_key(toleration: Toleration) -> frozenset[tuple[str, object]]
 
 def contains_proxy_toleration(declared: Sequence[Toleration]) -> bool:
     """Return whether a list contains the toleration of virtual nodes that every proxy gets."""
-    return OURS[0] in declared
+    return PROXY_TOLERATIONS[0] in declared
 
 
 def _remove_time_limit(toleration: Toleration) -> dict[str, object]:
@@ -140,7 +140,7 @@ def _remove_time_limit(toleration: Toleration) -> dict[str, object]:
 
 
 def _may_be_set_aside(toleration: Toleration) -> bool:
-    return _limits_unreachable(toleration) or toleration in OURS
+    return _limits_unreachable(toleration) or toleration in PROXY_TOLERATIONS
 
 
 def _tolerates_unreachable(toleration: Toleration) -> bool:
@@ -161,7 +161,7 @@ def _limits_unreachable(toleration: Toleration) -> bool:
 def is_default_toleration(toleration: Toleration) -> bool:
     """Return whether a toleration equals one that the DefaultTolerationSeconds plugin adds."""
     return (
-        toleration.get("key") in {NOT_READY, UNREACHABLE_TAINT}
+        toleration.get("key") in {NOT_READY_TAINT, UNREACHABLE_TAINT}
         and toleration.get("operator") == "Exists"
         and toleration.get("effect") == NO_EXECUTE
         and toleration.get("tolerationSeconds") == DEFAULT_SECONDS

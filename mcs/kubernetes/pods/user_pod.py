@@ -24,9 +24,9 @@ from typing import Final, NamedTuple, cast
 import msgspec
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.json_data import Json, items
+from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED, Origin, OwnerReference, Pod
-from mcs.kubernetes.pods.delegate import manifest_digest
+from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.kubernetes.pods.delegate_sets import find_controller
 from mcs.kubernetes.pods.implied_tolerations import ADMITTED_TOLERATIONS, SentPod, is_portable
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
@@ -66,7 +66,7 @@ class UserPod(NamedTuple):
     @property
     def digest(self) -> str:
         """The digest that identifies this version of the pod in the log."""
-        return manifest_digest(self.text)
+        return compute_manifest_digest(self.text)
 
 
 class _Fields(msgspec.Struct):
@@ -83,7 +83,7 @@ _managed: Final = msgspec.json.Decoder(list[_Managed] | None)
 _encoder: Final = msgspec.json.Encoder(order="deterministic")
 
 
-def user_pod(proxy: Pod, keys: Keys) -> UserPod:
+def reconstruct_user_pod(proxy: Pod, keys: Keys) -> UserPod:
     """Return the pod that the user wrote, given its proxy.
 
     Raises:
@@ -100,7 +100,7 @@ def user_pod(proxy: Pod, keys: Keys) -> UserPod:
         written: Json = {}
         for entry in managed:
             _merge_managed_fields(written, entry.fields.spec)
-        stored = items(spec, "tolerations")
+        stored = get_list(spec, "tolerations")
         # Without `managedFields`, every field counts as written by the user.
         if written:
             _remove_admission_defaults(spec, written, limits=LIMIT_RANGER_ANNOTATION in annotations)
@@ -112,7 +112,7 @@ def user_pod(proxy: Pod, keys: Keys) -> UserPod:
         kept = get_unmirrored_annotations(proxy, keys)
         for key in LAST_APPLIED, LIMIT_RANGER_ANNOTATION:
             kept.pop(key, None)
-        kept |= {key: annotations[key] for key in keys.creators() if key in annotations}
+        kept |= {key: annotations[key] for key in keys.get_creator_keys() if key in annotations}
         if kept:
             metadata["annotations"] = kept
         manifest: Json = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
@@ -166,7 +166,7 @@ def _remove_admission_defaults(spec: Json, written: Json, *, limits: bool) -> No
     if not limits:
         return
     for kind in _CONTAINERS:
-        for container in items(spec, kind):
+        for container in get_list(spec, kind):
             entry = f"k:{msgspec.json.encode({'name': container.get('name')}).decode()}"
             if container_fields := _get_nested(written, f"f:{kind}", entry):
                 container["resources"] = dict(

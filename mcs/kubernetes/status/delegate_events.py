@@ -46,7 +46,7 @@ _KUBELET_PROBE_ERROR: Final = re.compile(
 """Endings of a probe failure message that come from the kubelet, and so are safe to report."""
 
 
-def reported(event: CoreEvent) -> KubernetesEvent:
+def sanitize_event(event: CoreEvent) -> KubernetesEvent:
     """Convert an Event to its reported form, with limited size and without container output."""
     source = event.source.component if event.source else ""
     series = event.series.count if event.series else 0
@@ -59,14 +59,14 @@ def reported(event: CoreEvent) -> KubernetesEvent:
     )
 
 
-def start_problem(event: KubernetesEvent) -> str:
+def describe_event_problem(event: KubernetesEvent) -> str:
     """Return why the delegate cannot start according to an Event, or else an empty string."""
     if not event.warning or event.reason not in _START_FAILURE_REASONS:
         return ""
     return f"{event.reason}: {event.message}"
 
 
-def is_refusal(event: KubernetesEvent) -> bool | None:
+def is_scale_up_refused(event: KubernetesEvent) -> bool | None:
     """Return whether an Event reports that an autoscaler will not add a node for the pod.
 
     Returns:

@@ -38,7 +38,7 @@ def has_started(status: DelegateStatus, *, deleting: bool) -> bool:
     return not deleting or not containers
 
 
-def start_problem(status: DelegateStatus) -> str:
+def describe_start_problem(status: DelegateStatus) -> str:
     """Return why a pod cannot start, or an empty string if its status shows no problem.
 
     An image that is still being pulled is not a problem.

@@ -63,7 +63,7 @@ def encode_status(status: DelegateStatus) -> Raw:
     return Raw(msgspec.json.encode(status))
 
 
-def shown(pod: Pod) -> DelegateStatus:
+def extract_status(pod: Pod) -> DelegateStatus:
     """Return the fields of a pod's status that a proxy copies from its delegate."""
     status = pod.status
     addresses = _addresses.decode(status.pod_ips) or ()
@@ -82,7 +82,7 @@ def shown(pod: Pod) -> DelegateStatus:
     )
 
 
-def read(raw: Raw) -> DelegateStatus:
+def decode_status(raw: Raw) -> DelegateStatus:
     """Decode the JSON in `DelegateObserved.status`.
 
     Raises:

@@ -63,7 +63,7 @@ def build_annotations_patch(
     updates = {
         key: value
         for key, value in sorted(delegate.annotations.items())
-        if not (keys.ours(key) or key == LAST_APPLIED or is_source_only_key(key))
+        if not (keys.is_mcs_key(key) or key == LAST_APPLIED or is_source_only_key(key))
         and not record.was_copied(key, value)
     }
     free_bytes = MAX_ANNOTATION_BYTES - sum(
@@ -78,7 +78,7 @@ def build_annotations_patch(
         if current.get(key) != value and added + RECORD_ENTRY_BYTES <= free_bytes:
             free_bytes -= added + RECORD_ENTRY_BYTES
             patch[key] = value
-            if not keys.ours(key):
+            if not keys.is_mcs_key(key):
                 record.set(key, value)
     record.retain(
         [*delegate.annotations, *(make_condition_key(item.type) for item in observed.conditions)]

@@ -21,7 +21,7 @@ import msgspec
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.observations import phase_of
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.mirror_record import MirrorRecord
 from mcs.kubernetes.status import delegate_status, scheduled_condition
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
@@ -32,7 +32,7 @@ from mcs.kubernetes.status.mirrored_values import (
     select_mirrored_conditions,
 )
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
 from mcs.names import Keys
 
 DELEGATE_LOST: Final = "DelegateLost"
@@ -40,7 +40,7 @@ _PHASE_RANK: Final = {Phase.PENDING: 0, Phase.UNKNOWN: 0, Phase.RUNNING: 1}
 _TERMINAL_RANK: Final = 2
 
 
-def shown(
+def build_mirror_patch(
     proxy: Pod,
     delegate: DelegateObserved,
     keys: Keys,
@@ -68,7 +68,7 @@ def shown(
     Raises:
         msgspec.DecodeError: The status in the observation is invalid.
     """
-    observed = delegate_status.read(delegate.status)
+    observed = delegate_status.decode_status(delegate.status)
     record = MirrorRecord(proxy.metadata.annotations, keys)
     changes: Json = {}
     if _may_take_phase(proxy, delegate.phase):
@@ -87,10 +87,10 @@ def shown(
     # this delegate are not final.
     if proxy.spec.node_name or delegate.phase.ended:
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
-    return patch_of(proxy, annotations=annotations, changes=changes)
+    return build_status_patch(proxy, annotations=annotations, changes=changes)
 
 
-def released(
+def build_release_patch(
     proxy: Pod,
     keys: Keys,
     *,
@@ -109,12 +109,12 @@ def released(
     annotations: dict[str, str | None] = {}
     changes: Json = {}
     if delegate is not None and delegate.phase.ended:
-        observed = delegate_status.read(delegate.status)
+        observed = delegate_status.decode_status(delegate.status)
         record = MirrorRecord(proxy.metadata.annotations, keys)
         annotations = build_annotations_patch(proxy, delegate, observed, record, keys)
         if _may_take_phase(proxy, delegate.phase):
             changes = _diff_status(proxy, observed, delegate.phase, at=at)
-    elif not phase_of(proxy).ended:
+    elif not get_phase(proxy).ended:
         succeeded = end is End.SUCCEEDED
         changes = _build_terminal_status(
             proxy,
@@ -124,7 +124,7 @@ def released(
             at=at,
         )
     has_finalizer = keys.finalizer in (proxy.metadata.finalizers or ())
-    return patch_of(
+    return build_status_patch(
         proxy,
         annotations=annotations,
         changes=changes,
@@ -132,16 +132,16 @@ def released(
     )
 
 
-def finished(
+def build_finish_patch(
     proxy: Pod, phase: Phase, *, reason: str = "", message: str = "", at: str
 ) -> Json | None:
     """Return the patch that gives a proxy a terminal phase but keeps its finalizer.
 
     Return None if the proxy has already finished.
     """
-    if phase_of(proxy).ended:
+    if get_phase(proxy).ended:
         return None
-    return patch_of(
+    return build_status_patch(
         proxy, changes=_build_terminal_status(proxy, phase, reason=reason, message=message, at=at)
     )
 
@@ -151,7 +151,7 @@ def _may_take_phase(proxy: Pod, phase: Phase) -> bool:
 
     Phases only advance, and an unbound pod cannot be Running.
     """
-    before = phase_of(proxy)
+    before = get_phase(proxy)
     if before.ended:
         return phase is before
     is_allowed = bool(proxy.spec.node_name) or phase is Phase.PENDING
@@ -171,7 +171,7 @@ def _diff_status(
     waits: str = "",
 ) -> Json:
     """Return the status fields of a proxy that must change to match the delegate's status."""
-    current = delegate_status.shown(proxy)
+    current = delegate_status.extract_status(proxy)
     changes: Json = {}
     if phase is not Phase.UNKNOWN and current.phase != phase:
         changes["phase"] = phase.value
@@ -188,7 +188,7 @@ def _diff_status(
         wanted.append(Condition(type=POD_SCHEDULED, status="True"))
     if waits:
         waiting_condition = scheduled_condition.build_waiting_condition(
-            proxy, scheduled_condition.TRYING, waits
+            proxy, scheduled_condition.WAITING_FOR_DELEGATE, waits
         )
         wanted = [
             *(item for item in wanted if item.type != waiting_condition.type),

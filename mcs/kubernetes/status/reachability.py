@@ -20,11 +20,11 @@ from mcs.kubernetes.nodes.virtual_nodes import CLUSTER_LOST_REASON
 from mcs.kubernetes.objects.shared_services import HEADLESS
 
 NOT_REACHABLE_REASON: Final = "NotReachable"
-CONNECTING: Final = "Connecting"
+CONNECTING_REASON: Final = "Connecting"
 READY: Final = "Ready"
 
 
-def joined(target: str, patterns: Sequence[str]) -> bool:
+def is_network_joined(target: str, patterns: Sequence[str]) -> bool:
     """Return whether a target's pod network is joined with the pod network of this cluster.
 
     `patterns` are the names of the joined targets, and may contain `*` wildcards.
@@ -32,7 +32,7 @@ def joined(target: str, patterns: Sequence[str]) -> bool:
     return any(fnmatchcase(target, pattern) for pattern in patterns)
 
 
-def serves(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> bool:
+def depends_on_readiness(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> bool:
     """Return whether a Service routes client traffic to a pod based on the pod's readiness.
 
     That is not the case if the Service also publishes pods that are not ready. It is also not the
@@ -48,10 +48,10 @@ def serves(service: ServiceSpec, labels: Mapping[str, str], *, peers: bool) -> b
         return False
     if peers and service.cluster_ip == HEADLESS:
         return False
-    return bool(service.selector) and selects(service.selector or {}, labels)
+    return bool(service.selector) and selects_labels(service.selector or {}, labels)
 
 
-def is_replaced(pod: Pod) -> bool:
+def may_be_in_rolling_update(pod: Pod) -> bool:
     """Return whether a rolling update may replace other pods once this pod is ready.
 
     Bare pods and pods that run to completion have no rolling updates. They are reported as ready
@@ -62,12 +62,12 @@ def is_replaced(pod: Pod) -> bool:
     return controlled and pod.spec.restart_policy in {None, "Always"}
 
 
-def selects(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+def selects_labels(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:
     """Return whether a Service selector matches a pod with these labels."""
     return selector.items() <= labels.items()
 
 
-def join_networks(target: str) -> str:
+def format_join_advice(target: str) -> str:
     """Return the advice for a pod that clients can reach only by its own IP address."""
     return (
         f"if the pod networks of both clusters are joined, start this cluster's agent with "
@@ -75,7 +75,7 @@ def join_networks(target: str) -> str:
     )
 
 
-def unreachable(service: str, target: str, why: str) -> Condition:
+def build_unreachable_condition(service: str, target: str, why: str) -> Condition:
     """Build the `Ready=False` condition for an unreachable pod that a Service selects.
 
     `why` is the explanation for the user, and should end with a remedy.
@@ -91,12 +91,12 @@ def unreachable(service: str, target: str, why: str) -> Condition:
     )
 
 
-def connecting(service: str, target: str) -> Condition:
+def build_connecting_condition(service: str, target: str) -> Condition:
     """Build the `Ready=False` condition for a pod that the gateway has not yet connected to."""
     return Condition(
         type=READY,
         status="False",
-        reason=CONNECTING,
+        reason=CONNECTING_REASON,
         message=(
             f"Service {service} selects this pod, and the gateway is connecting to cluster "
             f"{target}. If this persists, the agent is newer than its manifests: apply "
@@ -110,16 +110,16 @@ def is_ready(pod: Pod) -> bool:
     return any(item.type == READY and item.status == "True" for item in pod.status.conditions or ())
 
 
-def is_ready_elsewhere(proxy: Pod) -> bool:
+def is_delegate_ready(proxy: Pod) -> bool:
     """Return whether a proxy's delegate is ready, even if the source cannot reach it."""
-    masking_reasons = {NOT_REACHABLE_REASON, CONNECTING}
+    masking_reasons = {NOT_REACHABLE_REASON, CONNECTING_REASON}
     conditions = proxy.status.conditions or ()
     return is_ready(proxy) or any(
         item.type == READY and item.reason in masking_reasons for item in conditions
     )
 
 
-def lost(target: str) -> Condition:
+def build_lost_condition(target: str) -> Condition:
     """Build the `Ready=False` condition for a pod whose target is lost.
 
     A pod on an unresponsive node would not be ready either.
@@ -132,7 +132,7 @@ def lost(target: str) -> Condition:
     )
 
 
-def shows(pod: Pod, condition: Condition) -> bool:
+def has_condition(pod: Pod, condition: Condition) -> bool:
     """Return whether a pod has a condition with the same type, reason and message."""
     return any(
         (item.type, item.reason, item.message)

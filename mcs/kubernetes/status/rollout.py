@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, cast
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Camel, Condition, Kind, Metadata, Object, Pod
-from mcs.kubernetes.status.delegate_status import shown
+from mcs.kubernetes.status.delegate_status import extract_status
 
 _IMAGE_ERRORS: Final = frozenset({"ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"})
 _CRASH_LOOP: Final = "CrashLoopBackOff"
@@ -68,11 +68,11 @@ class PodProblem(NamedTuple):
     """
 
     text: str
-    image: bool = False
-    crashes: bool = False
+    is_image_error: bool = False
+    is_crash_loop: bool = False
 
 
-def environment(workload: ReplicatedWorkload) -> dict[str, str]:
+def get_environment(workload: ReplicatedWorkload) -> dict[str, str]:
     """Return the environment variables of all containers in a workload's template, by name."""
     containers = cast(list[Json], workload.spec.template.spec.get("containers") or [])
     variables = [
@@ -81,7 +81,7 @@ def environment(workload: ReplicatedWorkload) -> dict[str, str]:
     return {str(variable["name"]): str(variable.get("value", "")) for variable in variables}
 
 
-def missing(workload: ReplicatedWorkload) -> str:
+def describe_pending_rollout(workload: ReplicatedWorkload) -> str:
     """Return why a rollout is incomplete, or "" if all pods are up to date and ready."""
     wanted, status = workload.spec.replicas, workload.status
     for condition in status.conditions or ():
@@ -97,7 +97,7 @@ def missing(workload: ReplicatedWorkload) -> str:
     return f"{ready} of {wanted} pods are ready"
 
 
-def current_pods(workload: ReplicatedWorkload, pods: Sequence[Pod]) -> list[Pod]:
+def select_updated_pods(workload: ReplicatedWorkload, pods: Sequence[Pod]) -> list[Pod]:
     """Return the pods of a workload's newest revision, or none if that revision has no pods yet."""
     status = workload.status
     if status.observed_generation < workload.metadata.generation or not status.updated_replicas:
@@ -111,16 +111,16 @@ def _get_revision(pod: Pod) -> list[str | None]:
     return [labels.get(key) for key in _REVISION_LABELS]
 
 
-def trouble(pod: Pod) -> PodProblem | None:
+def find_pod_problem(pod: Pod) -> PodProblem | None:
     """Return why a pod is not running, or None if it is running or starting."""
     for condition in pod.status.conditions or ():
         if (condition.type, condition.status) == ("PodScheduled", "False"):
             return PodProblem(condition.message or "the pod fits on no node")
-    status = shown(pod)
+    status = extract_status(pod)
     for container in (*status.init_container_statuses, *status.container_statuses):
         waiting = container.state.waiting
         if waiting and waiting.get("reason") not in _STARTING:
             reason = str(waiting.get("reason", ""))
             text = cast(str, waiting.get("message") or reason)
-            return PodProblem(text, image=reason in _IMAGE_ERRORS, crashes=reason == _CRASH_LOOP)
+            return PodProblem(text, is_image_error=reason in _IMAGE_ERRORS, is_crash_loop=reason == _CRASH_LOOP)
     return None

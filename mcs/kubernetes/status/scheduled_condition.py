@@ -12,18 +12,18 @@ from typing import Final
 
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.observations import phase_of
-from mcs.kubernetes.pods.constraints import gates
+from mcs.kubernetes.pod_phase import get_phase
+from mcs.kubernetes.pods.constraints import list_foreign_gates
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
 
-WAITING: Final = "WaitingForCluster"
-TRYING: Final = "WaitingForDelegate"
-REJECTED: Final = "DelegateRejected"
+WAITING_FOR_CLUSTER: Final = "WaitingForCluster"
+WAITING_FOR_DELEGATE: Final = "WaitingForDelegate"
+DELEGATE_REJECTED: Final = "DelegateRejected"
 _MAX_MESSAGE: Final = 1000
 
 
@@ -33,15 +33,15 @@ def build_waiting_condition(proxy: Pod, reason: str, message: str) -> Condition:
     return Condition(type=type, status="False", reason=reason, message=message[:_MAX_MESSAGE])
 
 
-def condition(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
+def build_waiting_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Json | None:
     """Return the patch that shows why a proxy waits, and clears an earlier attempt's containers.
 
     Return None if the proxy is up to date or has finished. Also return None if another controller
     gates the proxy, because Kubernetes reports that itself.
     """
-    if gates(proxy.spec) or phase_of(proxy).ended:
+    if list_foreign_gates(proxy.spec) or get_phase(proxy).ended:
         return None
-    changes = diff_container_statuses(proxy, delegate_status.shown(proxy), DelegateStatus())
+    changes = diff_container_statuses(proxy, delegate_status.extract_status(proxy), DelegateStatus())
     if changed := diff_conditions(proxy, [build_waiting_condition(proxy, reason, message)], at=at):
         changes["conditions"] = changed
-    return patch_of(proxy, changes=changes)
+    return build_status_patch(proxy, changes=changes)

@@ -42,7 +42,7 @@ def _get_compared_fields(item: Condition) -> tuple[str, str, str]:
     return item.status, item.reason or "", item.message or ""
 
 
-def patch_of(
+def build_status_patch(
     proxy: Pod,
     *,
     annotations: Mapping[str, str | None] | None = None,

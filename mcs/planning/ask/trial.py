@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.selection import Choice, Selection
-from mcs.decisions.node_fit import fits_empty
+from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.node_fit import fits_empty_node
 from mcs.errors import BadSettings
 from mcs.events.decisions import (
     Excluded,
@@ -27,16 +27,16 @@ from mcs.events.decisions import (
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import ObjectObserved, ProxyObserved
 from mcs.kubernetes.objects.dependencies import SERVICE_ACCOUNT
-from mcs.kubernetes.pods.templates import PodTemplate, stated
-from mcs.names import Keys, pool_to_grow
+from mcs.kubernetes.pods.templates import PodTemplate, find_objects_of_kind
+from mcs.names import Keys, get_prospective_pool
 from mcs.planning.engine import decide_until_stable
-from mcs.planning.forecast import quick_forecasts
-from mcs.projections.prospects import new_node
+from mcs.planning.forecast import forecast_if_quick
+from mcs.projections.prospects import build_prospective_node
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, Resources
-from mcs.text.amounts import iso_time
-from mcs.text.cluster_verdicts import ClusterVerdict, explained
+from mcs.text.amounts import format_iso_time
+from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts
 
 _SUGGESTION_STEPS: Final = {CPU: 100, MEMORY: 64 * 2**20}
 """Granularity of suggested requests. Other resources are suggested in whole units."""
@@ -54,7 +54,7 @@ _TEMPORARY_EXCLUSIONS: Final = {
 """Reasons to exclude a cluster that can end without any change to the pod or the nodes."""
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     """Predicted scheduling result for the pods of one template.
 
     Attributes:
@@ -72,11 +72,11 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     requests: Resources
     starts: Mapping[str, int]
     preempts: Mapping[str, int] = {}
-    grows: Mapping[tuple[str, str], int] = {}
+    scale_ups: Mapping[tuple[str, str], int] = {}
     verdicts: tuple[ClusterVerdict, ...] = ()
     group: GroupVerdict | None = None
-    ever: bool = True
-    smaller: Resources | None = None
+    could_ever_run: bool = True
+    suggested_requests: Resources | None = None
     forecast: Forecast | None = None
 
     @property
@@ -85,19 +85,19 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         return self.template.pods - sum(self.starts.values())
 
 
-def try_pods(
+def dry_run_pods(
     state: State, templates: Sequence[PodTemplate], source: str, keys: Keys
-) -> list[Answer]:
+) -> list[DryRunResult]:
     """Predict the result for each template if its pods were created now in cluster `source`.
 
     Raises:
         BadManifest, BadGroup, BadQuantity: The pods would be rejected.
     """
-    created = iso_time(state.now_ns)
+    created = format_iso_time(state.now_ns)
     # Pods are numbered across all templates, because two templates may have the same name.
     numbers = count()
     proxies_by_template = [
-        template.proxies(
+        template.observe_proxies(
             keys, numbers=islice(numbers, template.pods), source=source, created=created
         )
         for template in templates
@@ -114,26 +114,26 @@ def try_pods(
         if pods
     ]
     last_uids = [_find_last_waiting_pod(state, answer, pods) for answer, pods in answers]
-    forecasts = quick_forecasts(state, [uid for uid in last_uids if uid])
+    forecasts = forecast_if_quick(state, [uid for uid in last_uids if uid])
     return [
         msgspec.structs.replace(answer, forecast=forecasts.get(uid))
         for (answer, _), uid in zip(answers, last_uids, strict=True)
     ]
 
 
-def create_accounts(state: State, documents: Sequence[object], source: str, namespace: str) -> None:
+def create_service_accounts(state: State, documents: Sequence[object], source: str, namespace: str) -> None:
     """Add the ServiceAccounts among the documents to the state of cluster `source`.
 
     Pods from the same manifests can then use them. `namespace` is the default for documents that
     declare no namespace.
     """
-    for _, (account_namespace, name) in stated(documents, SERVICE_ACCOUNT, namespace):
+    for _, (account_namespace, name) in find_objects_of_kind(documents, SERVICE_ACCOUNT, namespace):
         if state.objects.get(source, SERVICE_ACCOUNT, name, account_namespace) is None:
             account = ObjectObserved(kind=SERVICE_ACCOUNT, name=name, namespace=account_namespace)
             state.objects.observe(source, account, 0, state.observed.sequence)
 
 
-def source_of(state: State, asked: str) -> str:
+def resolve_source_cluster(state: State, asked: str) -> str:
     """Validate the source cluster `asked`, or choose the first source cluster if it is empty.
 
     Raises:
@@ -156,23 +156,23 @@ def _build_result(
     template: PodTemplate,
     pods: Sequence[ProxyObserved],
     placed: Mapping[str, PodPlaced],
-) -> Answer:
+) -> DryRunResult:
     started = [placed[pod.uid] for pod in pods if pod.uid in placed]
     victims = {(event.target, id) for event in started for id in event.victims}
-    answer = Answer(
+    answer = DryRunResult(
         template=template,
         requests=pods[0].requests,
-        starts=Counter(event.target for event in started if not pool_to_grow(event.node)),
+        starts=Counter(event.target for event in started if not get_prospective_pool(event.node)),
         preempts=Counter(cluster for cluster, _ in victims),
-        grows=Counter(
-            (event.target, pool) for event in started if (pool := pool_to_grow(event.node))
+        scale_ups=Counter(
+            (event.target, pool) for event in started if (pool := get_prospective_pool(event.node))
         ),
     )
     first_waiting = next((pod for pod in pods if pod.uid not in placed), None)
     if first_waiting is None:
         return answer
-    proxy, selection = state.backlog.proxies[first_waiting.uid], Selection(state, apart=True)
-    verdicts = explained(state, selection, proxy)
+    proxy, selection = state.backlog.proxies[first_waiting.uid], ClusterSelector(state, apart=True)
+    verdicts = explain_verdicts(state, selection, proxy)
     lacking = {row.verdict.resource for row in verdicts if isinstance(row.verdict, Insufficient)}
     if proxy.deferred_group is not None:
         # The group is waiting for more members, so smaller requests would not help.
@@ -180,27 +180,27 @@ def _build_result(
     elif proxy.group is not None:
         # Each member may fit on its own, so the group as a whole can lack any resource.
         lacking |= proxy.requests.keys()
-    open_to = selection.open_to(state.backlog.queue.class_of(proxy))
+    open_to = selection.list_allowed_clusters(state.backlog.queue.classify(proxy))
     # The suggestion is for all pods of the template, so release the pods that were placed.
     for event in started:
-        selection.unbook(Choice(event.target, event.node), proxy.requests)
+        selection.cancel_reservation(NodeChoice(event.target, event.node), proxy.requests)
     return msgspec.structs.replace(
         answer,
         verdicts=verdicts,
         group=proxy.deferred_group,
-        ever=any(
+        could_ever_run=any(
             _is_temporarily_excluded(row)
             or (row.cluster in open_to and _could_run_on_empty_node(state, proxy, row.cluster))
             for row in verdicts
         ),
-        smaller=_suggest_smaller_requests(state, selection, proxy, len(pods), lacking),
+        suggested_requests=_suggest_smaller_requests(state, selection, proxy, len(pods), lacking),
     )
 
 
-def _find_last_waiting_pod(state: State, answer: Answer, pods: Sequence[ProxyObserved]) -> str:
+def _find_last_waiting_pod(state: State, answer: DryRunResult, pods: Sequence[ProxyObserved]) -> str:
     """Return the uid of the pod that would be placed last, or "" if no forecast applies."""
     waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
-    if not waiting or not answer.ever or answer.group is not None:
+    if not waiting or not answer.could_ever_run or answer.group is not None:
         return ""
     return max(waiting, key=lambda proxy: proxy.order).uid
 
@@ -214,18 +214,18 @@ def _could_run_on_empty_node(state: State, proxy: Proxy, cluster: str) -> bool:
     nodes = list(state.inventory.nodes.get(cluster, {}).values())
     for (name, _), pool in state.inventory.prospects.pools.items():
         if name == cluster:
-            nodes.append(new_node(cluster, pool.seen, ""))
-    return any(fits_empty(proxy.requests, proxy.constraints, node) for node in nodes)
+            nodes.append(build_prospective_node(cluster, pool.seen, ""))
+    return any(fits_empty_node(proxy.requests, proxy.constraints, node) for node in nodes)
 
 
 def _suggest_smaller_requests(
-    state: State, selection: Selection, proxy: Proxy, count: int, lacking: set[str]
+    state: State, selection: ClusterSelector, proxy: Proxy, count: int, lacking: set[str]
 ) -> Resources | None:
     """Return the largest requests with which `count` pods fit, reducing only one resource."""
 
     def count_fitting(requests: Resources) -> int:
-        pods = state.backlog.queue.class_of(msgspec.structs.replace(proxy, requests=requests))
-        free = [selection.replicas(pods, name) for name in selection.open_to(pods)]
+        pods = state.backlog.queue.classify(msgspec.structs.replace(proxy, requests=requests))
+        free = [selection.count_replicas(pods, name) for name in selection.list_allowed_clusters(pods)]
         return sum(free) if proxy.group is None or proxy.group.spread else max(free, default=0)
 
     best, share = None, 0.0

@@ -26,7 +26,7 @@ from mcs.planning.workload import (
     MAX_PODS_PER_NODE,
     ClusterDefinition,
     Node,
-    Workload,
+    SimulatedWorkload,
     WorkloadPod,
     create_random,
     create_shape,
@@ -49,7 +49,7 @@ _MIB_BITS: Final = 20
 _MILLI_PER_GPU: Final = 1000
 
 
-def read(paths: Sequence[Path], *, clusters: int, seed: int, limit: int | None = None) -> Workload:
+def read_trace(paths: Sequence[Path], *, clusters: int, seed: int, limit: int | None = None) -> SimulatedWorkload:
     """Read a workload from the CSV files of a trace.
 
     Args:
@@ -96,7 +96,7 @@ def _build_workload(
     seed: int,
     limit: int | None,
     name: str,
-) -> Workload:
+) -> SimulatedWorkload:
     names = [f"cluster{number}" for number in range(1, clusters + 1)]
     sorted_nodes = sorted(nodes, key=_get_node_sort_key)
     ran = sorted((row for row in rows if row.ran), key=lambda row: (row.created_s, row.name))
@@ -125,7 +125,7 @@ def _build_workload(
         notes.append(f"Left out: {skipped} that never ran in the trace (no duration).")
     if len(taken) < len(ran):
         notes.append(f"Only the first {len(taken)} of {len(ran)} pods are simulated.")
-    return Workload(
+    return SimulatedWorkload(
         name=name,
         clusters=tuple(
             ClusterDefinition(name=cluster, nodes=tuple(sorted_nodes[number::clusters]))

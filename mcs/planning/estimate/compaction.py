@@ -23,9 +23,9 @@ from msgspec import structs
 
 from mcs.events.decisions import PodPlaced
 from mcs.planning.engine import create_state, decide_until_stable
-from mcs.planning.playback import submit_pods, unlimited_policy
+from mcs.planning.playback import submit_pods, create_simulation_policy
 from mcs.planning.statistics import compute_percentile
-from mcs.planning.workload import ClusterDefinition, Node, Workload, WorkloadPod, create_random
+from mcs.planning.workload import ClusterDefinition, Node, SimulatedWorkload, WorkloadPod, create_random
 
 _PERCENTILE: Final = 90
 
@@ -55,7 +55,7 @@ class ClusterNode:
 
 
 def find_minimum_nodes(
-    workload: Workload,
+    workload: SimulatedWorkload,
     policy: str,
     *,
     seed: int,
@@ -73,7 +73,7 @@ def find_minimum_nodes(
     """
     fitting = _drop_pods_unfit_for_source(workload)
 
-    def search(part: Workload) -> list[int]:
+    def search(part: SimulatedWorkload) -> list[int]:
         # Every search uses the same seed, so that a federation of one cluster needs exactly as
         # many nodes as that cluster alone.
         return _search_minimum(part, policy, create_random("nodes", seed), trials, progress)
@@ -88,7 +88,7 @@ def find_minimum_nodes(
     )
 
 
-def find_peak_pods(workload: Workload) -> tuple[tuple[WorkloadPod, ...], ...]:
+def find_peak_pods(workload: SimulatedWorkload) -> tuple[tuple[WorkloadPod, ...], ...]:
     """Return the pods that would run at the peak demand of each resource, if no pod waited."""
     begins: dict[int, list[WorkloadPod]] = defaultdict(list)
     ends: dict[int, list[WorkloadPod]] = defaultdict(list)
@@ -149,7 +149,7 @@ def bisect_node_count(
 
 
 def _search_minimum(
-    workload: Workload,
+    workload: SimulatedWorkload,
     policy: str,
     random: Random,
     trials: int,
@@ -185,7 +185,7 @@ def _can_place_all(
     for candidate in candidates:
         nodes[candidate.cluster].append(candidate.node)
     clusters = [ClusterDefinition(name=name, nodes=tuple(nodes[name])) for name in nodes]
-    state = create_state(clusters, unlimited_policy(policy))
+    state = create_state(clusters, create_simulation_policy(policy))
     submit_pods(state, pods)
     return sum(isinstance(event, PodPlaced) for event in decide_until_stable(state)) == len(pods)
 
@@ -205,7 +205,7 @@ def _has_enough_total_capacity(
     return all(offered[name] >= amount for name, amount in requested.items())
 
 
-def _drop_pods_unfit_for_source(workload: Workload) -> Workload:
+def _drop_pods_unfit_for_source(workload: SimulatedWorkload) -> SimulatedWorkload:
     """Return the workload without the pods that fit on no empty node of their source cluster."""
     nodes = {cluster.name: cluster.nodes for cluster in workload.clusters}
     fitting = {

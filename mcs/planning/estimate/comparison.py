@@ -13,11 +13,11 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from mcs.planning.estimate.compaction import NodeCounts, find_minimum_nodes
 from mcs.planning.estimate.measures import WorkloadMetrics, compute_metrics
-from mcs.planning.growth import Growth
+from mcs.planning.growth import AutoscalerSettings
 from mcs.planning.playback import WorkloadResult, simulate_workload
-from mcs.planning.workload import Workload
-from mcs.text.decision_text import reasons_words
-from mcs.text.phrases import plain
+from mcs.planning.workload import SimulatedWorkload
+from mcs.text.decision_text import describe_deferral_reasons
+from mcs.text.phrases import to_plain_text
 
 FEDERATION: Final = "federation"
 SEPARATE: Final = "separate"
@@ -63,10 +63,10 @@ class EstimateReport(msgspec.Struct, frozen=True, kw_only=True):
     nodes_needed: list[NodesNeeded]
 
 
-def compare(
-    workload: Workload,
+def compare_setups(
+    workload: SimulatedWorkload,
     policies: Sequence[str],
-    growth: Growth,
+    growth: AutoscalerSettings,
     *,
     separate: bool,
     trials: int,
@@ -87,7 +87,7 @@ def compare(
     setups = [(FEDERATION, policy) for policy in policies]
     if separate:
         setups.insert(0, (SEPARATE, policies[0]))
-    autoscaling_variants = (Growth(), growth) if growth.pools else (Growth(),)
+    autoscaling_variants = (AutoscalerSettings(), growth) if growth.pools else (AutoscalerSettings(),)
     variants = [(*setup, autoscaling) for setup in setups for autoscaling in autoscaling_variants]
     simulations, needed = [], []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn())
@@ -126,5 +126,5 @@ def compare(
 
 
 def _count_unschedulable_by_reason(result: WorkloadResult) -> dict[str, int]:
-    texts = Counter(plain(reasons_words(reasons)) for _, reasons in result.unschedulable)
+    texts = Counter(to_plain_text(describe_deferral_reasons(reasons)) for _, reasons in result.unschedulable)
     return dict(texts.most_common())

@@ -17,7 +17,7 @@ from mcs.planning.workload import (
     ClusterDefinition,
     Node,
     PodShape,
-    Workload,
+    SimulatedWorkload,
     WorkloadPod,
     create_random,
     create_shape,
@@ -43,7 +43,7 @@ _POD_SIZES: Final = (
 
 
 @dataclass(frozen=True, kw_only=True)
-class Size:
+class WorkloadSize:
     """Size of a synthetic workload, with `nodes` in each cluster and `pods` in total."""
 
     clusters: int = 4
@@ -58,7 +58,7 @@ class _PodTemplate(NamedTuple):
     duration_s: int
 
 
-def generate(name: str, size: Size, seed: int) -> Workload:
+def generate_workload(name: str, size: WorkloadSize, seed: int) -> SimulatedWorkload:
     """Generate a workload from the model `name`, which is a key of `MODELS`."""
     description, generate_arrivals = MODELS[name]
     clusters = tuple(_create_cluster(number, size.nodes) for number in range(1, size.clusters + 1))
@@ -77,7 +77,7 @@ def generate(name: str, size: Size, seed: int) -> Workload:
         )
         for number, (time_s, source, template) in enumerate(arrivals, 1)
     )
-    return Workload(
+    return SimulatedWorkload(
         name=name, clusters=clusters, pods=pods, notes=(description, f"Generated from seed {seed}.")
     )
 
@@ -86,7 +86,7 @@ _Arrivals = Iterable[tuple[float, int, _PodTemplate]]
 """Triples of arrival time, index of the source cluster, and pod."""
 
 
-def _generate_steady(random: Random, size: Size) -> _Arrivals:
+def _generate_steady(random: Random, size: WorkloadSize) -> _Arrivals:
     templates = [_draw_template(random) for _ in range(size.pods)]
     span_s = _compute_arrival_span(templates, size)
     return [
@@ -95,7 +95,7 @@ def _generate_steady(random: Random, size: Size) -> _Arrivals:
     ]
 
 
-def _generate_bursts(random: Random, size: Size) -> _Arrivals:
+def _generate_bursts(random: Random, size: WorkloadSize) -> _Arrivals:
     """Generate batches of identical pods. Each batch arrives in one cluster all at once."""
     batches: list[list[_PodTemplate]] = []
     remaining = size.pods
@@ -112,7 +112,7 @@ def _generate_bursts(random: Random, size: Size) -> _Arrivals:
     return arrivals
 
 
-def _generate_diurnal(random: Random, size: Size) -> _Arrivals:
+def _generate_diurnal(random: Random, size: WorkloadSize) -> _Arrivals:
     """Generate arrivals with a daily cycle that is shifted from cluster to cluster."""
     templates = [_draw_template(random) for _ in range(size.pods)]
     span_s = _compute_arrival_span(templates, size)
@@ -130,7 +130,7 @@ def _draw_diurnal_arrival(random: Random, span_s: float, clusters: int) -> tuple
             return time_s, source
 
 
-def _generate_heavy_tail(random: Random, size: Size) -> _Arrivals:
+def _generate_heavy_tail(random: Random, size: WorkloadSize) -> _Arrivals:
     """Generate mostly small, short pods and a few large or long ones (Pareto distribution)."""
     templates = []
     for _ in range(size.pods):
@@ -147,7 +147,7 @@ def _generate_heavy_tail(random: Random, size: Size) -> _Arrivals:
     ]
 
 
-MODELS: Final[dict[str, tuple[str, Callable[[Random, Size], _Arrivals]]]] = {
+MODELS: Final[dict[str, tuple[str, Callable[[Random, WorkloadSize], _Arrivals]]]] = {
     "steady": ("Pods of five sizes arrive evenly in all clusters.", _generate_steady),
     "bursts": (
         "Identical pods arrive in batches, each batch in a random cluster.",
@@ -188,7 +188,7 @@ def _draw_duration(random: Random) -> int:
     return 1 + int(random.expovariate(1 / _MEAN_DURATION_S))
 
 
-def _compute_arrival_span(templates: Iterable[_PodTemplate], size: Size) -> float:
+def _compute_arrival_span(templates: Iterable[_PodTemplate], size: WorkloadSize) -> float:
     """Return the seconds over which the pods must arrive to need the fraction `LOAD` of the cpu."""
     work = sum(template.shape.requests[CPU] * template.duration_s for template in templates)
     return work / (LOAD * size.clusters * size.nodes * _NODE_CPU)

@@ -13,18 +13,18 @@ from rich.table import Table
 from mcs.planning.estimate.comparison import EstimateReport, NodesNeeded, SimulationSummary
 from mcs.planning.estimate.measures import Utilization
 from mcs.planning.statistics import shorten_resource_name
-from mcs.planning.workload import Workload
-from mcs.text.amounts import lasting
-from mcs.text.phrases import Phrase, bad, good, phrase, quiet
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.planning.workload import SimulatedWorkload
+from mcs.text.amounts import format_duration
+from mcs.text.phrases import StyledText, bad, good, build_text, quiet
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _BARS: Final = "▁▂▃▄▅▆▇█"
 _MAX_REASONS: Final = 5
 _WIDTH_WITHOUT_TERMINAL: Final = 120
 
 
-def print_comparison(workload: Workload, report: EstimateReport) -> None:
+def print_estimate_report(workload: SimulatedWorkload, report: EstimateReport) -> None:
     """Print the tables of waiting times, utilization and required nodes."""
     width = None if sys.stdout.isatty() else _WIDTH_WITHOUT_TERMINAL
     console = Console(highlight=False, soft_wrap=True, width=width)
@@ -34,16 +34,16 @@ def print_comparison(workload: Workload, report: EstimateReport) -> None:
     )
     console.print(
         f"[bold]{workload.name}[/]: {_pluralize(len(workload.pods), 'pod')} in "
-        f"{lasting(workload.arrival_span_s)} for {_pluralize(len(workload.clusters), 'cluster')} "
+        f"{format_duration(workload.arrival_span_s)} for {_pluralize(len(workload.clusters), 'cluster')} "
         f"with {_pluralize(workload.node_count, 'node')}; average demand: {', '.join(demand)}"
     )
     for note in workload.notes:
-        console.print(paint(phrase(quiet(note))))
+        console.print(to_rich_text(build_text(quiet(note))))
     console.print("\n[bold]Waiting time[/], from creation to placement")
     console.print(_build_wait_table(report.playbacks))
     for simulation in report.playbacks:
         for line in _describe_unschedulable(simulation):
-            console.print(paint(line))
+            console.print(to_rich_text(line))
     if any(simulation.growing for simulation in report.playbacks):
         console.print("\n[bold]Node time[/], until the last pod ends")
         console.print(_build_node_time_table(report.playbacks))
@@ -53,19 +53,19 @@ def print_comparison(workload: Workload, report: EstimateReport) -> None:
         console.print("\n[bold]Nodes needed[/] for every pod to start without waiting")
         console.print(_build_nodes_needed_table(report.nodes_needed))
         for needed in report.nodes_needed:
-            console.print(paint(_describe_savings(needed)))
+            console.print(to_rich_text(_describe_savings(needed)))
 
 
 def _build_wait_table(simulations: list[SimulationSummary]) -> Table:
     right = ("no wait", "mean", "p50", "p90", "p99", "max", "remote", "makespan", "unschedulable")
-    table = table_of("clusters", "policy", *right, right=right)
+    table = create_table("clusters", "policy", *right, right=right)
     for simulation in simulations:
         metrics = simulation.measures
         table.add_row(
             *_format_label(simulation),
             *metrics.waits.format_cells(),
             f"{metrics.remote / max(1, metrics.ran):.0%}",
-            lasting(metrics.makespan_s),
+            format_duration(metrics.makespan_s),
             str(metrics.unschedulable),
         )
     return table
@@ -79,27 +79,27 @@ def _format_label(simulation: SimulationSummary) -> tuple[str, str]:
 
 def _build_node_time_table(simulations: list[SimulationSummary]) -> Table:
     right = ("nodes added", "node time", "idle")
-    table = table_of("clusters", "policy", *right, right=right)
+    table = create_table("clusters", "policy", *right, right=right)
     for simulation in simulations:
         time = simulation.measures.machines
         idle = f"{time.idle_s / max(1, time.paid_s):.0%}"
-        table.add_row(*_format_label(simulation), str(time.bought), lasting(time.paid_s), idle)
+        table.add_row(*_format_label(simulation), str(time.bought), format_duration(time.paid_s), idle)
     return table
 
 
-def _describe_unschedulable(simulation: SimulationSummary) -> Iterator[Phrase]:
+def _describe_unschedulable(simulation: SimulationSummary) -> Iterator[StyledText]:
     """Yield one line for each of the most common reasons why pods never ran."""
     clusters = f"{simulation.clusters}, autoscaled" if simulation.growing else simulation.clusters
     for reason, count in islice(simulation.reasons.items(), _MAX_REASONS):
         pods = bad(f"{_pluralize(count, 'pod')} unschedulable")
-        yield phrase(pods, f" ({clusters}, {simulation.policy}): {reason}")
+        yield build_text(pods, f" ({clusters}, {simulation.policy}): {reason}")
     if unlisted := sum(islice(simulation.reasons.values(), _MAX_REASONS, None)):
-        yield phrase(quiet(f"and {unlisted} more"))
+        yield build_text(quiet(f"and {unlisted} more"))
 
 
 def _build_utilization_table(simulations: list[SimulationSummary]) -> Table:
     right = ("used", "fragmented", "free", "peak")
-    table = table_of("clusters", "policy", "resource", *right, "used, over time", right=right)
+    table = create_table("clusters", "policy", "resource", *right, "used, over time", right=right)
     for simulation in simulations:
         for index, (name, usage) in enumerate(simulation.measures.utilization.items()):
             free = 1 - usage.used - usage.fragmented
@@ -119,7 +119,7 @@ def _draw_sparkline(utilization: Utilization) -> str:
 
 def _build_nodes_needed_table(results: list[NodesNeeded]) -> Table:
     right = ("current", "separate", "federation", "saved")
-    table = table_of("policy", *right, right=right)
+    table = create_table("policy", *right, right=right)
     for needed in results:
         counts = needed.nodes
         saved = counts.separate - counts.federation
@@ -128,11 +128,11 @@ def _build_nodes_needed_table(results: list[NodesNeeded]) -> Table:
     return table
 
 
-def _describe_savings(needed: NodesNeeded) -> Phrase:
+def _describe_savings(needed: NodesNeeded) -> StyledText:
     counts = needed.nodes
     saved = counts.separate - counts.federation
     ignored = _pluralize(counts.left_out, "pod")
-    return phrase(
+    return build_text(
         f"{needed.policy}: separate clusters need {_pluralize(counts.separate, 'node')}, "
         f"a federation needs {counts.federation}: ",
         good(f"{_pluralize(saved, 'node')} saved") if saved > 0 else bad("no node saved"),

@@ -12,16 +12,16 @@ from rich.table import Table
 from mcs.planning.statistics import format_wait, shorten_resource_name
 from mcs.planning.what_if.outcome import ClusterStatistics, OutcomeDifference, OutcomeStatistics
 from mcs.projections.timeline import Sample
-from mcs.text.phrases import Phrase, cluster, listed, phrase, quiet, verb
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.phrases import StyledText, cluster, join_texts, build_text, quiet, verb
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _MAX_LISTED_MOVES: Final = 6
 _WAIT_TITLES: Final = ("no wait", "mean wait", "p50", "p90", "p99", "max")
 _EMPTY_CLUSTER: Final = ClusterStatistics(pods=0, nodes=0, unused=0)
 
 
-class Column(msgspec.Struct, frozen=True, kw_only=True):
+class OutcomeColumn(msgspec.Struct, frozen=True, kw_only=True):
     """One outcome in the report of `mcs what-if`.
 
     Attributes:
@@ -38,37 +38,37 @@ class Column(msgspec.Struct, frozen=True, kw_only=True):
     compared: OutcomeDifference | None = None
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class WhatIfReport(msgspec.Struct, frozen=True, kw_only=True):
     """Result of `mcs what-if`. The RFC 3339 times `begin` and `end` are empty for a trace."""
 
     begin: str
     end: str
     pods: int
     notes: list[str]
-    outcomes: list[Column]
+    outcomes: list[OutcomeColumn]
 
 
-def answer_view(answer: Answer) -> RenderableType:
+def render_what_if_report(answer: WhatIfReport) -> RenderableType:
     """Render the result of `mcs what-if` for the terminal."""
     return Group(
-        *(paint(phrase(quiet(note))) for note in answer.notes),
+        *(to_rich_text(build_text(quiet(note))) for note in answer.notes),
         _build_statistics_table(answer.outcomes),
         _build_cluster_table(answer.outcomes),
         *(
-            paint(_describe_difference(column.name, column.compared))
+            to_rich_text(_describe_difference(column.name, column.compared))
             for column in answer.outcomes
             if column.compared is not None
         ),
     )
 
 
-def _build_statistics_table(columns: Sequence[Column]) -> Table:
+def _build_statistics_table(columns: Sequence[OutcomeColumn]) -> Table:
     statistics = [column.figures for column in columns]
     names = [column.name for column in columns]
-    table = table_of("pods", *names, right=names)
+    table = create_table("pods", *names, right=names)
 
     def add_row(title: str, cells: Iterable[str]) -> None:
-        table.add_row(paint(phrase(title)), *cells)
+        table.add_row(to_rich_text(build_text(title)), *cells)
 
     add_row("ran", [f"{stats.ran:,}" for stats in statistics])
     add_row("still waiting", [f"{stats.waiting:,}" for stats in statistics])
@@ -84,29 +84,29 @@ def _build_statistics_table(columns: Sequence[Column]) -> Table:
     return table
 
 
-def _build_cluster_table(columns: Sequence[Column]) -> Table:
+def _build_cluster_table(columns: Sequence[OutcomeColumn]) -> Table:
     """Build the table of how many pods ran in each cluster and how many nodes ran no pod."""
     names = [column.name for column in columns]
-    table = table_of("cluster", *names, right=names)
+    table = create_table("cluster", *names, right=names)
     for name in sorted({name for column in columns for name in column.figures.clusters}):
         cells = []
         for column in columns:
             stats = column.figures.clusters.get(name, _EMPTY_CLUSTER)
             unused = f", {stats.unused} of {stats.nodes} nodes unused" if stats.unused else ""
             cells.append(f"{stats.pods:,}{unused}")
-        table.add_row(paint(phrase(cluster(name))), *cells)
+        table.add_row(to_rich_text(build_text(cluster(name))), *cells)
     return table
 
 
-def _describe_difference(name: str, difference: OutcomeDifference) -> Phrase:
+def _describe_difference(name: str, difference: OutcomeDifference) -> StyledText:
     """Describe how many pods changed their cluster compared with the baseline, and their waits."""
     same = f"{difference.same:,} of {difference.both:,} pods run in the same cluster"
     waits = f"waits differ by {format_wait(difference.waits_differ_s)} on average"
     moves = [
-        phrase(f"{count:,} ", cluster(old), " → ", cluster(new))
+        build_text(f"{count:,} ", cluster(old), " → ", cluster(new))
         for old, new, count in difference.moved[:_MAX_LISTED_MOVES]
     ]
     if unlisted := sum(count for *_, count in difference.moved[_MAX_LISTED_MOVES:]):
-        moves.append(phrase(f"{unlisted:,} others"))
-    moved = phrase(", the others move (", listed(moves), ")") if moves else ""
-    return phrase(verb(name), f": {same}", moved, f"; {waits}")
+        moves.append(build_text(f"{unlisted:,} others"))
+    moved = build_text(", the others move (", join_texts(moves), ")") if moves else ""
+    return build_text(verb(name), f": {same}", moved, f"; {waits}")

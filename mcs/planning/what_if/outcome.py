@@ -34,7 +34,7 @@ _WAITING: Final = ""
 """Placeholder for the cluster name when counting waiting pods."""
 
 
-class Demand(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+class RecordedPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The source cluster, requests, arrival time and duration of a recorded pod.
 
     Attributes:
@@ -45,11 +45,11 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     source: str
     requests: Resources
     arrived_ms: int
-    length_ms: int | None
+    duration_ms: int | None
     grace_ms: int = 0
 
 
-class Stay(msgspec.Struct, gc=False):
+class RunInterval(msgspec.Struct, gc=False):
     """The interval in which a pod ran on a node. A preempted pod can have several intervals."""
 
     uid: str
@@ -59,7 +59,7 @@ class Stay(msgspec.Struct, gc=False):
     end_ms: int
 
 
-class Supply(msgspec.Struct):
+class NodeLifetime(msgspec.Struct):
     """A node as it was last observed, with the interval in which it existed."""
 
     cluster: str
@@ -68,7 +68,7 @@ class Supply(msgspec.Struct):
     end_ms: int
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class SchedulingOutcome(msgspec.Struct, frozen=True, kw_only=True):
     """The recorded or simulated result of scheduling the pods of a recording.
 
     Attributes:
@@ -80,9 +80,9 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     length_ms: int
-    demand: Mapping[str, Demand]
-    supply: list[Supply]
-    stays: list[Stay]
+    pods: Mapping[str, RecordedPod]
+    nodes: list[NodeLifetime]
+    runs: list[RunInterval]
     waiting: Mapping[str, Mapping[str, Verdict]]
 
 
@@ -129,17 +129,17 @@ class OutcomeDifference(msgspec.Struct, frozen=True, kw_only=True):
     moved: list[tuple[str, str, int]]
 
 
-def figures(outcome: Outcome) -> OutcomeStatistics:
+def compute_statistics(outcome: SchedulingOutcome) -> OutcomeStatistics:
     """Compute the pod counts, waiting times, utilization and cost of an outcome."""
-    nodes = {(lifetime.cluster, lifetime.node.name) for lifetime in outcome.supply}
-    busy = {(run.target, run.node) for run in outcome.stays}
+    nodes = {(lifetime.cluster, lifetime.node.name) for lifetime in outcome.nodes}
+    busy = {(run.target, run.node) for run in outcome.runs}
     # A preempted pod runs more than once, but only its first run counts here.
-    first_runs = {run.uid: run for run in reversed(outcome.stays)}.values()
+    first_runs = {run.uid: run for run in reversed(outcome.runs)}.values()
     ran = Counter(run.target for run in first_runs)
     return OutcomeStatistics(
         ran=len(first_runs),
         waiting=len(outcome.waiting),
-        remote=sum(run.target != outcome.demand[run.uid].source for run in first_runs),
+        remote=sum(run.target != outcome.pods[run.uid].source for run in first_runs),
         waits=summarize_waits(_compute_wait_ms(outcome, run) // 1000 for run in first_runs),
         used=_measure_utilization(outcome),
         price=_compute_price(outcome),
@@ -154,10 +154,10 @@ def figures(outcome: Outcome) -> OutcomeStatistics:
     )
 
 
-def difference(before: Outcome, after: Outcome) -> OutcomeDifference:
+def compare_outcomes(before: SchedulingOutcome, after: SchedulingOutcome) -> OutcomeDifference:
     """Compare the clusters and waiting times of the pods that ran in both outcomes."""
-    old_runs = {run.uid: run for run in before.stays}
-    pairs = [(old_runs[run.uid], run) for run in after.stays if run.uid in old_runs]
+    old_runs = {run.uid: run for run in before.runs}
+    pairs = [(old_runs[run.uid], run) for run in after.runs if run.uid in old_runs]
     targets = Counter((old.target, new.target) for old, new in pairs)
     moves = [(old, new, count) for (old, new), count in targets.items() if old != new]
     differences_ms = (
@@ -171,7 +171,7 @@ def difference(before: Outcome, after: Outcome) -> OutcomeDifference:
     )
 
 
-def time_line(outcome: Outcome, left: Mapping[str, int], begin_ms: int) -> list[Sample]:
+def build_timeline(outcome: SchedulingOutcome, left: Mapping[str, int], begin_ms: int) -> list[Sample]:
     """Return the numbers of running and waiting pods over time, for the chart in the web UI.
 
     Args:
@@ -181,14 +181,14 @@ def time_line(outcome: Outcome, left: Mapping[str, int], begin_ms: int) -> list[
     """
     # Each change is (time, cluster or _WAITING, change in the number of pods).
     changes: list[tuple[int, str, int]] = []
-    waiting_since = {uid: pod.arrived_ms for uid, pod in outcome.demand.items()}
-    for run in outcome.stays:
+    waiting_since = {uid: pod.arrived_ms for uid, pod in outcome.pods.items()}
+    for run in outcome.runs:
         since_ms = min(waiting_since[run.uid], run.begin_ms)
         changes += [(since_ms, _WAITING, 1), (run.begin_ms, _WAITING, -1)]
         changes += [(run.begin_ms, run.target, 1), (run.end_ms, run.target, -1)]
         # If the pod was preempted, it waits again from the end of this run.
         waiting_since[run.uid] = run.end_ms
-    ran = {run.uid for run in outcome.stays}
+    ran = {run.uid for run in outcome.runs}
     for uid, since_ms in waiting_since.items():
         if uid in outcome.waiting or uid not in ran:
             changes += [(since_ms, _WAITING, 1), (left.get(uid, outcome.length_ms), _WAITING, -1)]
@@ -204,17 +204,17 @@ def time_line(outcome: Outcome, left: Mapping[str, int], begin_ms: int) -> list[
     return samples
 
 
-def _compute_wait_ms(outcome: Outcome, run: Stay) -> int:
-    return max(0, run.begin_ms - outcome.demand[run.uid].arrived_ms)
+def _compute_wait_ms(outcome: SchedulingOutcome, run: RunInterval) -> int:
+    return max(0, run.begin_ms - outcome.pods[run.uid].arrived_ms)
 
 
-def _measure_utilization(outcome: Outcome) -> dict[str, float]:
+def _measure_utilization(outcome: SchedulingOutcome) -> dict[str, float]:
     used = sum_resource_time(
-        (outcome.demand[run.uid].requests, run.end_ms - run.begin_ms) for run in outcome.stays
+        (outcome.pods[run.uid].requests, run.end_ms - run.begin_ms) for run in outcome.runs
     )
     capacity = sum_resource_time(
         (lifetime.node.allocatable, lifetime.end_ms - lifetime.begin_ms)
-        for lifetime in outcome.supply
+        for lifetime in outcome.nodes
     )
     return {
         name: compute_utilization(used[name], capacity[name])
@@ -223,9 +223,9 @@ def _measure_utilization(outcome: Outcome) -> dict[str, float]:
     }
 
 
-def _compute_price(outcome: Outcome) -> float | None:
+def _compute_price(outcome: SchedulingOutcome) -> float | None:
     prices = {}
-    for lifetime in outcome.supply:
+    for lifetime in outcome.nodes:
         with contextlib.suppress(KeyError, BadQuantity):
             # Parsing the label as a cpu quantity gives the price in thousandths.
             prices[lifetime.cluster, lifetime.node.name] = parse(CPU, lifetime.node.labels["price"])
@@ -233,8 +233,8 @@ def _compute_price(outcome: Outcome) -> float | None:
         return None
     total = sum(
         prices.get((run.target, run.node), 0)
-        * outcome.demand[run.uid].requests.get(CPU, 0)
+        * outcome.pods[run.uid].requests.get(CPU, 0)
         * (run.end_ms - run.begin_ms)
-        for run in outcome.stays
+        for run in outcome.runs
     )
     return total / (1000 * 1000 * _HOUR_MS)

@@ -35,12 +35,12 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.planning.what_if.outcome import Demand, Outcome, Stay, Supply
-from mcs.planning.what_if.recording import Bound, Fact, Happening, Recording
+from mcs.planning.what_if.outcome import RecordedPod, SchedulingOutcome, RunInterval, NodeLifetime
+from mcs.planning.what_if.recording import RecordedBinding, RecordedFact, RecordableEvent, Recording
 from mcs.planning.workload import Node
-from mcs.projections.history import kind_of
+from mcs.projections.history import get_workload_key
 from mcs.projections.listeners import PlacementListener
-from mcs.projections.membership import Admission
+from mcs.projections.membership import FrameAdmission
 from mcs.projections.proxy import Proxy
 from mcs.projections.runs import Run, RunTracker
 from mcs.projections.serialization import dump
@@ -63,7 +63,7 @@ class Recorder(PlacementListener):
         self._base = b""
         self._begin_ms = begin_ms
         self._runs = RunTracker()
-        self._facts: list[Fact] = []
+        self._facts: list[RecordedFact] = []
         self._arrivals: dict[str, _Arrival] = {}
         self._left: dict[str, int] = {}
         self._stranded: set[str] = set()  # pods that were deleted while their cluster was lost
@@ -71,8 +71,8 @@ class Recorder(PlacementListener):
         self._unanswered = (-1, 0)  # the last cycle before news for waiting pods, and their time
         self._burst_ms = 0  # when the last news began that came at once
         self._placing = (0, 0)  # the last observation before a cycle that placed, and its time
-        self._supply: list[Supply] = []
-        self._there: dict[tuple[str, str], Supply] = {}
+        self._supply: list[NodeLifetime] = []
+        self._there: dict[tuple[str, str], NodeLifetime] = {}
         # These two describe the state before the observation frame that is being folded.
         self._pods_before: set[str] = set()
         self._commands_before = 0
@@ -107,11 +107,11 @@ class Recorder(PlacementListener):
             for stay in stays
             if stay.uid in left and stay.uid not in self._stranded
         }
-        outcome = Outcome(
+        outcome = SchedulingOutcome(
             length_ms=length_ms,
-            demand=self._demand(runs, graces),
-            supply=self._supply,
-            stays=sorted(stays, key=lambda stay: stay.begin_ms),
+            pods=self._demand(runs, graces),
+            nodes=self._supply,
+            runs=sorted(stays, key=lambda stay: stay.begin_ms),
             waiting={
                 uid: proxy.deferred or {}
                 for uid, (_, proxy) in self._arrivals.items()
@@ -119,7 +119,7 @@ class Recorder(PlacementListener):
             },
         )
         lags = sorted(self._lags.items())
-        return Recording(base=self._base, facts=self._facts, left=left, lags=lags, outcome=outcome)
+        return Recording(initial_state=self._base, facts=self._facts, deleted_at_ms=left, scheduler_lags=lags, outcome=outcome)
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
         """Record how late the scheduler placed pods, and what it decided about clusters."""
@@ -143,7 +143,7 @@ class Recorder(PlacementListener):
             run, charge = runs.running.get(id), state.inventory.placed.get(id)
             if run and charge and (run.node, run.requests) != (charge.node, charge.requests):
                 booked = self._placed_ms(run), run.target, run.node
-                self._note(Bound(run.uid, booked, charge.node, charge.requests))
+                self._note(RecordedBinding(run.uid, booked, charge.node, charge.requests))
                 self._await_cycle()
         runs.update(state, placements, self._now_ms)
         for run in runs.ended[ended:]:
@@ -159,7 +159,7 @@ class Recorder(PlacementListener):
         self._pods_before = self._present(frame.cluster) if _completes_resync(frame) else set()
 
     def after_observation(
-        self, state: State, message: DecodedObservation, admission: Admission | None
+        self, state: State, message: DecodedObservation, admission: FrameAdmission | None
     ) -> None:
         """Record the observations that do not depend on the scheduler's decisions."""
         super().after_observation(state, message, admission)
@@ -224,8 +224,8 @@ class Recorder(PlacementListener):
     def _elapsed_ms(self) -> int:
         return max(0, self._now_ms - self._begin_ms)
 
-    def _note(self, what: Happening) -> None:
-        self._facts.append(Fact(self._elapsed_ms, self._state.observed.sequence, what))
+    def _note(self, what: RecordableEvent) -> None:
+        self._facts.append(RecordedFact(self._elapsed_ms, self._state.observed.sequence, what))
 
     def _await_cycle(self) -> None:
         """Note news that may let a waiting pod start. The log does not say when the scheduler
@@ -246,7 +246,7 @@ class Recorder(PlacementListener):
         if uid in self._left:
             return
         self._left[uid] = self._elapsed_ms
-        placement = self._state.ledger.live(uid)
+        placement = self._state.ledger.get_live(uid)
         target = self._state.membership.members.get(placement.target) if placement else None
         if target is not None and target.lost:
             self._stranded.add(uid)
@@ -271,12 +271,12 @@ class Recorder(PlacementListener):
             return
         node = Node(name=name, allocatable=seen.allocatable, labels=seen.labels, taints=seen.taints)
         if known is None:
-            known = Supply(cluster, node, self._elapsed_ms, 0)
+            known = NodeLifetime(cluster, node, self._elapsed_ms, 0)
             self._there[cluster, name] = known
             self._supply.append(known)
         known.node = node
 
-    def _demand(self, runs: Mapping[str, Run], graces: Mapping[str, int]) -> dict[str, Demand]:
+    def _demand(self, runs: Mapping[str, Run], graces: Mapping[str, int]) -> dict[str, RecordedPod]:
         """The pods that arrived. One that never ran would run as long as others of its kind, or as
         all others.
         """
@@ -286,23 +286,23 @@ class Recorder(PlacementListener):
         for uid, (arrived_ms, proxy) in self._arrivals.items():
             run, length_ms = runs.get(uid), None
             if run is None:
-                past = self._state.history.kinds.get(kind_of(proxy))
+                past = self._state.history.kinds.get(get_workload_key(proxy))
                 length_ms = median_low(past.lengths_s) * 1000 if past is not None else of_all
             elif run.ended_ms and not run.deleted:
                 length_ms = run.ended_ms - max(run.placed_ms, self._begin_ms)
-            found[uid] = Demand(
+            found[uid] = RecordedPod(
                 source=proxy.source,
                 requests=proxy.requests,
                 arrived_ms=arrived_ms,
-                length_ms=length_ms,
+                duration_ms=length_ms,
                 grace_ms=graces.get(uid, 0),
             )
         return found
 
-    def _stay(self, run: Run, length_ms: int) -> Stay:
+    def _stay(self, run: Run, length_ms: int) -> RunInterval:
         """A run in the time of this recording."""
         end_ms = run.ended_ms - self._begin_ms if run.ended_ms else length_ms
-        return Stay(run.uid, run.target, run.node, self._placed_ms(run), end_ms)
+        return RunInterval(run.uid, run.target, run.node, self._placed_ms(run), end_ms)
 
     def _placed_ms(self, run: Run) -> int:
         """When a run began, in the time of this recording."""

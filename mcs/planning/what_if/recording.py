@@ -15,8 +15,8 @@ from mcs.events import ObservationFrame, subjects
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
 from mcs.events.observations import OperatorCommanded
 from mcs.planning.engine import create_state
-from mcs.planning.what_if.outcome import Demand, Outcome, Supply
-from mcs.planning.workload import Workload
+from mcs.planning.what_if.outcome import RecordedPod, SchedulingOutcome, NodeLifetime
+from mcs.planning.workload import SimulatedWorkload
 from mcs.projections.serialization import dump
 from mcs.quantities import Resources
 
@@ -24,7 +24,7 @@ UNTIL_DONE: Final = 1 << 62
 """Length of a recording that lasts until its last pod has finished."""
 
 
-class Bound(NamedTuple):
+class RecordedBinding(NamedTuple):
     """A delegate that was bound to another node, or with other requests, than mcs had reserved.
 
     Attributes:
@@ -34,18 +34,18 @@ class Bound(NamedTuple):
     """
 
     uid: str
-    booked: tuple[int, str, str]
+    reservation: tuple[int, str, str]
     node: str
     requests: Resources
 
 
-Happening = (
-    ObservationFrame | Bound | OperatorCommanded | ClusterLost | ClusterRecovered | PolicyActivated
+RecordableEvent = (
+    ObservationFrame | RecordedBinding | OperatorCommanded | ClusterLost | ClusterRecovered | PolicyActivated
 )
 """The types of event that a recording can contain."""
 
 
-class Fact(NamedTuple):
+class RecordedFact(NamedTuple):
     """An event in a recording.
 
     Attributes:
@@ -56,7 +56,7 @@ class Fact(NamedTuple):
 
     at_ms: int
     sequence: int
-    what: Happening
+    event: RecordableEvent
 
 
 class Recording(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,14 +72,14 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
         outcome: Where and when the pods really ran.
     """
 
-    base: bytes
-    facts: list[Fact]
-    left: dict[str, int]
-    lags: list[tuple[int, int]]
-    outcome: Outcome
+    initial_state: bytes
+    facts: list[RecordedFact]
+    deleted_at_ms: dict[str, int]
+    scheduler_lags: list[tuple[int, int]]
+    outcome: SchedulingOutcome
 
 
-def faster(recording: Recording, factor: float) -> Recording:
+def speed_up_recording(recording: Recording, factor: float) -> Recording:
     """Return a recording in which events occur `factor` times as fast, with unchanged durations."""
 
     def scale(at_ms: int) -> int:
@@ -87,59 +87,59 @@ def faster(recording: Recording, factor: float) -> Recording:
 
     replace, recorded = msgspec.structs.replace, recording.outcome
     return Recording(
-        base=recording.base,
+        initial_state=recording.initial_state,
         facts=[
             fact._replace(at_ms=scale(fact.at_ms))
             for fact in recording.facts
             # Recorded bindings do not apply, because different pods share a node at this speed.
-            if not isinstance(fact.what, Bound)
+            if not isinstance(fact.event, RecordedBinding)
         ],
-        left={uid: scale(at_ms) for uid, at_ms in recording.left.items()},
-        lags=[(scale(begin_ms), scale(end_ms)) for begin_ms, end_ms in recording.lags],
+        deleted_at_ms={uid: scale(at_ms) for uid, at_ms in recording.deleted_at_ms.items()},
+        scheduler_lags=[(scale(begin_ms), scale(end_ms)) for begin_ms, end_ms in recording.scheduler_lags],
         outcome=replace(
             recorded,
             length_ms=scale(recorded.length_ms),
-            demand={
+            pods={
                 uid: replace(pod, arrived_ms=scale(pod.arrived_ms))
-                for uid, pod in recorded.demand.items()
+                for uid, pod in recorded.pods.items()
             },
-            supply=[
+            nodes=[
                 replace(lifetime, begin_ms=scale(lifetime.begin_ms), end_ms=scale(lifetime.end_ms))
-                for lifetime in recorded.supply
+                for lifetime in recorded.nodes
             ],
         ),
     )
 
 
-def recording_of(workload: Workload) -> Recording:
+def create_recording(workload: SimulatedWorkload) -> Recording:
     """Convert a workload to a recording that lasts until its last pod has finished."""
     facts = []
     for (second, source), pods in groupby(workload.pods, lambda p: (p.arrival_s, p.source)):
         events = tuple(pod.to_observation(second) for pod in pods)
         frame = ObservationFrame(cluster=source, channel=subjects.PROXY, events=events)
-        facts.append(Fact(second * 1000, 1, frame))
+        facts.append(RecordedFact(second * 1000, 1, frame))
     return Recording(
-        base=dump(create_state(workload.clusters, Policy())),
+        initial_state=dump(create_state(workload.clusters, Policy())),
         facts=facts,
-        left={},
-        lags=[],
-        outcome=Outcome(
+        deleted_at_ms={},
+        scheduler_lags=[],
+        outcome=SchedulingOutcome(
             length_ms=UNTIL_DONE,
-            demand={
-                pod.name: Demand(
+            pods={
+                pod.name: RecordedPod(
                     source=pod.source,
                     requests=pod.shape.requests,
                     arrived_ms=pod.arrival_s * 1000,
-                    length_ms=pod.duration_s * 1000,
+                    duration_ms=pod.duration_s * 1000,
                 )
                 for pod in workload.pods
             },
-            supply=[
-                Supply(cluster.name, node, 0, UNTIL_DONE)
+            nodes=[
+                NodeLifetime(cluster.name, node, 0, UNTIL_DONE)
                 for cluster in workload.clusters
                 for node in cluster.nodes
             ],
-            stays=[],
+            runs=[],
             waiting={},
         ),
     )

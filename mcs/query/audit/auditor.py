@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.derivation import Derivation, claim_problem, derivation, derive, rules_of
+from mcs.decisions.derivation import Reproducibility, find_claim_problem, get_reproducibility, recompute_cycle, get_cycle_versions
 from mcs.errors import BadFrame, BadSubject
 from mcs.events import codec, subjects
 from mcs.events.checkpoints import Checkpoint
@@ -20,7 +20,7 @@ from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_d
 from mcs.events.observations import ClusterHeartbeat, Unknown
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
-from mcs.projections.frame_origins import FrameOrigins, Origin
+from mcs.projections.frame_origins import FrameOriginChecker, FrameOrigin
 from mcs.projections.state import DecodedObservation, Listener, State
 from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
 from mcs.query.audit.frame_chain import FrameChain, FrameError
@@ -76,13 +76,13 @@ class Auditor:
         self._start = start
         self._state: State | None = State(_FrameForwarder(self)) if heads == (1, 1) else None
         self._anchored = heads[1] == 1  # whether the running digest is known
-        self._lineage = FrameOrigins(heads[1])
+        self._lineage = FrameOriginChecker(heads[1])
         self._suspects: list[
             LogDifference
         ] = []  # the last messages, if they do not continue the chain
         self._digests: dict[int, str] = {}
         self._due: tuple[tuple[str, bytes], ...] | None = None  # the open cycle, derived
-        self._kind = Derivation.FOREIGN_RULES  # of the open cycle
+        self._kind = Reproducibility.FOREIGN_RULES  # of the open cycle
         self._unknown = False  # the open frame holds decisions that this version cannot read
         self._tainted = False  # after such a frame the state is a guess
         self._now = Stored(sequence=0, subject="", time_ns=0, data=b"")
@@ -185,17 +185,17 @@ class Auditor:
 
     def meet(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
         """Check that an agent wrote a cluster's frame, and in which order."""
-        judgement, counts = self._lineage.judge(frame, sequence, frame_digest), self.findings.counts
+        judgement, counts = self._lineage.classify(frame, sequence, frame_digest), self.findings.counts
         match judgement.origin:
-            case Origin.NEXT:  # nearly always
+            case FrameOrigin.NEXT:  # nearly always
                 pass
-            case Origin.RETRIED:
+            case FrameOrigin.RETRIED:
                 counts.retried += 1
-            case Origin.LATE:
+            case FrameOrigin.LATE:
                 counts.late += 1
-            case Origin.GAP:
+            case FrameOrigin.GAP:
                 counts.gaps += 1
-            case Origin.FOREIGN:
+            case FrameOrigin.FOREIGN:
                 words = f"observation {sequence} is no agent's: it {judgement.problem}"
                 self._note(Flaw.FOREIGN, words)
         if frame.channel == subjects.CLUSTER:
@@ -258,20 +258,20 @@ class Auditor:
         if self._state is None:
             counts.chain_only += 1
             return
-        self._kind = derivation(self._state, frame)
+        self._kind = get_reproducibility(self._state, frame)
         if self._tainted:
-            self._kind = Derivation.FOREIGN_RULES
+            self._kind = Reproducibility.FOREIGN_RULES
         match self._kind:
-            case Derivation.FOREIGN_RULES:
-                rules, _ = rules_of(self._state, frame)
+            case Reproducibility.FOREIGN_RULES:
+                rules, _ = get_cycle_versions(self._state, frame)
                 counts.other_rules[rules] = counts.other_rules.get(rules, 0) + 1
                 return
-            case Derivation.CLAIMED:
-                if problem := claim_problem(self._state, frame):
+            case Reproducibility.CLAIMED:
+                if problem := find_claim_problem(self._state, frame):
                     raise FrameError(Flaw.CLAIM, f"cycle {frame.cycle}: {problem}")
-            case Derivation.DECIDED:
+            case Reproducibility.DECIDED:
                 pass
-        self._due = derive(self._state, frame).messages
+        self._due = recompute_cycle(self._state, frame).messages
 
     def _check_observed(self, frame: DecisionFrame) -> None:
         """Check that the cycle was based on the observations that the log holds."""
@@ -310,7 +310,7 @@ class Auditor:
                 Flaw.STATE,
                 "was decided in another state than the log's",
             )
-        elif self._kind is Derivation.DECIDED:
+        elif self._kind is Reproducibility.DECIDED:
             flaw, words = Flaw.DECISION, "has other decisions than those derived from the log"
         else:
             flaw, words = Flaw.CLAIM, "is not the first cycle of a term as schedulers write it"
@@ -345,7 +345,7 @@ class Auditor:
         if self._due is None:
             return
         whole = frame.index + 1 == frame.count
-        if self._kind is Derivation.DECIDED:
+        if self._kind is Reproducibility.DECIDED:
             counts.derived_decisions += len(frame.events)
             counts.derived += whole
         else:

@@ -27,7 +27,7 @@ from mcs.ports import (
     Stream,
     StreamInfo,
 )
-from mcs.runtime.timestamps import timestamp
+from mcs.runtime.timestamps import format_micro_time
 
 _logger = logging.getLogger(__name__)
 _PAGE = 1000
@@ -176,4 +176,4 @@ def _is(mark: Mark, stored: Stored | None) -> bool:
 def _until(archived: Archived) -> str:
     if not archived.marks:
         return ""
-    return f" (the newest of {timestamp(archived.marks[-1].time_ns / 1e9)})"
+    return f" (the newest of {format_micro_time(archived.marks[-1].time_ns / 1e9)})"

@@ -15,11 +15,11 @@ from mcs.projections.state import RULES
 from mcs.query.audit.findings import CheckpointCheck, Counts, Findings, LogDifference
 from mcs.query.audit.frame_diff import Field, differing
 from mcs.query.status.model import SILENT_S
-from mcs.text.amounts import clock_time, lasting
-from mcs.text.log_lines import LogLine, sentence
-from mcs.text.phrases import Phrase, bad, good, phrase, plain, quiet, wait
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_clock_time, format_duration
+from mcs.text.log_lines import LogLine, format_log_line
+from mcs.text.phrases import StyledText, bad, good, build_text, to_plain_text, quiet, wait
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 
 class Verdict(StrEnum):
@@ -33,21 +33,21 @@ class Verdict(StrEnum):
 EXIT_CODES: Final = {Verdict.CLEAN: 0, Verdict.DIFFERS: 7, Verdict.PARTIAL: 8}
 
 
-_CHECKPOINTS: Final[dict[CheckpointCheck, tuple[Phrase, ...]]] = {
-    CheckpointCheck.AGREES: (phrase("The log contains the expected checkpoint."),),
+_CHECKPOINTS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
+    CheckpointCheck.AGREES: (build_text("The log contains the expected checkpoint."),),
     CheckpointCheck.MANIFEST: (
-        phrase("The log contains its manifest's checkpoint."),
-        phrase(quiet("To find out whether the export is complete, pass a newer one: --expect")),
+        build_text("The log contains its manifest's checkpoint."),
+        build_text(quiet("To find out whether the export is complete, pass a newer one: --expect")),
     ),
-    CheckpointCheck.DIFFERS: (phrase(bad("The log does not contain the expected checkpoint.")),),
+    CheckpointCheck.DIFFERS: (build_text(bad("The log does not contain the expected checkpoint.")),),
     CheckpointCheck.NOT_REACHED: (
-        phrase(wait("The expected checkpoint is after the difference: not compared.")),
+        build_text(wait("The expected checkpoint is after the difference: not compared.")),
     ),
     CheckpointCheck.OUT_OF_REACH: (
-        phrase(wait("The expected checkpoint is older than the log's head: pass a newer one.")),
+        build_text(wait("The expected checkpoint is older than the log's head: pass a newer one.")),
     ),
     CheckpointCheck.NOT_ASKED: (
-        phrase(quiet("To find out whether the log's end is missing, pass a checkpoint: --expect")),
+        build_text(quiet("To find out whether the log's end is missing, pass a checkpoint: --expect")),
     ),
 }
 
@@ -115,7 +115,7 @@ def report(
                 fields=differing(each.expected, each.found),
                 expected=_text(each.expected),
                 found=_text(each.found),
-                led=tuple(plain(sentence(line)) for line in lines),
+                led=tuple(to_plain_text(format_log_line(line)) for line in lines),
             )
             for each, lines in zip(findings.differences, led, strict=True)
         ),
@@ -125,7 +125,7 @@ def report(
         checkpoint=str(findings.checkpoint),
         cycle=findings.cycle,
         rules=RULES,
-        scheduler=plain(_scheduler(findings, exported=exported)),
+        scheduler=to_plain_text(_scheduler(findings, exported=exported)),
         seconds=seconds,
         messages_rate=(counts.observations + counts.decision_frames) / per,
         decisions_rate=counts.decisions / per,
@@ -140,17 +140,17 @@ def verdict_view(
     for each, lines in zip(findings.differences, led, strict=True):
         parts += [*_difference(each, lines), Text()]
     if findings.more:
-        parts.append(paint(phrase(bad(f"and {findings.more} more differences"))))
+        parts.append(to_rich_text(build_text(bad(f"and {findings.more} more differences"))))
     for remark in _remarks(findings, exported=exported):
-        parts.append(paint(remark))
-    parts.append(paint(_conclusion(findings)))
+        parts.append(to_rich_text(remark))
+    parts.append(to_rich_text(_conclusion(findings)))
     return Group(*parts)
 
 
 def _table(counts: Counts, seconds: float) -> Table:
-    table = table_of("", "count", "how", right=("count",))
+    table = create_table("", "count", "how", right=("count",))
     messages = counts.observations + counts.decision_frames
-    rate = f"{messages / max(seconds, 1e-9):,.0f} messages/s in {lasting(seconds)}"
+    rate = f"{messages / max(seconds, 1e-9):,.0f} messages/s in {format_duration(seconds)}"
     rows: list[tuple[str, int, str]] = [
         ("observations", counts.observations, "no gap in sequences; running digest"),
         ("decision frames", counts.decision_frames, "no gap in sequences; chained by digests"),
@@ -178,70 +178,70 @@ def _table(counts: Counts, seconds: float) -> Table:
 
 
 def _difference(difference: LogDifference, lines: Sequence[LogLine]) -> list[RenderableType]:
-    parts: list[RenderableType] = [paint(phrase(bad("✗ "), difference.words))]
+    parts: list[RenderableType] = [to_rich_text(build_text(bad("✗ "), difference.words))]
     fields = differing(difference.expected, difference.found)
     if fields:
-        table = table_of("field", "expected", "found")
+        table = create_table("field", "expected", "found")
         for field in fields:
             table.add_row(field.path, Text(field.expected, "green"), Text(field.found, "red"))
         parts.append(table)
     elif difference.found is not None:
         found = (_text(difference.found) or "")[:400]
-        parts.append(paint(phrase(quiet("found: "), found)))
+        parts.append(to_rich_text(build_text(quiet("found: "), found)))
     if lines:
-        parts.append(paint(phrase("Events before it:")))
-        parts += [paint(sentence(line)) for line in lines]
+        parts.append(to_rich_text(build_text("Events before it:")))
+        parts += [to_rich_text(format_log_line(line)) for line in lines]
     return parts
 
 
-def _remarks(findings: Findings, *, exported: bool) -> list[Phrase]:
+def _remarks(findings: Findings, *, exported: bool) -> list[StyledText]:
     trimmed = [_trimmed(findings)] if findings.heads != (1, 1) else []
     scheduler = _scheduler(findings, exported=exported)
     return [*trimmed, scheduler, *_CHECKPOINTS[findings.checkpoint_check]]
 
 
-def _trimmed(findings: Findings) -> Phrase:
+def _trimmed(findings: Findings) -> StyledText:
     """What is no longer there."""
     decision, observation = findings.heads
-    since = f"{clock_time(findings.begins_ns, date=True)} UTC"
+    since = f"{format_clock_time(findings.begins_ns, date=True)} UTC"
     if findings.erased_by:
-        return phrase(
+        return build_text(
             f"Erased: {findings.erased_by} had all events before decision {decision:,}, "
             f"observation {observation:,}, of {since}, erased."
         )
-    return phrase(
+    return build_text(
         f"Trimmed: the log begins at decision {decision:,}, observation {observation:,}, "
         f"of {since}. Only exports have what was before."
     )
 
 
-def _scheduler(findings: Findings, *, exported: bool) -> Phrase:
+def _scheduler(findings: Findings, *, exported: bool) -> StyledText:
     """Compare the live scheduler's state, whose digest the newest cycle holds, with the replay."""
     age_s = findings.newest_s
     if age_s is None:
-        return phrase(quiet("No scheduler has written to this log yet."))
+        return build_text(quiet("No scheduler has written to this log yet."))
     if exported:
-        return phrase(quiet("An exported log has no live scheduler to compare with."))
+        return build_text(quiet("An exported log has no live scheduler to compare with."))
     if age_s >= SILENT_S:
-        text = f"No scheduler is active: the newest cycle is {lasting(age_s)} old."
-        return phrase(wait(text))
+        text = f"No scheduler is active: the newest cycle is {format_duration(age_s)} old."
+        return build_text(wait(text))
     if findings.clean and not (findings.counts.other_rules or findings.counts.chain_only):
         cycle = f"cycle {findings.cycle}"
-        return phrase(f"The live scheduler's state at {cycle} equals the replayed state.")
-    return phrase(wait("The live scheduler's state could not be compared."))
+        return build_text(f"The live scheduler's state at {cycle} equals the replayed state.")
+    return build_text(wait("The live scheduler's state could not be compared."))
 
 
-def _conclusion(findings: Findings) -> Phrase:
+def _conclusion(findings: Findings) -> StyledText:
     whole = f"no gap up to cycle {findings.cycle}"
     match verdict_of(findings):
         case Verdict.CLEAN:
-            return phrase(good("Clean"), f": {whole}, and every decision was derived again.")
+            return build_text(good("Clean"), f": {whole}, and every decision was derived again.")
         case Verdict.PARTIAL:
-            return phrase(wait("Partial"), f": {whole}, but not every decision was derived again.")
+            return build_text(wait("Partial"), f": {whole}, but not every decision was derived again.")
         case Verdict.DIFFERS:
             first = findings.differences[0]
             place = f"{first.stream} {first.sequence}"
-            return phrase(bad("Differs"), f" at {place}, after cycle {findings.cycle}.")
+            return build_text(bad("Differs"), f" at {place}, after cycle {findings.cycle}.")
 
 
 def _text(data: bytes | None) -> str | None:

@@ -89,7 +89,7 @@ async def read_preceding_events(log: EventLog, difference: LogDifference) -> lis
     try:
         async with aclosing(messages):
             async for stored in messages:
-                for line in formatter.lines(stored):
+                for line in formatter.format_message(stored):
                     if line.stream is Stream.OBSERVATIONS:
                         if difference.since < line.sequence <= until:
                             observed.append(line)

@@ -13,7 +13,7 @@ from typing import Final
 from mcs.errors import BadSnapshot, LogLost, Unavailable
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest
-from mcs.log.cluster_status import first_compaction
+from mcs.log.cluster_status import find_first_compaction
 from mcs.log.ranges import read_range
 from mcs.log.reader import Ends, stored_at
 from mcs.log.snapshot_format import unpack
@@ -55,7 +55,7 @@ async def verify(
     findings.newest_s = max(0.0, now_s - newest_ns / 1e9) if newest_ns else None
     findings.heads = heads
     findings.begins_ns = await stored_at(log, Stream.DECISIONS, heads[0])
-    if begun := await first_compaction(log):
+    if begun := await find_first_compaction(log):
         findings.erased_by = begun.erased_by
     return findings
 

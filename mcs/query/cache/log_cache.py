@@ -203,13 +203,13 @@ class LogCache:
         try:
             await self._read(streams, ends)
             if not live:
-                await streams.observe_to(ends.observations)
+                await streams.fold_observations_up_to(ends.observations)
             indexer.between_cycles()
             self.current = True
             self._tell()
             while live:
                 # A scheduler mostly decides sooner about what it observes. If not, it is shown.
-                if await streams.follow(timeout_s=_LOOK_S) or await streams.observe(
+                if await streams.fold_next_decisions(timeout_s=_LOOK_S) or await streams.fold_next_observations(
                     timeout_s=0.0, limit=_FOLDED
                 ):
                     indexer.between_cycles(exact=False)
@@ -244,7 +244,7 @@ class LogCache:
         await streams.open()
         try:
             await self._read(streams, ends)
-            await streams.observe_to(ends.observations)
+            await streams.fold_observations_up_to(ends.observations)
             indexer.end()
         except BaseException:
             self._segments.remove(indexer.segment)  # it is read again from its beginning
@@ -255,7 +255,7 @@ class LogCache:
     async def _read(self, streams: MergedStreams, ends: Ends) -> None:
         """Fold all decisions before ``ends``, and let others work in between."""
         while (done := streams.state.decided.sequence) < ends.decisions:
-            await streams.follow(timeout_s=_LOOK_S, upto=min(ends.decisions, done + _SLICE))
+            await streams.fold_next_decisions(timeout_s=_LOOK_S, upto=min(ends.decisions, done + _SLICE))
             self._tell()
             await asyncio.sleep(0)
 

@@ -19,7 +19,7 @@ from mcs.events import subjects
 from mcs.log.reader import Ends
 from mcs.names import CLOCK
 from mcs.ports import Fork
-from mcs.projections.membership import Admission, Member
+from mcs.projections.membership import FrameAdmission, ClusterMember
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from mcs.projections.timeline import ClusterMark, Sample, Samples
@@ -136,7 +136,7 @@ class SegmentIndexer(Listener):
         self.segment.used = self._metered.usage.upto(self.state.now_ns // 1_000_000)
 
     def after_observation(
-        self, _state: State, message: DecodedObservation, _admission: Admission | None
+        self, _state: State, message: DecodedObservation, _admission: FrameAdmission | None
     ) -> None:
         """Index the message, and mark a change of its cluster's condition."""
         frame = message.frame
@@ -193,7 +193,7 @@ class SegmentIndexer(Listener):
             self.segment.marks.append(ClusterMark(self.state.now_ns // 1_000_000, cluster, what))
 
 
-def _describe_condition(member: Member) -> str:
+def _describe_condition(member: ClusterMember) -> str:
     """What is wrong with a cluster, in a word or two."""
     if member.removed:
         return "was removed"

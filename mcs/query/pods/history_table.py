@@ -10,11 +10,11 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.query.pods.pod_history import PodHistory, PodStage, PodStep
-from mcs.text.amounts import clock_time, iso_time, lasting
-from mcs.text.log_lines import columns, line_data
-from mcs.text.phrases import Phrase, cluster, phrase, pod, quiet, wait
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_clock_time, format_iso_time, format_duration
+from mcs.text.log_lines import format_log_columns, log_line_to_dict
+from mcs.text.phrases import StyledText, cluster, build_text, style_pod_name, quiet, wait
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _DAY_NS: Final = 86_400_000_000_000
 _STYLES: Final = {
@@ -37,9 +37,9 @@ def history_view(histories: Sequence[PodHistory]) -> RenderableType:
     """The pods that had one name, oldest first."""
     parts: list[RenderableType] = []
     for number, history in enumerate(histories, 1):
-        parts += [paint(_heading(history, number, len(histories))), _steps(history)]
+        parts += [to_rich_text(_heading(history, number, len(histories))), _steps(history)]
         parts += [_stages(history), Text()]
-    parts.append(paint(phrase(quiet(_NOTE))))
+    parts.append(to_rich_text(build_text(quiet(_NOTE))))
     return Group(*parts)
 
 
@@ -51,7 +51,7 @@ def history_data(history: PodHistory) -> dict[str, object]:
         "namespace": named.namespace,
         "name": named.name,
         "uid": history.uid,
-        "until": iso_time(history.until_ns),
+        "until": format_iso_time(history.until_ns),
         "over": history.over,
         "attempts": history.attempts,
         "stages_s": {str(stage): seconds for stage, seconds in history.stages.items()},
@@ -61,18 +61,18 @@ def history_data(history: PodHistory) -> dict[str, object]:
 
 
 def _step_data(step: PodStep) -> dict[str, object]:
-    created = {"time": iso_time(step.time_ns), "text": CREATED}
-    own = line_data(step.line) if step.line is not None else created
+    created = {"time": format_iso_time(step.time_ns), "text": CREATED}
+    own = log_line_to_dict(step.line) if step.line is not None else created
     timing = {"after_s": step.after_s, "attempt": step.attempt, "stage": str(step.stage)}
     return {**own, **timing}
 
 
-def _heading(history: PodHistory, number: int, count: int) -> Phrase:
+def _heading(history: PodHistory, number: int, count: int) -> StyledText:
     named = history.named
     which = f", {number} of {count} of this name" if count > 1 else ""
     tries = f", {history.attempts} attempts" if history.attempts > 1 else ""
-    name = phrase(pod(named.namespace, named.name), " of ", cluster(named.cluster))
-    return phrase(name, quiet(f"  (uid {history.uid}){which}{tries}"))
+    name = build_text(style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster))
+    return build_text(name, quiet(f"  (uid {history.uid}){which}{tries}"))
 
 
 def _steps(history: PodHistory) -> Table:
@@ -86,7 +86,7 @@ def _steps(history: PodHistory) -> Table:
         *(("attempt",) if several else ()),
         "event",
     )
-    table = table_of(*heads, right=("after", "attempt"))
+    table = create_table(*heads, right=("after", "attempt"))
     for column in table.columns[: len(heads) - 1]:
         column.no_wrap = True
     date = len({step.time_ns // _DAY_NS for step in history.steps}) > 1
@@ -105,10 +105,10 @@ def _steps(history: PodHistory) -> Table:
 
 def _cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
     if step.line is not None:
-        time, place, concerned, words = columns(step.line, date=date)
-        return paint(time), paint(place), paint(concerned), paint(words)
-    when = clock_time(step.time_ns, date=date).rpartition(".")[0]
-    return paint(phrase(quiet(when))), Text(""), Text(""), Text(CREATED)
+        time, place, concerned, words = format_log_columns(step.line, date=date)
+        return to_rich_text(time), to_rich_text(place), to_rich_text(concerned), to_rich_text(words)
+    when = format_clock_time(step.time_ns, date=date).rpartition(".")[0]
+    return to_rich_text(build_text(quiet(when))), Text(""), Text(""), Text(CREATED)
 
 
 def _stages(history: PodHistory) -> Table:
@@ -123,10 +123,10 @@ def _stages(history: PodHistory) -> Table:
     table.add_row(Text("   ").join(cells))
     if history.skew_s:
         skew = f"the API server's clock is at least {shortly(history.skew_s)} ahead of NATS's"
-        table.add_row(paint(phrase(wait(skew))))
+        table.add_row(to_rich_text(build_text(wait(skew))))
     return table
 
 
 def shortly(seconds: float) -> str:
     """A duration, also a very short one: ``18ms``, ``1.2s``, ``2m 5s``."""
-    return f"{seconds * 1000:.0f}ms" if seconds < 1 else lasting(seconds)
+    return f"{seconds * 1000:.0f}ms" if seconds < 1 else format_duration(seconds)

@@ -7,12 +7,12 @@ from typing import Final
 
 from mcs.names import PodKey
 from mcs.query.errors import NotInLog
-from mcs.text.pod_names import Names
+from mcs.text.pod_names import PodNameIndex
 
 _MAX_SUGGESTIONS: Final = 10
 
 
-def find_uids(names: Names, key: PodKey, cluster: str, at: str) -> list[str]:
+def find_uids(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[str]:
     """Return the uids of the pods with a name, oldest first.
 
     Args:

@@ -39,7 +39,7 @@ from mcs.query.pods.lookup import find_uids
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.pod_names import Proxied, split
+from mcs.text.pod_names import ProxyName, split_placement_leniently
 
 _MESSAGES_PER_REPORT: Final = 1000
 
@@ -74,7 +74,7 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
     ``skew_s``: how much its creationTimestamp is later than its first event (0: it is not).
     """
 
-    named: Proxied
+    named: ProxyName
     uid: str
     steps: tuple[PodStep, ...]
     stages: dict[PodStage, float]
@@ -106,7 +106,7 @@ async def read_pod_histories(
         NotInLog: There is no such pod.
     """
     moment, formatter = await reader.locate(at), LogFormatter()
-    formatter.names.learn_state(await reader.first_state())
+    formatter.names.record_state(await reader.first_state())
     lines: list[LogLine] = []
     wanted, done = (key.namespace, key.name), 0
     async with aclosing(chronicle(reader.log, moment.ends)) as messages:
@@ -114,7 +114,7 @@ async def read_pod_histories(
             # An event may precede the one that names its pod, so unnamed pods are kept as well.
             lines += [
                 line
-                for line in formatter.lines(stored)
+                for line in formatter.format_message(stored)
                 if line.uid and (line.proxy is None or line.proxy[1:] == wanted)
             ]
             done += 1
@@ -126,7 +126,7 @@ async def read_pod_histories(
     ]
 
 
-def history_of(uid: str, named: Proxied, lines: Sequence[LogLine], until_ns: int) -> PodHistory:
+def history_of(uid: str, named: ProxyName, lines: Sequence[LogLine], until_ns: int) -> PodHistory:
     """The history of ``uid``, from lines about many pods in order of time."""
     own = [line for line in lines if line.uid == uid]
     first_ns = own[0].time_ns if own else until_ns
@@ -214,7 +214,7 @@ class StageTracker:
 
 def attempt_of(line: LogLine) -> int:
     """The number of the placement that a line concerns, 0 if it concerns none."""
-    return split(getattr(line.event, "placement", ""))[1]
+    return split_placement_leniently(getattr(line.event, "placement", ""))[1]
 
 
 def creation_ns(lines: Sequence[LogLine]) -> int:

@@ -24,12 +24,12 @@ from typing import Final
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, ProxyObserved
 from mcs.log.reader import Ends, chronicle
-from mcs.names import placement_id
+from mcs.names import format_placement_id
 from mcs.query.events import build_filter
 from mcs.query.pods.pod_history import PodStage, StageTracker, creation_ns
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 from mcs.text.spans import PodSpan, SpanEvent
 
 STARTUP: Final = "startup"
@@ -64,7 +64,7 @@ async def read_spans(
     yielded_s = reader.clock.monotonic()
     async with aclosing(chronicle(reader.log, ends, follow=follow)) as messages:
         async for stored in messages:
-            for line in filter(wanted.matches_pod, formatter.lines(stored)):
+            for line in filter(wanted.matches_pod, formatter.format_message(stored)):
                 batch += [span for span in traces.take(line) if span.ended_ns >= wanted.since_ns]
             is_due = reader.clock.monotonic() - yielded_s > _MAX_DELAY_S
             if len(batch) >= _BATCH_SIZE or (batch and is_due):
@@ -139,7 +139,7 @@ class _PodTrace:
         there = stage in _IN_TARGET
         more: dict[str, str | int] = {}
         if there:
-            more["mcs.placement"] = placement_id(self._uid, attempt)
+            more["mcs.placement"] = format_placement_id(self._uid, attempt)
         if there and self._node:
             more["k8s.node.name"] = self._node
         return PodSpan(
@@ -187,7 +187,7 @@ def _event(line: LogLine) -> SpanEvent:
         time_ns=line.time_ns,
         name=str(line.event.__struct_config__.tag),
         attributes={
-            "mcs.text": plain(line.words),
+            "mcs.text": to_plain_text(line.words),
             "mcs.stream": line.stream.lower().removesuffix("s"),
             "mcs.sequence": line.sequence,
         },

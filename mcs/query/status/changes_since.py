@@ -10,16 +10,16 @@ import msgspec
 from rich.console import Group, RenderableType
 
 from mcs.log.moments import Moment
-from mcs.projections.history import unix_s
+from mcs.projections.history import parse_timestamp
 from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
 from mcs.query.reader import StateReader
 from mcs.query.status.model import states_of, waiting_proxies
-from mcs.text.amounts import iso_time, lasting
-from mcs.text.phrases import cluster, phrase, quiet
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_iso_time, format_duration
+from mcs.text.phrases import cluster, build_text, quiet
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _MAX_HOLDERS: Final = 10
 
@@ -98,12 +98,12 @@ def seen(state: State, now_ns: int) -> Seen:
     """What a state has."""
     held = defaultdict[tuple[str, str], Resources](dict)
     for each in state.ledger.placements.values():
-        if each.holds:
+        if each.holds_capacity:
             owner = (each.source, each.namespace)
             held[owner] = add(held[owner], each.requests)
     waiting = waiting_proxies(state)
     now_s = now_ns // 1_000_000_000
-    waits = (now_s - (unix_s(proxy.created) or now_s) for proxy in waiting)
+    waits = (now_s - (parse_timestamp(proxy.created) or now_s) for proxy in waiting)
     return Seen(
         clusters={name: states_of(state, each) for name, each in state.membership.members.items()},
         nodes={name: frozenset(nodes) for name, nodes in state.inventory.nodes.items()},
@@ -130,8 +130,8 @@ def changes(
         if before.held.get(owner, {}) != now.held.get(owner, {})
     ]
     return Changes(
-        begin=iso_time(times_ns[0]),
-        end=iso_time(times_ns[1]),
+        begin=format_iso_time(times_ns[0]),
+        end=format_iso_time(times_ns[1]),
         clusters=[
             StateChange(cluster=name, before=before.clusters.get(name, ()), now=states)
             for name, states in sorted(now.clusters.items())
@@ -153,33 +153,33 @@ def changes(
 
 def changes_view(found: Changes) -> RenderableType:
     """The changes as text."""
-    lines = [phrase(f"From {_clock(found.begin)} to {_clock(found.end)} UTC:")]
+    lines = [build_text(f"From {_clock(found.begin)} to {_clock(found.end)} UTC:")]
     for change in found.clusters:
         was, states = ", ".join(change.before), ", ".join(change.now)
         words = f": {was} → {states}" if was else f": joined, {states}"
-        lines.append(phrase("  ", cluster(change.cluster), words))
+        lines.append(build_text("  ", cluster(change.cluster), words))
     for each in found.nodes:
         moves = ((each.came, "came"), (each.went, "went"))
         moved = " and ".join(f"{count:,} {what}" for count, what in moves if count)
-        lines.append(phrase("  ", cluster(each.cluster), f" nodes: {each.now:,} ({moved})"))
-    waits = f", the longest for {lasting(found.longest_wait_s)}" if found.longest_wait_s else ""
+        lines.append(build_text("  ", cluster(each.cluster), f" nodes: {each.now:,} ({moved})"))
+    waits = f", the longest for {format_duration(found.longest_wait_s)}" if found.longest_wait_s else ""
     lines += [
-        phrase(f"  pods placed: {found.placed:,}, ended: {found.ended:,}"),
-        phrase(f"  pods waiting: {found.waiting:,}{waits} (then {found.waiting_before:,})"),
+        build_text(f"  pods placed: {found.placed:,}, ended: {found.ended:,}"),
+        build_text(f"  pods waiting: {found.waiting:,}{waits} (then {found.waiting_before:,})"),
     ]
-    return Group(*map(paint, lines), *([_holders(found.holders)] if found.holders else []))
+    return Group(*map(to_rich_text, lines), *([_holders(found.holders)] if found.holders else []))
 
 
 def _holders(rows: Sequence[HeldChange]) -> RenderableType:
     """Who holds more or less than before."""
     numbers = ("cores", "GPUs") if any(gpus(r.before) or gpus(r.now) for r in rows) else ("cores",)
-    table = table_of("source", "namespace", *numbers, right=numbers)
+    table = create_table("source", "namespace", *numbers, right=numbers)
     for row in rows[:_MAX_HOLDERS]:
         cores = f"{render(CPU, row.before.get(CPU, 0))} → {render(CPU, row.now.get(CPU, 0))}"
         cells = (cores, f"{gpus(row.before)} → {gpus(row.now)}")[: len(numbers)]
-        table.add_row(paint(phrase(cluster(row.source))), paint(phrase(row.namespace)), *cells)
+        table.add_row(to_rich_text(build_text(cluster(row.source))), to_rich_text(build_text(row.namespace)), *cells)
     if (more := len(rows) - _MAX_HOLDERS) > 0:
-        table.add_row("", paint(phrase(quiet(f"and {more} more (--json)"))))
+        table.add_row("", to_rich_text(build_text(quiet(f"and {more} more (--json)"))))
     return table
 
 

@@ -14,7 +14,7 @@ from rich.text import Text
 
 from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.nodes import NodeGroup
-from mcs.text.styles import paint
+from mcs.text.styles import to_rich_text
 
 _MIN_BAR: Final = 6
 _MAX_BAR: Final = 40
@@ -58,7 +58,7 @@ def draw(scene: Scene, width: int, height: int) -> RenderableType:
     tail = max(_MIN_TAIL, _MIN_TAIL + left - rows)
     return Group(
         Text("\n", no_wrap=True, overflow="ellipsis").join(
-            [paint(scene.title, cut=True), paint(scene.heading, cut=True)]
+            [to_rich_text(scene.title, cut=True), to_rich_text(scene.heading, cut=True)]
         ),
         clusters,
         _pairs(scene, rows, colours),
@@ -140,5 +140,5 @@ def _tail(scene: Scene, lines: int) -> Panel:
     table = Table.grid()
     table.add_column(no_wrap=True, overflow="ellipsis")
     for words in scene.tail[-lines:]:
-        table.add_row(paint(words, cut=True))
+        table.add_row(to_rich_text(words, cut=True))
     return Panel(table, title=scene.tail_title, border_style="bright_black", box=box.ROUNDED)

@@ -9,12 +9,12 @@ from __future__ import annotations
 import msgspec
 
 from mcs.events.observations import Phase
-from mcs.projections.placement import Placement, Stage
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.status.model import summarize_clusters
 from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
-from mcs.text.phrases import Phrase
+from mcs.text.phrases import StyledText
 
 
 class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,11 +40,11 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     what the nodes count; ``tail``: events, newest last.
     """
 
-    title: Phrase
-    heading: Phrase
+    title: StyledText
+    heading: StyledText
     places: tuple[ClusterPanel, ...]
     pairs: tuple[Pair, ...]
-    tail: tuple[Phrase, ...]
+    tail: tuple[StyledText, ...]
     tail_title: str
     rows: int = 0
     heads: tuple[str, str] = ("proxy", "delegate in")
@@ -76,12 +76,12 @@ def pairs_of(state: State) -> tuple[Pair, ...]:
 
 
 def _over(state: State, proxy: Proxy) -> bool:
-    latest = state.ledger.latest(proxy.uid)
-    return proxy.ended and (latest is None or latest.stage >= Stage.ENDED)
+    latest = state.ledger.get_latest(proxy.uid)
+    return proxy.ended and (latest is None or latest.stage >= PlacementStage.ENDED)
 
 
 def _pair(state: State, proxy: Proxy) -> Pair:
-    latest = state.ledger.latest(proxy.uid)
+    latest = state.ledger.get_latest(proxy.uid)
     name = f"{proxy.source} {proxy.namespace}/{proxy.name}"
     if latest is None or (not latest.live and proxy.waits):
         return Pair(proxy=name, shows=_shows(proxy, None))
@@ -104,7 +104,7 @@ def _shows(proxy: Proxy, latest: Placement | None) -> str:
         return "released"
     if proxy.deleting:
         return "Terminating"
-    if latest is not None and (proxy.ended or latest.stage is Stage.STARTED):
+    if latest is not None and (proxy.ended or latest.stage is PlacementStage.STARTED):
         return str(latest.phase)
     if proxy.ended:
         return "ended"
@@ -114,10 +114,10 @@ def _shows(proxy: Proxy, latest: Placement | None) -> str:
 
 
 def _delegate(latest: Placement) -> str:
-    if latest.stage is Stage.DECIDED:
+    if latest.stage is PlacementStage.DECIDED:
         return "booked"
-    if latest.stage is Stage.REJECTED:
+    if latest.stage is PlacementStage.REJECTED:
         return "rejected"
-    if latest.stage is Stage.GONE:
+    if latest.stage is PlacementStage.GONE:
         return f"{latest.phase}, gone" if latest.phase is not Phase.PENDING else "gone"
-    return "Terminating" if latest.deleting and latest.stage < Stage.ENDED else str(latest.phase)
+    return "Terminating" if latest.deleting and latest.stage < PlacementStage.ENDED else str(latest.phase)

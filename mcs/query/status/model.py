@@ -16,19 +16,19 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.capacity.selection import Selection
+from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.decisions import Policy, Verdict
 from mcs.events.forecasts import Forecast
-from mcs.projections.membership import Member
+from mcs.projections.membership import ClusterMember
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import Skipped, State
 from mcs.quantities import Resources, add
 from mcs.query.status.nodes import read_nodes
 from mcs.query.status.stuck_pods import StuckItem, stuck_things
 from mcs.settings import TARGET
-from mcs.text.cluster_verdicts import explained
-from mcs.text.phrases import plain
+from mcs.text.cluster_verdicts import explain_verdicts
+from mcs.text.phrases import to_plain_text
 
 SILENT_S: Final = 10.0
 """The active scheduler appends every five seconds at least; after so long without a decision, none
@@ -172,7 +172,7 @@ def summarize_clusters(state: State, *, behind_s: float = 0.0) -> tuple[MemberSt
     return tuple(_summarize_cluster(state, members[name], behind_s) for name in sorted(members))
 
 
-def _summarize_cluster(state: State, member: Member, behind_s: float) -> MemberStatus:
+def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> MemberStatus:
     nodes = read_nodes(state, member.name)
     return MemberStatus(
         name=member.name,
@@ -188,7 +188,7 @@ def _summarize_cluster(state: State, member: Member, behind_s: float) -> MemberS
     )
 
 
-def states_of(state: State, member: Member) -> tuple[str, ...]:
+def states_of(state: State, member: ClusterMember) -> tuple[str, ...]:
     """A cluster's states: ``ok``, or what is wrong."""
     if member.removed:
         return _REMOVED
@@ -205,10 +205,10 @@ def states_of(state: State, member: Member) -> tuple[str, ...]:
         words.append("cordoned")
     cordons = sorted(name for name, cordoned in member.cordons.items() if cordoned)
     words += [f"virtual node for {name} cordoned" for name in cordons]
-    broken = [channel for name, channel in state.membership.broken() if name == member.name]
+    broken = [channel for name, channel in state.membership.list_broken_channels() if name == member.name]
     if broken:
         words.append(f"waiting for a resync ({', '.join(broken)})")
-    elif not member.current:
+    elif not member.is_capacity_known:
         words.append("capacity unknown")
     return tuple(words) or ("ok",)
 
@@ -239,15 +239,15 @@ def sum_target_capacity(state: State) -> Resources:
 
 
 def _waiting(state: State, forecasts: Mapping[str, Forecast]) -> tuple[WaitingPod, ...]:
-    choosing = Selection(state, apart=True)
+    choosing = ClusterSelector(state, apart=True)
     rows = []
     for number, proxy in enumerate(waiting_proxies(state)):
         verdicts: dict[str, Verdict] = proxy.deferred or {}
         reasons: dict[str, str] = {}
         if number < EXPLAINED_MOST and not proxy.closed_gates:
-            each = explained(state, choosing, proxy)
+            each = explain_verdicts(state, choosing, proxy)
             verdicts = {row.cluster: row.verdict for row in each}
-            reasons = {row.cluster: plain(row.words) for row in each}
+            reasons = {row.cluster: to_plain_text(row.words) for row in each}
         row = _row(proxy, reasons, verdicts)
         rows.append(msgspec.structs.replace(row, forecast=forecasts.get(proxy.uid)))
     return tuple(rows)
@@ -273,7 +273,7 @@ def count_running(state: State) -> tuple[RunningPods, ...]:
     phases: dict[tuple[str, str], dict[str, int]] = {}
     for placement in state.ledger.placements.values():
         # A delegate that a kubelet refused has failed, but holds its capacity until it is deleted.
-        if placement.holds and not placement.phase.ended:
+        if placement.holds_capacity and not placement.phase.ended:
             row = phases.setdefault((placement.source, placement.target), {})
             row[placement.phase] = row.get(placement.phase, 0) + 1
     return tuple(

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from mcs.projections.node_usage import Column, NodeRegistry, NodeUsage
+from mcs.projections.node_usage import Column, NodeRegistry, NodeUsageTable
 from mcs.projections.nodes import NodeState
 from mcs.projections.state import State
 from mcs.quantities import CPU, MAX_AMOUNT, MEMORY, Resources
@@ -155,7 +155,7 @@ def find_elected_usage(state: State) -> dict[str, list[ElectedPodUsage]]:
 class _NodeReader:
     """Reads the nodes of one cluster once, and afterwards only the nodes that have changed."""
 
-    def __init__(self, usage: NodeUsage, nodes: Mapping[str, NodeState]) -> None:
+    def __init__(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> None:
         self._names = sorted(nodes)
         ordered = [nodes[name] for name in self._names]
         self._allocatable = {
@@ -169,7 +169,7 @@ class _NodeReader:
         self._position = usage.position
         self.result = self._build(usage)
 
-    def update(self, usage: NodeUsage, nodes: Mapping[str, NodeState]) -> bool:
+    def update(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> bool:
         """Read the changes, or return False if they are not all listed or nodes came or went."""
         if self._position < usage.since or len(nodes) != len(self._names):
             return False
@@ -189,7 +189,7 @@ class _NodeReader:
         self.result = self._build(usage)
         return True
 
-    def _build(self, usage: NodeUsage) -> ClusterNodes:
+    def _build(self, usage: NodeUsageTable) -> ClusterNodes:
         used = {
             resource: usage.used[resource][self._rows]
             if resource in usage.used
@@ -213,5 +213,5 @@ def _sum(column: Column) -> int:
     return sum(map(int, column))
 
 
-_readers: Final[WeakKeyDictionary[NodeUsage, _NodeReader]] = WeakKeyDictionary()
-_NO_NODES: Final = _NodeReader(NodeUsage("", NodeRegistry()), {}).result
+_readers: Final[WeakKeyDictionary[NodeUsageTable, _NodeReader]] = WeakKeyDictionary()
+_NO_NODES: Final = _NodeReader(NodeUsageTable("", NodeRegistry()), {}).result

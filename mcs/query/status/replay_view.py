@@ -11,9 +11,9 @@ from mcs.log.moments import Moment
 from mcs.query.playback import PlaybackStep, Player
 from mcs.query.status.live_scene import Scene, build_cluster_panels, pairs_of
 from mcs.query.status.live_view import LiveView
-from mcs.text.amounts import clock_time, lasting
-from mcs.text.log_lines import sentence
-from mcs.text.phrases import Phrase, phrase, quiet, verb
+from mcs.text.amounts import format_clock_time, format_duration
+from mcs.text.log_lines import format_log_line
+from mcs.text.phrases import StyledText, build_text, quiet, verb
 
 _MAX_EVENTS: Final = 60
 
@@ -26,7 +26,7 @@ class ReplayView(LiveView):
         self._player = player
         self._speed = speed
         self._end = end
-        self._tail: deque[Phrase] = deque(maxlen=_MAX_EVENTS)
+        self._tail: deque[StyledText] = deque(maxlen=_MAX_EVENTS)
         self._events = 0
 
     def add_step(self, step: PlaybackStep) -> None:
@@ -40,10 +40,10 @@ class ReplayView(LiveView):
         decision = f"decision {state.decided.sequence} of {ends.decisions}"
         observation = f"observation {state.observed.sequence} of {ends.observations}"
         speed = f"{self._speed:g}x speed"
-        left = lasting(max(0, self._end.time_ns - now_ns) / 1e9)
+        left = format_duration(max(0, self._end.time_ns - now_ns) / 1e9)
         return Scene(
-            title=phrase(verb(f"{clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
-            heading=phrase(quiet(f"{decision}, {observation}; {left} left")),
+            title=build_text(verb(f"{format_clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
+            heading=build_text(quiet(f"{decision}, {observation}; {left} left")),
             places=build_cluster_panels(state),
             pairs=pairs_of(state),
             tail=tuple(self._tail),
@@ -51,8 +51,8 @@ class ReplayView(LiveView):
         )
 
 
-def format_step(step: PlaybackStep) -> list[Phrase]:
+def format_step(step: PlaybackStep) -> list[StyledText]:
     """Format a step's events except routine ones, after a note if a pause was shortened."""
-    pause = f"          … {lasting(step.shortened_s)} without events, shortened"
-    notes = [phrase(quiet(pause))] if step.shortened_s else []
-    return notes + [sentence(line) for line in step.lines if not line.quiet]
+    pause = f"          … {format_duration(step.shortened_s)} without events, shortened"
+    notes = [build_text(quiet(pause))] if step.shortened_s else []
+    return notes + [format_log_line(line) for line in step.lines if not line.quiet]

@@ -9,15 +9,15 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.decisions.reason_text import forecast_text
+from mcs.decisions.reason_text import format_forecast
 from mcs.ports import Stream
 from mcs.quantities import CPU, MEMORY
 from mcs.query.status.log_size import LogSize
 from mcs.query.status.model import MAX_WAITING, FederationStatus, MemberStatus, WaitingPod
-from mcs.text.amounts import amount, amounts, clock_time, lasting
-from mcs.text.phrases import Piece, bad, cluster, command, good, phrase, pod, quiet, wait
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_amount, format_amounts, format_clock_time, format_duration
+from mcs.text.phrases import TextPiece, bad, cluster, command, good, build_text, style_pod_name, quiet, wait
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _MAX_STUCK: Final = 20
 _MAX_WRITERS: Final = 5
@@ -46,71 +46,71 @@ def status_view(view: FederationStatus) -> RenderableType:
 
 def checkpoint_line(checkpoint: str) -> Text:
     """The checkpoint for ``mcs verify --expect``; print it with ``soft_wrap``, to copy it whole."""
-    return paint(phrase(quiet(f"Checkpoint {checkpoint}")))
+    return to_rich_text(build_text(quiet(f"Checkpoint {checkpoint}")))
 
 
 def format_log_size(size: LogSize) -> Text:
     """Format how much space the log takes in NATS, and how much it grows in a day."""
     mib = size.bytes / 2**20
-    since = f"{clock_time(size.begins_ns, date=True)} UTC" if size.begins_ns else "now"
+    since = f"{format_clock_time(size.begins_ns, date=True)} UTC" if size.begins_ns else "now"
     growth = f", {mib / size.days:,.1f} MiB a day" if size.days > _MIN_DAYS_FOR_RATE else ""
-    return paint(phrase(quiet(f"Log {mib:,.1f} MiB in NATS since {since}{growth}")))
+    return to_rich_text(build_text(quiet(f"Log {mib:,.1f} MiB in NATS since {since}{growth}")))
 
 
 def exported_view(folder: str, time_ns: int) -> RenderableType:
     """The heading above the status of an exported log: its folder and time."""
-    moment = clock_time(time_ns, date=True) if time_ns else "its beginning"
+    moment = format_clock_time(time_ns, date=True) if time_ns else "its beginning"
     text = f", state at {moment} UTC (its newest message)"
-    return paint(phrase("Exported log ", command(folder), text))
+    return to_rich_text(build_text("Exported log ", command(folder), text))
 
 
 def _heading(view: FederationStatus) -> Text:
     row = view.scheduler
     if row.silent_s is None:
-        state: Piece = bad("has never been active: start one with `mcs scheduler`")
+        state: TextPiece = bad("has never been active: start one with `mcs scheduler`")
     elif row.active:
         state = good("active")
     else:
-        state = bad(f"not active for {lasting(row.silent_s)}: start one with `mcs scheduler`")
+        state = bad(f"not active for {format_duration(row.silent_s)}: start one with `mcs scheduler`")
     more = f", term {row.term}, cycle {row.cycle}, policy {row.policy.score}" if row.term else ""
-    return paint(phrase("Scheduler ", state, quiet(more)))
+    return to_rich_text(build_text("Scheduler ", state, quiet(more)))
 
 
 def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
     if not rows:
-        return paint(
-            phrase(wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`")
+        return to_rich_text(
+            build_text(wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`")
         )
     right = ("nodes", "free cpu", "free memory", "last seen")
-    table = table_of("cluster", "state", "role", *right, right=right)
+    table = create_table("cluster", "state", "role", *right, right=right)
     for row in rows:
         words = [Text(word, _STATE_STYLES.get(word, "bold red")) for word in row.states]
         ready = "" if row.ready == row.nodes else f"{row.ready}/"
         table.add_row(
-            paint(phrase(cluster(row.name))),
+            to_rich_text(build_text(cluster(row.name))),
             Text(", ").join(words),
             "both" if len(row.roles) == 2 else "".join(row.roles),
             f"{ready}{row.nodes}",
             _of(row, CPU),
             _of(row, MEMORY),
-            f"{lasting(row.heard_s)} ago",
+            f"{format_duration(row.heard_s)} ago",
         )
     return table
 
 
 def _of(row: MemberStatus, resource: str) -> Text:
-    free, total = amount(resource, row.free[resource]), amount(resource, row.total[resource])
+    free, total = format_amount(resource, row.free[resource]), format_amount(resource, row.total[resource])
     return Text.assemble((free, "magenta"), (f" / {total}", "bright_black"))
 
 
 def _running(view: FederationStatus) -> Table:
-    table = table_of("source", "", "target", "pods", "", right=("pods",))
+    table = create_table("source", "", "target", "pods", "", right=("pods",))
     for row in view.running:
         phases = ", ".join(f"{count} {phase}" for phase, count in sorted(row.phases.items()))
         table.add_row(
-            paint(phrase(cluster(row.source))),
+            to_rich_text(build_text(cluster(row.source))),
             "→",
-            paint(phrase(cluster(row.target))),
+            to_rich_text(build_text(cluster(row.target))),
             str(row.count),
             Text(phases, "bright_black"),
         )
@@ -118,10 +118,10 @@ def _running(view: FederationStatus) -> Table:
 
 
 def _waiting(rows: Sequence[WaitingPod]) -> Table:
-    table = table_of("pod", "requests", "reason")
+    table = create_table("pod", "requests", "reason")
     for row in rows[:MAX_WAITING]:
-        name = paint(phrase(cluster(row.source), " ", pod(row.namespace, row.name)))
-        table.add_row(name, paint(amounts(row.requests)), _reasons(row))
+        name = to_rich_text(build_text(cluster(row.source), " ", style_pod_name(row.namespace, row.name)))
+        table.add_row(name, to_rich_text(format_amounts(row.requests)), _reasons(row))
     if len(rows) > MAX_WAITING:
         table.add_row(Text(f"… and {len(rows) - MAX_WAITING} more (--json)", "bright_black"))
     return table
@@ -129,11 +129,11 @@ def _waiting(rows: Sequence[WaitingPod]) -> Table:
 
 def _reasons(row: WaitingPod) -> Text:
     if row.gates:
-        return paint(phrase(wait(f"gated by {', '.join(row.gates)}")))
-    lines = [paint(phrase(cluster(name), f": {row.reasons[name]}")) for name in sorted(row.reasons)]
-    if row.forecast is not None and (when := forecast_text(row.forecast)):
-        lines.append(paint(phrase(wait(when))))
-    return Text("\n").join(lines) if lines else paint(phrase(wait("not considered yet")))
+        return to_rich_text(build_text(wait(f"gated by {', '.join(row.gates)}")))
+    lines = [to_rich_text(build_text(cluster(name), f": {row.reasons[name]}")) for name in sorted(row.reasons)]
+    if row.forecast is not None and (when := format_forecast(row.forecast)):
+        lines.append(to_rich_text(build_text(wait(when))))
+    return Text("\n").join(lines) if lines else to_rich_text(build_text(wait("not considered yet")))
 
 
 def _stuck(view: FederationStatus) -> Group:
@@ -143,8 +143,8 @@ def _stuck(view: FederationStatus) -> Group:
         lines.append(Text.assemble(" ", (row.what, "bold"), f" waits for {row.waits_for}"))
         for each in row.commands:
             if each in row.costs:
-                lines.append(paint(phrase("   ", quiet(f"{row.costs[each]}:"))))
-            line = paint(phrase("   ", command(each)))
+                lines.append(to_rich_text(build_text("   ", quiet(f"{row.costs[each]}:"))))
+            line = to_rich_text(build_text("   ", command(each)))
             line.no_wrap, line.overflow = True, "ignore"
             lines.append(line)
     if len(view.stuck) > _MAX_STUCK:
@@ -153,20 +153,20 @@ def _stuck(view: FederationStatus) -> Group:
 
 
 def _skipped(view: FederationStatus) -> Table:
-    table = table_of("count", "reason", "written by", "latest", right=("count",))
+    table = create_table("count", "reason", "written by", "latest", right=("count",))
     for kind, entry in view.skipped.items():
         stream = "dec" if Stream.of(entry.subject) is Stream.DECISIONS else "obs"
-        last = phrase(f"{stream} {entry.sequence}", quiet(f"  {entry.subject}"))
+        last = build_text(f"{stream} {entry.sequence}", quiet(f"  {entry.subject}"))
         most = sorted(entry.writers, key=lambda name: (-entry.writers[name], name))
         writers = ", ".join(most[:_MAX_WRITERS]) + (" …" if len(most) > _MAX_WRITERS else "")
-        table.add_row(str(entry.count), Text(kind, "yellow"), Text(writers), paint(last))
+        table.add_row(str(entry.count), Text(kind, "yellow"), Text(writers), to_rich_text(last))
     return table
 
 
 def _footing(view: FederationStatus) -> Text:
-    old = f", {lasting(view.behind_s)} old" if view.behind_s > 5 else ""
+    old = f", {format_duration(view.behind_s)} old" if view.behind_s > 5 else ""
     place = f"decision {view.decision}, observation {view.observation}{old}"
-    return paint(phrase(quiet(f"State {view.digest[:16]}… at {place}")))
+    return to_rich_text(build_text(quiet(f"State {view.digest[:16]}… at {place}")))
 
 
 def _title(text: str) -> Text:

@@ -12,8 +12,8 @@ from typing import Final
 
 import msgspec
 
-from mcs.projections.membership import Member
-from mcs.projections.placement import Intent, Placement, Stage
+from mcs.projections.membership import ClusterMember
+from mcs.projections.placement import Intent, Placement, PlacementStage
 from mcs.projections.state import State
 
 
@@ -50,7 +50,7 @@ def stuck_things(state: State) -> tuple[StuckItem, ...]:
     return tuple(found)
 
 
-def unreachable(member: Member | None) -> str:
+def unreachable(member: ClusterMember | None) -> str:
     """Why a cluster cannot answer, or nothing."""
     if member is None:
         return "unknown"
@@ -66,7 +66,7 @@ def _placement(state: State, placement: Placement) -> StuckItem | None:
     target = placement.target
     why = unreachable(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
-    if not why and placement.stuck and placement.stage is Stage.DECIDED and placement.wanted:
+    if not why and placement.stuck and placement.stage is PlacementStage.DECIDED and placement.wanted:
         waits = f"{target} to create it: {placement.problem}"
         return StuckItem(what=pod, waits_for=waits, commands=(CHECK,), cluster=target)
     if not why or not placement.live or why == "removed":
@@ -108,7 +108,7 @@ def _stuck(
     )
 
 
-def _conflict(member: Member) -> StuckItem:
+def _conflict(member: ClusterMember) -> StuckItem:
     waits = (
         f"the name: its cluster has the kube-system uid {member.conflicting_uid}, "
         f"{member.name} has {member.uid}. Correct the agent's kubeconfig, or its --cluster"

@@ -14,16 +14,16 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from mcs.decisions.reason_text import verdict_text
+from mcs.decisions.reason_text import format_verdict
 from mcs.events.decisions import Verdict
-from mcs.projections.placement import Placement, Stage
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY
 from mcs.query.status.model import count_running, summarize_clusters, waiting_proxies
 from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
-from mcs.text.decision_text import reasons_words
-from mcs.text.phrases import plain
+from mcs.text.decision_text import describe_deferral_reasons
+from mcs.text.phrases import to_plain_text
 
 CELLS: Final = 3000  # of all clusters: more nodes than that share cells
 _NAMED: Final = 50  # pods that are listed for a reason, or on their way
@@ -119,8 +119,8 @@ _words: WeakKeyDictionary[State, dict[str, _Words]] = WeakKeyDictionary()
 
 def build_web_view(state: State, time_ns: int) -> WebView:
     """Build the view of a state at the Unix time `time_ns`."""
-    live = [each for each in state.ledger.placements.values() if each.holds]
-    moving = [each for each in live if each.stage < Stage.STARTED]
+    live = [each for each in state.ledger.placements.values() if each.holds_capacity]
+    moving = [each for each in live if each.stage < PlacementStage.STARTED]
     held = _held(live, state.backlog.users)
     return WebView(
         time_ms=time_ns // 1_000_000,
@@ -178,11 +178,11 @@ def _waiting(state: State) -> tuple[Waiting, ...]:
 
 def _reason(verdicts: Mapping[str, Verdict]) -> str:
     """Why a pod waits; in few words, if it is the same for all clusters."""
-    words = Counter(verdict_text(verdict) for verdict in verdicts.values())
+    words = Counter(format_verdict(verdict) for verdict in verdicts.values())
     if len(words) == 1:
         return next(iter(words))
     if len(verdicts) <= _SPELLED:
-        return plain(reasons_words(verdicts))
+        return to_plain_text(describe_deferral_reasons(verdicts))
     return "; ".join(text for text, _ in words.most_common())
 
 

@@ -11,17 +11,17 @@ from typing import Final
 import msgspec
 from rich.console import Group, RenderableType
 
-from mcs.decisions.capacity.selection import Selection
-from mcs.decisions.node_fit import filter_reason, fits_empty, replicas
+from mcs.decisions.capacity.selection import ClusterSelector
+from mcs.decisions.node_fit import find_node_exclusion, fits_empty_node, count_replicas
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.text.amounts import clock_time, iso_time
-from mcs.text.decision_text import verdict_words
-from mcs.text.phrases import Phrase, cluster, listed, phrase, quiet
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.amounts import format_clock_time, format_iso_time
+from mcs.text.decision_text import describe_verdict
+from mcs.text.phrases import StyledText, cluster, join_texts, build_text, quiet
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _MAX_HOLDERS: Final = 3
 
@@ -69,15 +69,15 @@ def chances(state: State, proxy: Proxy) -> Chances:
         name: frozenset(
             node.name
             for node in nodes.values()
-            if not filter_reason(proxy.constraints, node)
-            and replicas(proxy.requests, node, state.inventory.used(name, node.name))[0]
+            if not find_node_exclusion(proxy.constraints, node)
+            and count_replicas(proxy.requests, node, state.inventory.get_used(name, node.name))[0]
         )
         for name, nodes in state.inventory.nodes.items()
     }
     verdicts: Mapping[str, Verdict] = {}
     if proxy.source in state.membership.members:
-        pods = state.backlog.queue.class_of(proxy)
-        verdicts = Selection(state, apart=True).reasons(pods)
+        pods = state.backlog.queue.classify(proxy)
+        verdicts = ClusterSelector(state, apart=True).reasons(pods)
     return Chances(verdicts, room, frozenset(state.inventory.placed))
 
 
@@ -95,7 +95,7 @@ def changes(before: Chances, state: State, proxy: Proxy) -> list[ClusterChange]:
         there = {
             node
             for node in had - has
-            if node in nodes and fits_empty(proxy.requests, proxy.constraints, nodes[node])
+            if node in nodes and fits_empty_node(proxy.requests, proxy.constraints, nodes[node])
         }
         change = ClusterChange(
             cluster=name,
@@ -117,7 +117,7 @@ def dated(found: Sequence[ClusterChange], times: Mapping[int, int]) -> list[Clus
         replace(
             change,
             holders=tuple(
-                replace(each, since=iso_time(times[each.decision]) if times[each.decision] else "")
+                replace(each, since=format_iso_time(times[each.decision]) if times[each.decision] else "")
                 for each in change.holders
             ),
         )
@@ -127,30 +127,30 @@ def dated(found: Sequence[ClusterChange], times: Mapping[int, int]) -> list[Clus
 
 def changes_view(found: Sequence[ClusterChange], time_ns: int) -> RenderableType:
     """The changes since a moment as text."""
-    heading = phrase(f"Compared with {clock_time(time_ns, date=True)[:-4]} UTC:")
+    heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
     if not found:
-        return paint(phrase(heading, quiet(" the pod is gone, so there is nothing to compare")))
-    table = table_of("cluster", "nodes with room", "", right=("nodes with room",))
+        return to_rich_text(build_text(heading, quiet(" the pod is gone, so there is nothing to compare")))
+    table = create_table("cluster", "nodes with room", "", right=("nodes with room",))
     for each in found:
         room = f"{each.before} → {each.now}" if each.before != each.now else str(each.now)
-        words = listed(_words(each), "; ") or phrase(quiet("as then"))
-        table.add_row(paint(phrase(cluster(each.cluster))), room, paint(words))
-    return Group(paint(heading), table)
+        words = join_texts(_words(each), "; ") or build_text(quiet("as then"))
+        table.add_row(to_rich_text(build_text(cluster(each.cluster))), room, to_rich_text(words))
+    return Group(to_rich_text(heading), table)
 
 
-def _words(change: ClusterChange) -> list[Phrase]:
+def _words(change: ClusterChange) -> list[StyledText]:
     words = []
     before, now = change.verdict_before, change.verdict
     if before != now and isinstance(now, Excluded):
-        words.append(verdict_words(now))
+        words.append(describe_verdict(now))
     elif before != now and isinstance(before, Excluded):
-        words.append(phrase("then: ", verdict_words(before)))
+        words.append(build_text("then: ", describe_verdict(before)))
     for each in change.holders[:_MAX_HOLDERS]:
         who = f"namespace {each.namespace} of {each.source}" if each.namespace else "other pods"
         since = f" since {each.since[:16].replace('T', ' ')}" if each.since else ""
-        words.append(phrase(who, f": {_nodes(each.nodes)}{since}"))
+        words.append(build_text(who, f": {_nodes(each.nodes)}{since}"))
     if change.gone:
-        words.append(phrase(f"{_nodes(change.gone)} gone, or closed to it"))
+        words.append(build_text(f"{_nodes(change.gone)} gone, or closed to it"))
     return words
 
 

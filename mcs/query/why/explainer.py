@@ -18,7 +18,7 @@ from mcs.query.pods.lookup import find_uids
 from mcs.query.why.comparison import ClusterChange, chances, changes, dated
 from mcs.query.why.explanation import Explanation, ExplanationBuilder, displaced, explain
 from mcs.query.why.why_json import Behind, why_data
-from mcs.text.amounts import iso_time
+from mcs.text.amounts import format_iso_time
 from mcs.text.log_lines import LogFormatter, LogLine
 
 
@@ -46,7 +46,7 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
         """Return the data that `mcs why --json` prints."""
         data = why_data(self.explanation, self.evidence)
         if self.comparison is not None:
-            since, clusters = iso_time(self.comparison.since_ns), self.comparison.clusters
+            since, clusters = format_iso_time(self.comparison.since_ns), self.comparison.clusters
             data["compared"] = {"time": since, "clusters": clusters}
         return data
 
@@ -105,8 +105,8 @@ class PodExplainer:
             if builder.decisions:
                 await self._replay_last_decision(builder)
         state = await self._cache.at(self._moment.ends) if self._at else self._cache.state
-        names.learn_state(state)
-        waiting = [uid for uid in uids if with_forecast and state.backlog.queue.line_of(uid)]
+        names.record_state(state)
+        waiting = [uid for uid in uids if with_forecast and state.backlog.queue.get_class(uid)]
         forecasts = forecast(state, waiting)
         return [
             explain(
@@ -124,14 +124,14 @@ class PodExplainer:
         """Return the uids of the pods with a name, and the events in the messages about them."""
         # The first pass finds the uids. Events of delegates are only indexed by uid.
         by_name, first_pass = self._cache.messages(str(key)), LogFormatter()
-        lines = [line for stored in await self._read(by_name) for line in first_pass.lines(stored)]
+        lines = [line for stored in await self._read(by_name) for line in first_pass.format_message(stored)]
         named = dict(first_pass.names.proxies)
         wanted = (key.namespace, key.name)
         if not self._at:
-            first_pass.names.learn_state(self._cache.state)
+            first_pass.names.record_state(self._cache.state)
         elif not any(each[1:] == wanted and cluster in {"", each[0]} for each in named.values()):
             # The messages that name the pod may have been trimmed.
-            first_pass.names.learn_state(await self._cache.at(self._moment.ends))
+            first_pass.names.record_state(await self._cache.at(self._moment.ends))
         uids = find_uids(first_pass.names, key, cluster, self._at)
         if not named.keys() >= set(uids):
             self._formatter.names = first_pass.names
@@ -139,9 +139,9 @@ class PodExplainer:
         # The formatter needs the names of the pods that these pods preempt.
         victims = {uid for line in lines for uid in displaced(line)}
         for stored in await self._read(self._find_messages(victims)):
-            self._formatter.lines(stored)
+            self._formatter.format_message(stored)
         messages = await self._read([*by_name, *self._find_messages(uids)])
-        return uids, [line for stored in messages for line in self._formatter.lines(stored)]
+        return uids, [line for stored in messages for line in self._formatter.format_message(stored)]
 
     async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
         """Compute the verdicts in the state before the last cycle that decided on the pod."""
@@ -151,10 +151,10 @@ class PodExplainer:
         state = await self._cache.at(Ends(first - 1, frame.based_on))
         builder.look(state, frame)
         # Verdicts mention other pods, and reservations that the same cycle made earlier.
-        self._formatter.names.learn_state(state)
+        self._formatter.names.record_state(state)
         for sequence in range(first, first + frame.count):
             stored = await self._log.get(Stream.DECISIONS, sequence)
-            for line in self._formatter.lines(stored) if stored is not None else ():
+            for line in self._formatter.format_message(stored) if stored is not None else ():
                 self._sources.note(line)
 
     async def _read_evidence(self, explanations: list[Explanation]) -> Behind:
@@ -171,7 +171,7 @@ class PodExplainer:
         evidence = {}
         for (fact, position), message in wanted.items():
             stored = await self._log.get(message.stream, message.sequence)
-            for line in self._formatter.lines(stored) if stored is not None else ():
+            for line in self._formatter.format_message(stored) if stored is not None else ():
                 if fact in facts_of(line):
                     evidence[fact, position] = line
         return evidence

@@ -10,23 +10,23 @@ from collections.abc import Sequence
 
 import msgspec
 
-from mcs.decisions.reason_text import pool_text
+from mcs.decisions.reason_text import format_pool
 from mcs.decisions.verdict_basis import VerdictBasis
 from mcs.events.decisions import PodDeferred, PodPlaced
 from mcs.events.forecasts import Forecast
 from mcs.events.frames import DecisionFrame
-from mcs.names import pool_to_grow
-from mcs.projections.placement import Placement, Stage
+from mcs.names import get_prospective_pool
+from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.cache.fact_sources import FactSources, Position
 from mcs.query.status.stuck_pods import unreachable
-from mcs.text.amounts import lasting
-from mcs.text.cluster_verdicts import ClusterVerdict, verdicts_of
+from mcs.text.amounts import format_duration
+from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
 from mcs.text.log_lines import LogLine
-from mcs.text.observation_text import phase_word
-from mcs.text.phrases import Phrase, Piece, bad, cluster, good, node, phrase, pod, quiet, wait
-from mcs.text.pod_names import Proxied, split
+from mcs.text.observation_text import style_phase
+from mcs.text.phrases import StyledText, TextPiece, bad, cluster, good, node, build_text, style_pod_name, quiet, wait
+from mcs.text.pod_names import ProxyName, split_placement_leniently
 
 
 class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,7 +42,7 @@ class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
 class ExplanationBuilder:
     """Collects what concerns one proxy; call ``look`` before each cycle is folded."""
 
-    def __init__(self, uid: str, named: Proxied, lines: Sequence[LogLine]) -> None:
+    def __init__(self, uid: str, named: ProxyName, lines: Sequence[LogLine]) -> None:
         self.uid = uid
         self.named = named
         self.lines = tuple(lines)
@@ -54,7 +54,7 @@ class ExplanationBuilder:
         }
 
     @classmethod
-    def of(cls, uid: str, named: Proxied, lines: Sequence[LogLine]) -> ExplanationBuilder:
+    def of(cls, uid: str, named: ProxyName, lines: Sequence[LogLine]) -> ExplanationBuilder:
         """Pick the proxy's events from many lines, and those of pods for which it makes room."""
         return cls(uid, named, [each for each in lines if uid in {each.uid, *displaced(each)}])
 
@@ -64,14 +64,14 @@ class ExplanationBuilder:
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
                 self.moment = VerdictsAtPosition(
-                    line=line, position=Position.of(state), verdicts=verdicts_of(state, self.uid)
+                    line=line, position=Position.of(state), verdicts=explain_verdicts_in_queue_order(state, self.uid)
                 )
 
 
 def displaced(line: LogLine) -> set[str]:
     """The proxies that have to make room where a pod is placed."""
     event = line.event
-    return {split(id)[0] for id in event.victims} if isinstance(event, PodPlaced) else set()
+    return {split_placement_leniently(id)[0] for id in event.victims} if isinstance(event, PodPlaced) else set()
 
 
 class Explanation(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,11 +81,11 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     asked for a time in the past; ``forecast``: when it starts, if it waits.
     """
 
-    named: Proxied
+    named: ProxyName
     uid: str
     lines: tuple[LogLine, ...]
     moment: VerdictsAtPosition | None
-    standing: Phrase
+    standing: StyledText
     now: VerdictsAtPosition
     time_ns: int
     past: bool
@@ -103,7 +103,7 @@ def explain(
 ) -> Explanation:
     """The explanation for a moment, up to which ``state`` was folded."""
     now = VerdictsAtPosition(
-        line=None, position=Position.of(state), verdicts=verdicts_of(state, story.uid)
+        line=None, position=Position.of(state), verdicts=explain_verdicts_in_queue_order(state, story.uid)
     )
     return Explanation(
         named=story.named,
@@ -131,56 +131,56 @@ def _dated(moment: VerdictsAtPosition, sources: FactSources) -> VerdictsAtPositi
     return replace(moment, verdicts=tuple(rows))
 
 
-def standing(state: State, uid: str) -> Phrase:
+def standing(state: State, uid: str) -> StyledText:
     """The state of a proxy: where it runs, or what it waits for."""
     proxy = state.backlog.proxies.get(uid)
-    latest = state.ledger.latest(uid)
+    latest = state.ledger.get_latest(uid)
     if proxy is None:
-        return phrase(quiet("it is deleted, and no delegate is left"))
+        return build_text(quiet("it is deleted, and no delegate is left"))
     if proxy.released:
-        return phrase("it is released; its source cluster deletes it")
+        return build_text("it is released; its source cluster deletes it")
     if latest is not None and latest.seen is not None and latest.phase.ended:
         where = (" in ", cluster(latest.target), " on ", node(latest.seen.node))
-        return phrase("it has ended: ", phase_word(latest.phase), *where)
+        return build_text("it has ended: ", style_phase(latest.phase), *where)
     if latest is not None and latest.live:
         return _placed(state, proxy, latest)
     if gates := proxy.closed_gates:
-        return phrase(wait(f"it is gated by {', '.join(gates)}"))
+        return build_text(wait(f"it is gated by {', '.join(gates)}"))
     if proxy.waits:
         ahead = [entry[2] for entry in state.backlog.queue.waiting].index(uid)
         others = f", behind {ahead} other{'s' if ahead > 1 else ''}" if ahead else ""
-        return phrase(wait("it waits to be placed"), others)
-    return phrase("it has ended")
+        return build_text(wait("it waits to be placed"), others)
+    return build_text("it has ended")
 
 
-def _placed(state: State, proxy: Proxy, placement: Placement) -> Phrase:
-    where: list[Piece] = [" in ", cluster(placement.target)]
-    where += [" as ", pod(placement.namespace, placement.delegate)]
+def _placed(state: State, proxy: Proxy, placement: Placement) -> StyledText:
+    where: list[TextPiece] = [" in ", cluster(placement.target)]
+    where += [" as ", style_pod_name(placement.namespace, placement.delegate)]
     away = unreachable(state.membership.members.get(placement.target))
-    lost: tuple[Piece, ...] = ("; ", bad(f"{placement.target} is unreachable: {away}"))
+    lost: tuple[TextPiece, ...] = ("; ", bad(f"{placement.target} is unreachable: {away}"))
     tail = lost if away else ()
     if proxy.deleting:
-        return phrase(wait("it is being deleted"), ", with its delegate", *where, *tail)
-    if placement.stage is Stage.DECIDED:
-        pool = pool_to_grow(placement.node)
+        return build_text(wait("it is being deleted"), ", with its delegate", *where, *tail)
+    if placement.stage is PlacementStage.DECIDED:
+        pool = get_prospective_pool(placement.node)
         where += [
             " (booked on ",
             f"a new node of pool {pool}" if pool else node(placement.node),
             ")",
         ]
-        why: tuple[Piece, ...] = (": ", bad(placement.problem)) if placement.problem else ()
+        why: tuple[TextPiece, ...] = (": ", bad(placement.problem)) if placement.problem else ()
         missing = (", but does not exist yet", *why)
-        return phrase(wait("it is placed"), *where, *missing, *tail)
-    if pool := state.inventory.pool_for(placement.id):
+        return build_text(wait("it is placed"), *where, *missing, *tail)
+    if pool := state.inventory.get_pool_to_scale_up(placement.id):
         waits_s = (state.elapsed_ms - placement.since_ms) / 1000 if placement.since_ms else 0.0
         known = state.inventory.prospects.pools.get((placement.target, pool))
-        which = pool_text(known.seen) if known is not None else f"pool {pool}"
+        which = format_pool(known.seen) if known is not None else f"pool {pool}"
         where = [cluster(placement.target), f" ({which})"]
-        return phrase(
-            wait("it waits for a new node"), " in ", *where, f", for {lasting(waits_s)}", *tail
+        return build_text(
+            wait("it waits for a new node"), " in ", *where, f", for {format_duration(waits_s)}", *tail
         )
     seen = placement.seen
     assert seen is not None
-    on: tuple[Piece, ...] = (" on ", node(seen.node)) if seen.node else (", without a node yet",)
-    word = good("it runs") if seen.phase == "Running" else phrase("it is ", phase_word(seen.phase))
-    return phrase(word, *where, *on, *tail)
+    on: tuple[TextPiece, ...] = (" on ", node(seen.node)) if seen.node else (", without a node yet",)
+    word = good("it runs") if seen.phase == "Running" else build_text("it is ", style_phase(seen.phase))
+    return build_text(word, *where, *on, *tail)

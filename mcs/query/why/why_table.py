@@ -9,17 +9,17 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from mcs.decisions.reason_text import NO_FORECAST, forecast_text
-from mcs.decisions.verdict_basis import Booking
+from mcs.decisions.reason_text import NO_FORECAST, format_forecast
+from mcs.decisions.verdict_basis import Reservation
 from mcs.events.decisions import PodPlaced
 from mcs.query.why.explanation import Explanation, VerdictsAtPosition
 from mcs.query.why.why_json import Behind, lines_behind
-from mcs.text.amounts import amounts, clock_time
+from mcs.text.amounts import format_amounts, format_clock_time
 from mcs.text.cluster_verdicts import ClusterVerdict
-from mcs.text.log_lines import columns
-from mcs.text.phrases import Phrase, cluster, good, node, phrase, pod, quiet, wait
-from mcs.text.styles import paint
-from mcs.text.tables import table_of
+from mcs.text.log_lines import format_log_columns
+from mcs.text.phrases import StyledText, cluster, good, node, build_text, style_pod_name, quiet, wait
+from mcs.text.styles import to_rich_text
+from mcs.text.tables import create_table
 
 _MAX_GROUNDS: Final = 8  # lines for each cluster; --json has all
 
@@ -29,18 +29,18 @@ def why_view(story: Explanation, behind: Behind) -> RenderableType:
     are based.
     """
     named = story.named
-    heading = phrase(pod(named.namespace, named.name), " of ", cluster(named.cluster))
-    parts: list[RenderableType] = [paint(phrase(heading, quiet(f"  (uid {story.uid})"))), Text()]
+    heading = build_text(style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster))
+    parts: list[RenderableType] = [to_rich_text(build_text(heading, quiet(f"  (uid {story.uid})"))), Text()]
     parts.append(_lines(story))
     if story.moment is not None:
         parts += [Text(), *_moment(story.moment, behind)]
     decision, observation = story.now.position
     place = f"decision {decision}, observation {observation}"
-    at = quiet(f"  ({clock_time(story.time_ns, date=True)} UTC, {place})")
-    parts += [Text(), paint(phrase("Then " if story.past else "Now ", story.standing, ".", at))]
+    at = quiet(f"  ({format_clock_time(story.time_ns, date=True)} UTC, {place})")
+    parts += [Text(), to_rich_text(build_text("Then " if story.past else "Now ", story.standing, ".", at))]
     if story.forecast is not None:
-        when = forecast_text(story.forecast) or NO_FORECAST
-        parts.append(paint(phrase("It ", wait(when), ".")))
+        when = format_forecast(story.forecast) or NO_FORECAST
+        parts.append(to_rich_text(build_text("It ", wait(when), ".")))
     if story.now.verdicts:
         parts += [_verdict_table(story.now.verdicts), *_basis(story.now, behind)]
     return Group(*parts, Text())
@@ -50,7 +50,7 @@ def _lines(story: Explanation) -> Table:
     """The proxy's events. Long sentences wrap within their column."""
     table = _grid(3)
     for line in story.lines:
-        table.add_row(*(paint(column) for column in columns(line)))
+        table.add_row(*(to_rich_text(column) for column in format_log_columns(line)))
     return table
 
 
@@ -59,34 +59,34 @@ def _moment(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
     line = moment.line
     assert line is not None
     what = "placed" if isinstance(line.event, PodPlaced) else "deferred"
-    by = f" at {clock_time(line.time_ns)}, based on observation {moment.position.observation}"
-    heading = phrase(f"When it was last {what}, by decision {line.sequence}", quiet(by), ":")
-    return [paint(heading), _verdict_table(moment.verdicts), *_basis(moment, behind)]
+    by = f" at {format_clock_time(line.time_ns)}, based on observation {moment.position.observation}"
+    heading = build_text(f"When it was last {what}, by decision {line.sequence}", quiet(by), ":")
+    return [to_rich_text(heading), _verdict_table(moment.verdicts), *_basis(moment, behind)]
 
 
 def _basis(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
     """The events and bookings on which the verdicts are based."""
     table = _grid(2)
     for row in moment.verdicts:
-        found = [columns(line) for line in lines_behind(row, moment, behind)]
+        found = [format_log_columns(line) for line in lines_behind(row, moment, behind)]
         rows = [(place, words) for _, place, _, words in found]
         booked = [_booking(booking) for booking in row.basis.bookings]
         for place, words in [*rows, *booked][:_MAX_GROUNDS]:
-            table.add_row(paint(phrase(cluster(row.cluster))), paint(place), paint(words))
+            table.add_row(to_rich_text(build_text(cluster(row.cluster))), to_rich_text(place), to_rich_text(words))
         if (more := len(rows) + len(booked) - _MAX_GROUNDS) > 0:
-            rest = paint(phrase(quiet(f"and {more} more (--json)")))
-            table.add_row(paint(phrase(cluster(row.cluster))), "", rest)
-    return [paint(phrase("Based on:")), table] if table.row_count else []
+            rest = to_rich_text(build_text(quiet(f"and {more} more (--json)")))
+            table.add_row(to_rich_text(build_text(cluster(row.cluster))), "", rest)
+    return [to_rich_text(build_text("Based on:")), table] if table.row_count else []
 
 
-def _booking(booking: Booking) -> tuple[Phrase, Phrase]:
+def _booking(booking: Reservation) -> tuple[StyledText, StyledText]:
     """A booking's position in the log, and what it reserves."""
-    owner, where = pod(booking.namespace, booking.name), node(booking.node)
-    takes = amounts(booking.requests)
+    owner, where = style_pod_name(booking.namespace, booking.name), node(booking.node)
+    takes = format_amounts(booking.requests)
     if not booking.decision:
-        return phrase("queue"), phrase(owner, " goes first, on ", where, ": ", takes)
+        return build_text("queue"), build_text(owner, " goes first, on ", where, ": ", takes)
     how = quiet(", by the same cycle" if booking.ahead else ", not bound yet")
-    return phrase(f"dec {booking.decision}"), phrase(
+    return build_text(f"dec {booking.decision}"), build_text(
         "booked for ", owner, " on ", where, ": ", takes, how
     )
 
@@ -102,21 +102,21 @@ def _grid(narrow: int) -> Table:
 
 def _verdict_table(verdicts: Sequence[ClusterVerdict]) -> Table:
     """Each cluster's verdict on one pod."""
-    table = table_of("cluster", "score", "verdict", "", right=("score",))
+    table = create_table("cluster", "score", "verdict", "", right=("score",))
     for row in verdicts:
         score = str(row.score) if row.score else ""
-        name = paint(phrase(cluster(row.cluster)))
-        table.add_row(name, score, paint(row.words), paint(_choice(row)))
+        name = to_rich_text(build_text(cluster(row.cluster)))
+        table.add_row(name, score, to_rich_text(row.words), to_rich_text(_choice(row)))
     return table
 
 
-def _choice(row: ClusterVerdict) -> Phrase:
+def _choice(row: ClusterVerdict) -> StyledText:
     """Why a cluster was chosen, or was not in spite of its score."""
     others = " and ".join(row.tie)
     if row.chosen:
-        return phrase(
+        return build_text(
             good(
                 f"← chosen: tie with {others}, first by name" if row.tie else "← chosen: best score"
             )
         )
-    return phrase(quiet(f"tie with {others}")) if row.tie else ()
+    return build_text(quiet(f"tie with {others}")) if row.tie else ()

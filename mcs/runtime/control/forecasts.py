@@ -16,14 +16,14 @@ from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.events.forecasts import Forecast
 from mcs.ports import Requests
-from mcs.runtime.control.responder import answer
+from mcs.runtime.control.responder import serve_requests
 
 FORECASTS: Final = "forecasts"
 
 Forecasts = dict[str, Forecast]
 """Forecasts by pod uid."""
 
-decoded: Final = msgspec.json.Decoder(Forecasts).decode
+decode_forecasts: Final = msgspec.json.Decoder(Forecasts).decode
 _logger = logging.getLogger(__name__)
 
 
@@ -52,9 +52,9 @@ async def receive_forecasts(
         if sender != subjects.SCHEDULER:
             return b"refused"
         try:
-            on_forecasts(decoded(data))
+            on_forecasts(decode_forecasts(data))
         except msgspec.DecodeError as error:
             _logger.warning("cannot decode the forecasts from the scheduler: %s", error)
         return b"taken"
 
-    await answer(requests, cluster, FORECASTS, reply)
+    await serve_requests(requests, cluster, FORECASTS, reply)

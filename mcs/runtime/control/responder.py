@@ -8,14 +8,14 @@ from collections.abc import Awaitable, Callable
 from mcs.events import subjects
 from mcs.ports import Requests
 
-Reply = Callable[[str, bytes], Awaitable[bytes]]
+RequestHandler = Callable[[str, bytes], Awaitable[bytes]]
 """A request handler that takes the sender's name and the payload, and returns the response.
 
 The handler must return only data that the sender is allowed to see.
 """
 
 
-async def answer(requests: Requests, cluster: str, topic: str, reply: Reply) -> None:
+async def serve_requests(requests: Requests, cluster: str, topic: str, reply: RequestHandler) -> None:
     """Respond with `reply` to all requests to `cluster` on `topic`, until cancelled.
 
     Raises:

@@ -9,14 +9,14 @@ from typing import Final
 from mcs.errors import Unavailable
 from mcs.events import subjects
 from mcs.ports import Requests
-from mcs.runtime.control.responder import answer
+from mcs.runtime.control.responder import serve_requests
 
 RESYNC: Final = "resync"
 
 _logger = logging.getLogger(__name__)
 
 
-async def ask_for_resync(requests: Requests, cluster: str, channel: str) -> None:
+async def send_resync_request(requests: Requests, cluster: str, channel: str) -> None:
     """Request a full resync of a channel from a cluster's agent.
 
     The agent may decline, so the caller must repeat the request if the gap remains.
@@ -29,7 +29,7 @@ async def ask_for_resync(requests: Requests, cluster: str, channel: str) -> None
         )
 
 
-async def answer_resyncs(
+async def serve_resync_requests(
     requests: Requests, cluster: str, start_resync: Callable[[str], bool]
 ) -> None:
     """Respond to requests for a full resync, until cancelled.
@@ -51,4 +51,4 @@ async def answer_resyncs(
         accepted = sender == subjects.SCHEDULER and start_resync(data.decode(errors="replace"))
         return b"accepted" if accepted else b"later"
 
-    await answer(requests, cluster, RESYNC, reply)
+    await serve_requests(requests, cluster, RESYNC, reply)

@@ -15,14 +15,14 @@ from mcs.kubernetes.objects.devices import (
     RESOURCE_CLAIMS,
     RESOURCE_SLICES,
     DeviceId,
-    Offer,
-    current,
-    devices,
-    of_nodes,
-    of_pods,
-    offers,
-    selection,
-    use,
+    ClassifiedDevice,
+    select_current_devices,
+    parse_resource_slice,
+    count_devices_by_node,
+    count_devices_by_pod,
+    classify_devices,
+    parse_device_class,
+    parse_resource_claim,
 )
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
@@ -30,10 +30,10 @@ from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.pods import PodInformer
 
 # The delay before the next probe if the device API is missing or the agent may not read it.
-ABSENT_S: Final = 60.0
+API_PROBE_INTERVAL_S: Final = 60.0
 RETRY_S: Final = 1.0
 # The minimum interval between two counts, because each count processes all devices.
-PAUSE_S: Final = 0.5
+RECOUNT_INTERVAL_S: Final = 0.5
 
 T = TypeVar("T", bound=Object)
 V = TypeVar("V")
@@ -59,10 +59,10 @@ class DeviceInformer:
         self._pods = pods
         self._changed = asyncio.Event()
         # The cached device offers. None means that they must be recomputed.
-        self._offers: Mapping[DeviceId, Offer] | None = None
-        self._classes = self._create_informer(DEVICE_CLASSES, selection, self._invalidate_offers)
-        self._slices = self._create_informer(RESOURCE_SLICES, devices, self._invalidate_offers)
-        self._claims = self._create_informer(RESOURCE_CLAIMS, use, self._changed.set)
+        self._offers: Mapping[DeviceId, ClassifiedDevice] | None = None
+        self._classes = self._create_informer(DEVICE_CLASSES, parse_device_class, self._invalidate_offers)
+        self._slices = self._create_informer(RESOURCE_SLICES, parse_resource_slice, self._invalidate_offers)
+        self._claims = self._create_informer(RESOURCE_CLAIMS, parse_resource_claim, self._changed.set)
 
     async def run(self) -> None:
         """Keep the device counts up to date until cancelled."""
@@ -84,7 +84,7 @@ class DeviceInformer:
                 self._count()
                 self.synced.set()
                 await self._changed.wait()
-                await self._clock.sleep(PAUSE_S)
+                await self._clock.sleep(RECOUNT_INTERVAL_S)
 
     async def _probe_api(self) -> float:
         """Return 0 if the DRA API is readable, and otherwise the seconds until the next probe."""
@@ -94,7 +94,7 @@ class DeviceInformer:
         except (NotFound, Forbidden):
             # Kubernetes is too old, or an administrator has not granted the RBAC permission.
             self.synced.set()
-            return ABSENT_S
+            return API_PROBE_INTERVAL_S
         except ClusterError as error:
             _logger.warning("cannot count DRA devices yet: %s", error)
             return RETRY_S
@@ -102,10 +102,10 @@ class DeviceInformer:
 
     def _count(self) -> None:
         if self._offers is None:
-            current_devices = current(_values(self._slices))
-            self._offers = offers(current_devices, [*_values(self._classes)])
-            self._nodes.set_devices(of_nodes(self._offers))
-        self._pods.set_devices(of_pods(self._offers, _values(self._claims)))
+            current_devices = select_current_devices(_values(self._slices))
+            self._offers = classify_devices(current_devices, [*_values(self._classes)])
+            self._nodes.set_devices(count_devices_by_node(self._offers))
+        self._pods.set_devices(count_devices_by_pod(self._offers, _values(self._claims)))
 
     def _invalidate_offers(self) -> None:
         self._offers = None

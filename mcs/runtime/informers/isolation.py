@@ -14,7 +14,7 @@ _logger: Final = logging.getLogger(__name__)
 
 
 @contextlib.contextmanager
-def isolated(kind: Kind[Any], item: Metadata) -> Iterator[None]:
+def skip_object_on_error(kind: Kind[Any], item: Metadata) -> Iterator[None]:
     """Suppress, log and count any exception that the block raises while it handles an object."""
     try:
         yield

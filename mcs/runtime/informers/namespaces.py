@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from mcs.decisions.rejections import takes_delegates
+from mcs.decisions.rejections import accepts_delegates
 from mcs.kubernetes.kinds import NAMESPACES, Namespace
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
@@ -27,10 +27,10 @@ class NamespaceInformer(Informer[Namespace, Namespace]):
         """Return the cached namespace with this name, or None."""
         return self.objects.get("", {}).get(name)
 
-    def enabled(self) -> list[str]:
+    def list_enabled(self) -> list[str]:
         """Return the sorted names of the namespaces that accept delegates."""
         return sorted(
             name
             for name, namespace in self.objects.get("", {}).items()
-            if takes_delegates(namespace)
+            if accepts_delegates(namespace)
         )

@@ -17,7 +17,7 @@ import msgspec
 from mcs.errors import BadQuantity
 from mcs.events.observations import NodeObserved
 from mcs.kubernetes.kinds import NODES, Node
-from mcs.kubernetes.observations import node_observed
+from mcs.kubernetes.observations import observe_node
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.quantities import Resources, add, interned
@@ -74,7 +74,7 @@ class NodeInformer(Informer[Node, CachedNode]):
     def _transform(self, node: Node) -> CachedNode | None:
         """Return the value to cache for a node, or None if its quantities cannot be parsed."""
         try:
-            observed = node_observed(node, self._keys)
+            observed = observe_node(node, self._keys)
         except BadQuantity as error:
             _logger.warning("node %s is ignored: %s", node.metadata.name, error)
             return None

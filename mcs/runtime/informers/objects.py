@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
-from mcs.kubernetes.objects.referenced_objects import REPORTED, object_observed
+from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_object
 from mcs.kubernetes.objects.results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Clock, Cluster
@@ -42,12 +42,12 @@ class ObjectInformer:
                 cluster,
                 kind,
                 clock,
-                keep=functools.partial(object_observed, kind),
+                keep=functools.partial(observe_object, kind),
                 on_change=self._notify,
                 labels=_OPTED_IN if kind is NAMESPACES else "",
                 fields=f"metadata.name={RESULTS_ROLE}" if kind is ROLES else "",
             )
-            for kind in REPORTED
+            for kind in REPORTED_KINDS
         ]
 
     def __iter__(self) -> Iterator[ObjectObserved]:
@@ -57,7 +57,7 @@ class ObjectInformer:
 
     def get_values(self, kind: Kind[Any]) -> dict[str, str] | None:
         """Return the values of a cluster-scoped kind by name, or None until it has been listed."""
-        informer = self._informers[REPORTED.index(kind)]
+        informer = self._informers[REPORTED_KINDS.index(kind)]
         if not informer.synced.is_set():
             return None
         return {name: item.value for name, item in informer.objects.get("", {}).items()}
@@ -72,7 +72,7 @@ class ObjectInformer:
             for informer in self._informers:
                 tasks.create_task(informer.run())
 
-    async def synced(self) -> None:
+    async def wait_until_synced(self) -> None:
         """Wait until every kind has been listed once."""
         for informer in self._informers:
             await informer.synced.wait()

@@ -21,16 +21,16 @@ import msgspec
 
 from mcs.errors import BadQuantity
 from mcs.events.observations import PodObserved
-from mcs.kubernetes.admission.not_elected import asks
+from mcs.kubernetes.admission.not_elected import requests_election
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
-from mcs.kubernetes.observations import pod_observed
-from mcs.kubernetes.pods.ownership import Owner, Role, home_placement, owner, role
+from mcs.kubernetes.observations import observe_pod
+from mcs.kubernetes.pods.ownership import DelegateOwner, PodRole, find_local_placement, find_delegate_owner, classify_pod
 from mcs.names import ClusterName, Keys
 from mcs.ports import Clock, Cluster
 from mcs.quantities import Resources, interned
-from mcs.runtime.informers.isolation import isolated
+from mcs.runtime.informers.isolation import skip_object_on_error
 from mcs.runtime.informers.reflector import Reflector
-from mcs.runtime.pod_writes import key_of
+from mcs.runtime.pod_writes import get_pod_key
 
 
 class PodEvent(NamedTuple):
@@ -45,8 +45,8 @@ class PodEvent(NamedTuple):
         after: The new state, or None if the pod was deleted.
     """
 
-    role: Role
-    owner: Owner | None
+    role: PodRole
+    owner: DelegateOwner | None
     before: Pod | None
     after: Pod | None
 
@@ -79,8 +79,8 @@ _logger = logging.getLogger(__name__)
 class ClassifiedPod(NamedTuple):
     """A proxy, delegate or foreign pod, with the role and owner parsed from its metadata."""
 
-    role: Role
-    owner: Owner | None
+    role: PodRole
+    owner: DelegateOwner | None
     pod: Pod
 
     @property
@@ -90,7 +90,7 @@ class ClassifiedPod(NamedTuple):
 
 
 class PodInformer:
-    """A cache of the cluster's pods, grouped by role (see `Role`).
+    """A cache of the cluster's pods, grouped by role (see `PodRole`).
 
     `virtual_nodes` must be a live view of the names of the cluster's virtual nodes. Call
     `reclassify` whenever it changes.
@@ -124,10 +124,10 @@ class PodInformer:
         self.home = home
         self._virtual_nodes = virtual_nodes
         self._tables = {
-            Role.PROXY: self.proxies,
-            Role.DELEGATE: self.delegates,
-            Role.HOME: self.delegates,
-            Role.FOREIGN: self.foreign,
+            PodRole.PROXY: self.proxies,
+            PodRole.DELEGATE: self.delegates,
+            PodRole.LOCAL: self.delegates,
+            PodRole.FOREIGN: self.foreign,
         }
         # An index of all pods in these tables by uid.
         self._by_uid: dict[str, ClassifiedPod] = {}
@@ -157,38 +157,38 @@ class PodInformer:
         cached = self._by_uid.get(uid)
         return cached.pod if cached else None
 
-    def owner_of(self, uid: str) -> Owner | None:
+    def get_owner(self, uid: str) -> DelegateOwner | None:
         """Return the source and placement of the delegate with this uid, or None."""
         cached = self._by_uid.get(uid)
         return cached.owner if cached else None
 
-    def events(self) -> list[PodEvent]:
+    def list_as_events(self) -> list[PodEvent]:
         """Return an event with equal old and new state for each proxy, delegate and foreign pod."""
         return [PodEvent(role, owner, pod, pod) for role, owner, pod in self._by_uid.values()]
 
-    def delegates_of(self, source: str) -> list[PodEvent]:
+    def list_delegates_from(self, source: str) -> list[PodEvent]:
         """Return an event with equal old and new state for each delegate from cluster `source`."""
-        return [event for event in self.events() if event.owner and event.owner.source == source]
+        return [event for event in self.list_as_events() if event.owner and event.owner.source == source]
 
     def _transform_or_skip(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
-        with isolated(PODS, pod.metadata):
+        with skip_object_on_error(PODS, pod.metadata):
             return self.transform(pod)
         return None
 
     def transform(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
         """Return the value to cache for a pod, or None if the pod is irrelevant."""
-        pod_owner = owner(pod, self._keys)
+        pod_owner = find_delegate_owner(pod, self._keys)
         if pod_owner is not None:
-            return ClassifiedPod(Role.DELEGATE, pod_owner, pod)
-        pod_role = role(pod, self._keys, virtual_nodes=self._virtual_nodes)
-        if pod_role is Role.OTHER and asks(pod, self._keys):
+            return ClassifiedPod(PodRole.DELEGATE, pod_owner, pod)
+        pod_role = classify_pod(pod, self._keys, virtual_nodes=self._virtual_nodes)
+        if pod_role is PodRole.OTHER and requests_election(pod, self._keys):
             for handler in self._unelected_handlers:
                 handler(pod)
-        if pod_role is Role.HOME and (placement := home_placement(pod, self._keys)):
-            pod_owner = Owner(self.home, placement)
+        if pod_role is PodRole.LOCAL and (placement := find_local_placement(pod, self._keys)):
+            pod_owner = DelegateOwner(self.home, placement)
         return (
             _compute_usage(pod)
-            if pod_role is Role.OTHER
+            if pod_role is PodRole.OTHER
             else ClassifiedPod(pod_role, pod_owner, pod)
         )
 
@@ -201,7 +201,7 @@ class PodInformer:
                 self._remove(uid)
         for pod in pods:
             identity = pod if isinstance(pod, PodObserved) else pod.pod.metadata
-            with isolated(PODS, Metadata(name=identity.name, namespace=identity.namespace)):
+            with skip_object_on_error(PODS, Metadata(name=identity.name, namespace=identity.namespace)):
                 self._set(pod)
         self.synced.set()
 
@@ -278,7 +278,7 @@ class PodInformer:
             return False
         _logger.warning(
             "pod %s is ignored: its placement labels duplicate those of pod %s",
-            key_of(entry.pod),
+            get_pod_key(entry.pod),
             first.metadata.name,
         )
         return True
@@ -289,10 +289,10 @@ class PodInformer:
         cached = self._by_uid.get(uid, entry)
         table, former_delegate = self._tables[entry.role], None
         before = table.get(entry.key)
-        if cached.role is Role.PROXY and entry.role is Role.HOME:
+        if cached.role is PodRole.PROXY and entry.role is PodRole.LOCAL:
             # The pod was placed locally and becomes its own delegate. This is not a deletion.
             before = self.proxies.pop(uid)
-        elif cached.role is Role.HOME and entry.role is Role.PROXY:
+        elif cached.role is PodRole.LOCAL and entry.role is PodRole.PROXY:
             # The pod was placed locally, but is now moving to another cluster.
             before = former_delegate = self.delegates.pop(cached.key)
         elif (cached.role, cached.key) != (entry.role, entry.key):
@@ -301,7 +301,7 @@ class PodInformer:
         self._by_uid[uid] = entry
         self._notify(PodEvent(entry.role, entry.owner, before, entry.pod))
         if former_delegate is not None:
-            self._notify(PodEvent(Role.DELEGATE, cached.owner, former_delegate, None))
+            self._notify(PodEvent(PodRole.DELEGATE, cached.owner, former_delegate, None))
 
     def _set_usage(self, uid: str, after: PodObserved | None) -> None:
         if uid in self._by_uid:
@@ -342,9 +342,9 @@ def _compute_usage(pod: Pod) -> PodObserved | None:
     The values are interned, because thousands of pods share a few namespaces, nodes and requests.
     """
     try:
-        observed = pod_observed(pod)
+        observed = observe_pod(pod)
     except BadQuantity as error:
-        _logger.warning("pod %s is ignored: %s", key_of(pod), error)
+        _logger.warning("pod %s is ignored: %s", get_pod_key(pod), error)
         return None
     if observed is None:
         return None

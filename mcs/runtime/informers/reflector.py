@@ -19,7 +19,7 @@ from typing import Final, Generic, Protocol, TypeVar
 from mcs.errors import Busy, ClusterError, Expired
 from mcs.kubernetes.kinds import Kind, Object
 from mcs.ports import Change, Clock, Cluster
-from mcs.runtime.informers.isolation import isolated
+from mcs.runtime.informers.isolation import skip_object_on_error
 
 T = TypeVar("T", bound=Object)
 T_contra = TypeVar("T_contra", bound=Object, contravariant=True)
@@ -144,7 +144,7 @@ class Reflector(Generic[T]):
             fields=self._fields,
         ) as events:
             async for event in events:
-                with isolated(self._kind, event.object.metadata):
+                with skip_object_on_error(self._kind, event.object.metadata):
                     if event.change is Change.DELETED:
                         self._store.delete(event.object)
                     elif event.change is not Change.BOOKMARK:

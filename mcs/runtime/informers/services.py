@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from mcs.kubernetes.kinds import SERVICES, Pod, Service, ServiceSpec
-from mcs.kubernetes.objects.shared_services import portable
-from mcs.kubernetes.status.reachability import is_replaced, selects, serves
+from mcs.kubernetes.objects.shared_services import make_portable_spec
+from mcs.kubernetes.status.reachability import may_be_in_rolling_update, selects_labels, depends_on_readiness
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 
 
-class Served(NamedTuple):
+class CachedService(NamedTuple):
     """The cached identity and spec of a Service that has a pod selector."""
 
     namespace: str
@@ -22,32 +22,32 @@ class Served(NamedTuple):
     spec: ServiceSpec
 
 
-class ServiceInformer(Informer[Service, Served]):
+class ServiceInformer(Informer[Service, CachedService]):
     """A cache of the Services that have a pod selector, which calls `on_change` for each change."""
 
-    def __init__(self, cluster: Cluster, clock: Clock, on_change: Callable[[Served], None]) -> None:
-        def notify(before: Served | None, after: Served | None) -> None:
+    def __init__(self, cluster: Cluster, clock: Clock, on_change: Callable[[CachedService], None]) -> None:
+        def notify(before: CachedService | None, after: CachedService | None) -> None:
             if served := after or before:
                 on_change(served)
 
         super().__init__(cluster, SERVICES, clock, keep=_transform, on_change=notify)
 
-    def selecting(self, pod: Pod) -> list[str]:
+    def find_services_for_pod(self, pod: Pod) -> list[str]:
         """Return the names of the Services that send traffic to a pod once it is ready.
 
         The result is empty for pods that cannot be part of a rolling update.
         """
-        if not is_replaced(pod):
+        if not may_be_in_rolling_update(pod):
             return []
         labels = pod.metadata.labels or {}
         services = self.objects.get(pod.metadata.namespace, {}).items()
         return sorted(
             name
             for name, cached in services
-            if serves(cached.spec, labels, peers=name == pod.spec.subdomain)
+            if depends_on_readiness(cached.spec, labels, peers=name == pod.spec.subdomain)
         )
 
-    def selecting_any(
+    def find_services_for_labels(
         self, namespace: str, pods: Sequence[Mapping[str, str]]
     ) -> Iterator[tuple[str, ServiceSpec]]:
         """Yield the name and spec of each Service that selects any of the pods, ready or not.
@@ -67,10 +67,10 @@ class ServiceInformer(Informer[Service, Served]):
             candidates = min(
                 (pods_by_label.get(item, ()) for item in selector.items()), key=len, default=()
             )
-            if any(selects(selector, labels) for labels in candidates):
+            if any(selects_labels(selector, labels) for labels in candidates):
                 yield name, cached.spec
 
 
-def _transform(service: Service) -> Served | None:
-    meta, spec = service.metadata, portable(service.spec)
-    return None if spec is None else Served(meta.namespace, meta.name, meta.uid, spec)
+def _transform(service: Service) -> CachedService | None:
+    meta, spec = service.metadata, make_portable_spec(service.spec)
+    return None if spec is None else CachedService(meta.namespace, meta.name, meta.uid, spec)

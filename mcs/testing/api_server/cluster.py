@@ -26,7 +26,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from mcs.adapters.kubernetes.decoding import decoding
+from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.errors import NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Kind, Namespace, Object
 from mcs.ports import Clock, Exchange, HttpRequest, Listed, Manifest, Patch, Watched
@@ -284,4 +284,4 @@ async def _events(kind: Kind[T], watcher: Watcher) -> AsyncIterator[Watched[T]]:
 
 
 def _decode(kind: Kind[T], data: bytes) -> T:
-    return decoding(kind).object(data)
+    return get_decoder(kind).decode_object(data)

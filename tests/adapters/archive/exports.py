@@ -10,7 +10,7 @@ from mcs.testing.event_log import MemoryBroker
 OBS, DEC = Stream.OBSERVATIONS, Stream.DECISIONS
 
 
-def broker(observations=0, decisions=0, *, identity="test"):
+def create_broker(observations=0, decisions=0, *, identity="test"):
     """Create an in-memory log with the given number of messages in each stream."""
     memory_log = MemoryBroker(SystemClock(), identity=identity)
     fill(memory_log, observations, decisions)
@@ -27,7 +27,7 @@ def fill(memory_log, observations=0, decisions=0):
         memory_log.store([("mcs.dec._._", b"decision %d" % number)])
 
 
-async def export_of(memory_log, folder, *, segment_messages=3, **limits):
+async def export_to_folder(memory_log, folder, *, segment_messages=3, **limits):
     """Export an in-memory log to a folder, and return what was copied."""
     log = memory_log.connect()
     try:
@@ -57,5 +57,5 @@ async def all_of(log, stream):
     return messages
 
 
-def stored(memory_log):
+def get_stored_messages(memory_log):
     return {stream: list(memory_log.streams[stream].messages) for stream in Stream}

@@ -12,19 +12,19 @@ from mcs.adapters.archive import reader
 from mcs.adapters.archive.format import MANIFEST, compute_sha256
 from mcs.adapters.archive.reader import open_folder, read_segment
 from mcs.errors import BadSettings, LogLost, Unavailable
-from tests.adapters.archive.exports import DEC, OBS, all_of, broker, export_of, read_all, stored
+from tests.adapters.archive.exports import DEC, OBS, all_of, create_broker, export_to_folder, read_all, get_stored_messages
 
 
 async def exported(folder, observations=10, decisions=4):
-    made = broker(observations, decisions)
-    await export_of(made, folder)
+    made = create_broker(observations, decisions)
+    await export_to_folder(made, folder)
     return made
 
 
 async def test_a_reader_returns_what_was_exported(tmp_path):
     made = await exported(tmp_path)
 
-    assert await read_all(tmp_path) == stored(made)
+    assert await read_all(tmp_path) == get_stored_messages(made)
 
 
 async def test_the_error_for_a_missing_export_suggests_mcs_export(tmp_path):

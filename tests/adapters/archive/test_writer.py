@@ -18,7 +18,7 @@ from mcs.errors import BadSettings, LogLost
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest, running_digest
 from mcs.ports import Stream
-from tests.adapters.archive.exports import DEC, OBS, broker, export_of, fill, read_all, stored
+from tests.adapters.archive.exports import DEC, OBS, create_broker, export_to_folder, fill, read_all, get_stored_messages
 
 
 def files_of(folder):
@@ -31,8 +31,8 @@ def named(folder):
 
 
 async def test_an_export_has_a_manifest_a_lock_and_segments(tmp_path):
-    made = broker(7, 2)
-    await export_of(made, tmp_path)
+    made = create_broker(7, 2)
+    await export_to_folder(made, tmp_path)
 
     assert files_of(tmp_path) == {
         "manifest.json",
@@ -45,8 +45,8 @@ async def test_an_export_has_a_manifest_a_lock_and_segments(tmp_path):
 
 
 def test_gzip_and_sha256sum_can_read_a_segment(tmp_path):
-    made = broker(4, 0)
-    asyncio.run(export_of(made, tmp_path, segment_messages=100))
+    made = create_broker(4, 0)
+    asyncio.run(export_to_folder(made, tmp_path, segment_messages=100))
     (segment,) = json.loads((tmp_path / MANIFEST).read_text())["streams"]["OBSERVATIONS"][
         "segments"
     ]
@@ -63,8 +63,8 @@ def test_gzip_and_sha256sum_can_read_a_segment(tmp_path):
 
 
 async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
-    made = broker(7, 2)
-    await export_of(made, tmp_path)
+    made = create_broker(7, 2)
+    await export_to_folder(made, tmp_path)
 
     manifest = open_folder(tmp_path).manifest
     for stream, kept in manifest.streams.items():
@@ -89,30 +89,30 @@ async def test_the_manifest_has_sequences_times_and_digests(tmp_path):
 
 
 async def test_a_trimmed_log_has_no_running_digest(tmp_path):
-    made = broker(7, 2)
+    made = create_broker(7, 2)
     made.trim(OBS, 4)
-    await export_of(made, tmp_path)
+    await export_to_folder(made, tmp_path)
 
-    assert await read_all(tmp_path) == stored(made)
+    assert await read_all(tmp_path) == get_stored_messages(made)
     assert Checkpoint.parse(open_folder(tmp_path).manifest.checkpoint).observed.sequence == 0
 
 
 async def test_an_empty_log_can_be_exported(tmp_path):
-    made = broker()
-    await export_of(made, tmp_path)
+    made = create_broker()
+    await export_to_folder(made, tmp_path)
 
     assert await read_all(tmp_path) == {OBS: [], DEC: []}
 
 
 async def test_a_second_export_writes_only_new_messages(tmp_path):
-    made = broker(9, 3)
-    await export_of(made, tmp_path)
+    made = create_broker(9, 3)
+    await export_to_folder(made, tmp_path)
     before = {path.name: path.stat().st_mtime_ns for path in tmp_path.iterdir()}
     fill(made, 2, 1)
-    copied = await export_of(made, tmp_path)
+    copied = await export_to_folder(made, tmp_path)
 
     assert [each.messages for each in copied] == [2, 1]
-    assert await read_all(tmp_path) == stored(made)
+    assert await read_all(tmp_path) == get_stored_messages(made)
     after = {path.name: path.stat().st_mtime_ns for path in tmp_path.iterdir()}
     assert {name: after[name] for name in before if name not in (MANIFEST, "lock")} == {
         name: time for name, time in before.items() if name not in (MANIFEST, "lock")
@@ -120,37 +120,37 @@ async def test_a_second_export_writes_only_new_messages(tmp_path):
 
 
 async def test_many_small_exports_do_not_leave_many_files(tmp_path):
-    made = broker()
+    made = create_broker()
     for _ in range(20):
         fill(made, 1, 1)
-        await export_of(made, tmp_path, segment_messages=20)
-        assert await read_all(tmp_path) == stored(made)
+        await export_to_folder(made, tmp_path, segment_messages=20)
+        assert await read_all(tmp_path) == get_stored_messages(made)
 
     assert len(named(tmp_path)) <= 4
 
 
 async def test_a_reader_with_the_previous_manifest_still_works_after_the_next_export(tmp_path):
-    made = broker(4, 1)
-    await export_of(made, tmp_path, segment_messages=20)
-    before, was = open_folder(tmp_path), stored(made)
+    made = create_broker(4, 1)
+    await export_to_folder(made, tmp_path, segment_messages=20)
+    before, was = open_folder(tmp_path), get_stored_messages(made)
     fill(made, 4, 1)
-    await export_of(made, tmp_path, segment_messages=20)
+    await export_to_folder(made, tmp_path, segment_messages=20)
 
     assert [await before.get(OBS, n) for n in range(1, 5)] == was[OBS]
 
 
 async def test_without_new_messages_nothing_is_written(tmp_path):
-    made = broker(9, 3)
-    await export_of(made, tmp_path)
+    made = create_broker(9, 3)
+    await export_to_folder(made, tmp_path)
     before = (tmp_path / MANIFEST).read_bytes()
-    await export_of(made, tmp_path)
+    await export_to_folder(made, tmp_path)
 
     assert (tmp_path / MANIFEST).read_bytes() == before
 
 
 async def test_segments_are_limited_in_bytes(tmp_path):
-    made = broker(30)
-    await export_of(made, tmp_path, segment_messages=1000, segment_bytes=500)
+    made = create_broker(30)
+    await export_to_folder(made, tmp_path, segment_messages=1000, segment_bytes=500)
 
     sizes = [
         each.uncompressed_bytes for each in open_folder(tmp_path).manifest.streams[OBS].segments
@@ -166,7 +166,7 @@ class Killed(BaseException):
 @pytest.mark.parametrize("at", range(14))
 def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch, at, half):
     """The interrupted write may leave a part of its data, or all, in the temporary file."""
-    made = broker(8, 4)
+    made = create_broker(8, 4)
     writes = iter(range(100))
     write = writer.FolderArchive._write
 
@@ -179,7 +179,7 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     with monkeypatch.context() as patched:
         patched.setattr(writer.FolderArchive, "_write", dying)
         try:
-            asyncio.run(export_of(made, tmp_path))
+            asyncio.run(export_to_folder(made, tmp_path))
         except Killed:
             died = True
         else:
@@ -188,17 +188,17 @@ def test_an_export_resumes_after_being_killed_at_any_write(tmp_path, monkeypatch
     # manifest.
     assert died == (at < 11)
     if (tmp_path / MANIFEST).exists():
-        assert bool(open_folder(tmp_path).manifest.missing) == died
+        assert bool(open_folder(tmp_path).manifest.missing_messages) == died
         found = asyncio.run(read_all(tmp_path))
         for stream in Stream:
             assert found[stream] == made.streams[stream].messages[: len(found[stream])]
         assert not found[DEC] or len(found[OBS]) == 8
     fill(made, 1, 1)
-    asyncio.run(export_of(made, tmp_path))
+    asyncio.run(export_to_folder(made, tmp_path))
 
-    assert asyncio.run(read_all(tmp_path)) == stored(made)
+    assert asyncio.run(read_all(tmp_path)) == get_stored_messages(made)
     assert files_of(tmp_path) - {MANIFEST, "lock"} >= named(tmp_path)
-    asyncio.run(export_of(made, tmp_path))
+    asyncio.run(export_to_folder(made, tmp_path))
     assert files_of(tmp_path) == named(tmp_path) | {MANIFEST, "lock"}
 
 
@@ -213,7 +213,7 @@ def test_any_sequence_of_killed_runs_keeps_each_message_once(
     tmp_path_factory, steps, segment_messages
 ):
     folder = tmp_path_factory.mktemp("export")
-    made = broker()
+    made = create_broker()
     write = writer.FolderArchive._write
     for observations, decisions, kill_at in steps:
         fill(made, observations, decisions)
@@ -227,12 +227,12 @@ def test_any_sequence_of_killed_runs_keeps_each_message_once(
         with pytest.MonkeyPatch.context() as patched:
             patched.setattr(writer.FolderArchive, "_write", dying)
             try:
-                asyncio.run(export_of(made, folder, segment_messages=segment_messages))
+                asyncio.run(export_to_folder(made, folder, segment_messages=segment_messages))
             except Killed:
                 continue
-        assert asyncio.run(read_all(folder)) == stored(made)
-    asyncio.run(export_of(made, folder, segment_messages=segment_messages))
-    assert asyncio.run(read_all(folder)) == stored(made)
+        assert asyncio.run(read_all(folder)) == get_stored_messages(made)
+    asyncio.run(export_to_folder(made, folder, segment_messages=segment_messages))
+    assert asyncio.run(read_all(folder)) == get_stored_messages(made)
 
 
 async def test_two_exports_to_one_folder_are_rejected(tmp_path):
@@ -248,40 +248,40 @@ async def test_a_folder_with_other_files_is_rejected_and_unchanged(tmp_path):
     (tmp_path / "thesis.txt").write_text("mine")
 
     with pytest.raises(BadSettings, match=r"thesis\.txt"):
-        await export_of(broker(3), tmp_path)
+        await export_to_folder(create_broker(3), tmp_path)
     assert files_of(tmp_path) == {"thesis.txt"}
 
 
 async def test_segments_without_a_manifest_are_rejected_and_unchanged(tmp_path):
-    await export_of(broker(3), tmp_path)
+    await export_to_folder(create_broker(3), tmp_path)
     (tmp_path / MANIFEST).unlink()
     before = files_of(tmp_path)
 
     with pytest.raises(BadSettings, match=r"no manifest\.json"):
-        await export_of(broker(3), tmp_path)
+        await export_to_folder(create_broker(3), tmp_path)
     assert files_of(tmp_path) == before
 
 
 async def test_unrelated_files_in_an_export_folder_are_kept(tmp_path):
-    made = broker(3)
-    await export_of(made, tmp_path)
+    made = create_broker(3)
+    await export_to_folder(made, tmp_path)
     (tmp_path / "README.part").write_text("mine")
     fill(made, 1)
-    await export_of(made, tmp_path)
+    await export_to_folder(made, tmp_path)
 
     assert (tmp_path / "README.part").read_text() == "mine"
 
 
 async def test_segments_of_another_log_are_kept(tmp_path):
-    made = broker(3)
-    await export_of(made, tmp_path / "mine")
-    await export_of(broker(2, identity="other"), tmp_path / "other")
+    made = create_broker(3)
+    await export_to_folder(made, tmp_path / "mine")
+    await export_to_folder(create_broker(2, identity="other"), tmp_path / "other")
     (theirs,) = named(tmp_path / "other")
     data = (tmp_path / "other" / theirs).read_bytes()
     (tmp_path / "mine" / theirs).write_bytes(data)
     for _ in range(3):
         fill(made, 1)
-        await export_of(made, tmp_path / "mine")
+        await export_to_folder(made, tmp_path / "mine")
 
     assert (tmp_path / "mine" / theirs).read_bytes() == data
 
@@ -290,7 +290,7 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
     (tmp_path / "file").write_text("")
 
     with pytest.raises(BadSettings, match="cannot write"):
-        await export_of(broker(3), tmp_path / "file" / "export")
+        await export_to_folder(create_broker(3), tmp_path / "file" / "export")
 
 
 @pytest.mark.parametrize(
@@ -301,32 +301,32 @@ async def test_a_folder_that_cannot_be_created_is_reported(tmp_path):
     ],
 )
 async def test_an_incomplete_export_is_not_continued(tmp_path, damage, words):
-    made = broker(9)
-    await export_of(made, tmp_path)
+    made = create_broker(9)
+    await export_to_folder(made, tmp_path)
     first = open_folder(tmp_path).manifest.streams[OBS].segments[0]
     damage(tmp_path / first.file)
     before = files_of(tmp_path)
     fill(made, 9)
 
     with pytest.raises(LogLost, match=f"{first.file} .*{words}"):
-        await export_of(made, tmp_path)
+        await export_to_folder(made, tmp_path)
     assert files_of(tmp_path) == before
 
 
 async def test_a_damaged_last_segment_is_not_continued(tmp_path):
-    made = broker(4)
-    await export_of(made, tmp_path, segment_messages=100)
+    made = create_broker(4)
+    await export_to_folder(made, tmp_path, segment_messages=100)
     (name,) = named(tmp_path)
     (tmp_path / name).write_bytes(bytes((tmp_path / name).stat().st_size))
     fill(made, 1)
 
     with pytest.raises(LogLost, match=name):
-        await export_of(made, tmp_path, segment_messages=100)
+        await export_to_folder(made, tmp_path, segment_messages=100)
 
 
 async def test_a_copy_of_the_folder_can_be_read(tmp_path):
-    made = broker(4, 2)
-    await export_of(made, tmp_path / "a")
+    made = create_broker(4, 2)
+    await export_to_folder(made, tmp_path / "a")
     shutil.copytree(tmp_path / "a", tmp_path / "b")
 
-    assert await read_all(tmp_path / "b") == stored(made)
+    assert await read_all(tmp_path / "b") == get_stored_messages(made)

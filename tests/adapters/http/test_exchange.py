@@ -18,7 +18,7 @@ CHUNKS = b"".join(b"%x\r\n%s\r\n" % (len(line), line) for line in LINES)
 async def answered_with(server, client, data):
     server.sendall(HEAD + data)
     connection = HttpConnection(*await asyncio.open_connection(sock=client), h11.CLIENT)
-    await connection.ask(HttpRequest("GET", "/log", (("host", "node"),)))
+    await connection.send_request(HttpRequest("GET", "/log", (("host", "node"),)))
     return connection
 
 

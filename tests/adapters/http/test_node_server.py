@@ -7,9 +7,9 @@ import ssl
 
 import pytest
 
-from mcs.adapters.certificates import CLIENT, common_name, issue, new_authority
+from mcs.adapters.certificates import CLIENT_AUTH, build_subject, issue_certificate, create_ca
 from mcs.adapters.http import exchange, node_server
-from mcs.adapters.http.node_server import NodeServers
+from mcs.adapters.http.node_server import TcpNodeServers
 from mcs.errors import BadSettings, Unavailable
 from mcs.ports import HttpResponse
 from tools.process.free_ports import reserve_port
@@ -76,8 +76,8 @@ class Node:
             self.seen.append((node, request, certificate))
             return self.answer
 
-        ca = self.authority.certificate_pem().decode() if self.authority else ""
-        self.servers = NodeServers("127.0.0.1", self.lease.port)
+        ca = self.authority.to_certificate_pem().decode() if self.authority else ""
+        self.servers = TcpNodeServers("127.0.0.1", self.lease.port)
         self.serving = self.servers.serve("mcs-c2", answer, ca)
         self.port = await self.serving.__aenter__()
         return self
@@ -223,16 +223,16 @@ async def test_a_client_disconnect_closes_the_upstream_log_stream():
 
 
 async def test_the_certificate_of_a_client_is_verified(tmp_path):
-    authority = new_authority("clients", NOW, dt.timedelta(days=1))
-    stranger = new_authority("others", NOW, dt.timedelta(days=1))
+    authority = create_ca("clients", NOW, dt.timedelta(days=1))
+    stranger = create_ca("others", NOW, dt.timedelta(days=1))
     request = "GET /healthz HTTP/1.1\r\nHost: n\r\n\r\n"
     async with Node(Body(200, b"ok"), authority) as node:
         for number, signer in enumerate((authority, stranger)):
             file = tmp_path / f"{number}.pem"
-            pair = issue(
-                signer, common_name("apiserver"), NOW, dt.timedelta(days=1), usages=[CLIENT]
+            pair = issue_certificate(
+                signer, build_subject("apiserver"), NOW, dt.timedelta(days=1), usages=[CLIENT_AUTH]
             )
-            file.write_bytes(pair.key_pem() + pair.certificate_pem())
+            file.write_bytes(pair.to_key_pem() + pair.to_certificate_pem())
             if signer is stranger:
                 with contextlib.suppress(ssl.SSLError, ConnectionError):
                     assert not await answered(node, request, certificate=file)
@@ -246,7 +246,7 @@ async def test_the_certificate_of_a_client_is_verified(tmp_path):
 
 def test_the_node_address_must_be_an_ip_address():
     with pytest.raises(BadSettings, match="--node-address"):
-        NodeServers("node.example", 10250)
+        TcpNodeServers("node.example", 10250)
 
 
 async def test_the_gateway_accepts_plain_connections_on_its_own_port():
@@ -273,12 +273,12 @@ async def test_a_released_port_is_not_immediately_reused_for_another_service():
 
 
 async def test_the_port_range_is_capped_at_the_highest_valid_port():
-    async with NodeServers("127.0.0.1", 65_000).listen(None) as port:
+    async with TcpNodeServers("127.0.0.1", 65_000).listen(None) as port:
         assert port > 65_000
 
 
 async def test_services_cannot_use_the_ports_reserved_for_virtual_nodes(monkeypatch):
-    monkeypatch.setattr(node_server, "KUBELET_PORTS", 200)
+    monkeypatch.setattr(node_server, "KUBELET_PORT_COUNT", 200)
 
     async with Node(Echo()) as node:
         with pytest.raises(BadSettings, match="no port is free"):

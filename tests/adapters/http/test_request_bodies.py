@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from mcs.adapters.http.request_bodies import RequestBodies
+from mcs.adapters.http.request_bodies import RequestBodyReader
 from tests.adapters.http.test_webhook_server import material, post, serving, trusting
 
 PART = 100_000
@@ -28,7 +28,7 @@ async def half_sent(url, tls, count):
             writer.close()
 
 
-async def test_the_oldest_unfinished_requests_give_way_to_others():
+async def test_the_oldest_unfinished_requests_are_aborted_at_the_memory_limit():
     data = material()
     tls = trusting(data)
 
@@ -56,7 +56,7 @@ class SlowRequest:
 
 
 async def test_reading_a_body_that_never_ends_times_out():
-    bodies = RequestBodies(10, 10, read_s=0.01)
+    bodies = RequestBodyReader(10, 10, read_s=0.01)
 
     with pytest.raises(Exception, match="Request Timeout"):
         await bodies.read(SlowRequest())

@@ -13,7 +13,7 @@ import pytest
 from mcs.adapters.http.certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.errors import BadSettings
-from mcs.kubernetes.admission.review import review
+from mcs.kubernetes.admission.review import review_pod
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import Keys
 
@@ -57,7 +57,7 @@ async def test_the_server_presents_a_certificate_signed_by_its_ca():
             await post(f"{url}/mutate", b"hello", trusting(material()))
 
 
-async def test_only_registered_paths_get_an_answer():
+async def test_only_registered_paths_are_served():
     data, asked = material(), []
 
     def answer(body):
@@ -135,7 +135,7 @@ async def test_the_oldest_connections_are_closed_when_the_limit_is_reached():
 async def test_malformed_json_gets_a_400_and_the_server_keeps_working():
     data = material()
 
-    async with serving(data, lambda body: review(body, Keys())) as (_, url):
+    async with serving(data, lambda body: review_pod(body, Keys())) as (_, url):
         assert (await post(f"{url}/mutate", b"{", trusting(data)))[0] == 400
         good = b'{"request": {"uid": "r", "object": {}}}'
         assert (await post(f"{url}/mutate", good, trusting(data)))[0] == 200

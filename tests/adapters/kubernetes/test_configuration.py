@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from kubernetes_asyncio.config import incluster_config
 
-from mcs.adapters.kubernetes.configuration import context_names, open_client
+from mcs.adapters.kubernetes.configuration import list_context_names, open_client
 from mcs.errors import BadSettings
 from tests.adapters.kubernetes.plugins import Plugin
 from tools.cluster.certificates import Authority
@@ -51,12 +51,12 @@ def isolated_environment(monkeypatch, tmp_path):
 
 
 def test_the_contexts_of_all_files_are_listed(tmp_path, monkeypatch):
-    assert context_names(None) == ()
+    assert list_context_names(None) == ()
     files = [written(tmp_path / "a"), written(tmp_path / "b", name="other")]
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(files))
 
-    assert context_names(None) == ("main", "lost", "other")
-    assert context_names(files[1]) == ("other", "lost")
+    assert list_context_names(None) == ("main", "lost", "other")
+    assert list_context_names(files[1]) == ("other", "lost")
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import gc
 import json
 
-from mcs.adapters.kubernetes.decoding import decoding
+from mcs.adapters.kubernetes.decoding import get_decoder
 from mcs.kubernetes.kinds import LEASES, NOTHING, PODS
 
 
@@ -18,7 +18,7 @@ def pod(name, filler=""):
 
 def test_raw_fields_do_not_keep_the_list_page_in_memory():
     data = json.dumps({"metadata": {}, "items": [pod("a", "x" * 100_000)]}).encode()
-    (item,) = decoding(PODS).decode_page(data).items
+    (item,) = get_decoder(PODS).decode_page(data).items
 
     raw = item.status.container_statuses
     assert json.loads(bytes(raw))[0]["name"] == "main"
@@ -29,5 +29,5 @@ def test_raw_fields_do_not_keep_the_list_page_in_memory():
 
 
 def test_decoders_are_cached_per_kind():
-    assert decoding(PODS) is decoding(PODS)
-    assert decoding(PODS) is not decoding(LEASES)
+    assert get_decoder(PODS) is get_decoder(PODS)
+    assert get_decoder(PODS) is not get_decoder(LEASES)

@@ -5,7 +5,7 @@ The contract tests verify that both implementations of the log apply these check
 
 import pytest
 
-from mcs.adapters.nats.append_limits import HEADER_RESERVE, MAX_PAYLOAD, check_append, stream_of
+from mcs.adapters.nats.append_limits import HEADER_RESERVE, MAX_PAYLOAD, check_append, get_stream_for_subject
 from mcs.errors import BadSubject, TooLarge
 from mcs.ports import Stream
 
@@ -19,14 +19,14 @@ from mcs.ports import Stream
     ],
 )
 def test_the_subject_selects_the_stream(subject, stream):
-    assert stream_of(subject) is stream
+    assert get_stream_for_subject(subject) is stream
     assert check_append([(subject, b"")]) is stream
 
 
 @pytest.mark.parametrize("subject", ["", "mcs.obs", "mcs.obs.", "mcs.observe.c1", "mcs.dec.a.>"])
 def test_subjects_outside_the_two_streams_are_rejected(subject):
     with pytest.raises(BadSubject):
-        stream_of(subject)
+        get_stream_for_subject(subject)
 
 
 def test_the_size_limit_reserves_space_for_headers():

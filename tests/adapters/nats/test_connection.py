@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import Connection
+from mcs.adapters.nats.connection import NatsConnection
 from mcs.errors import Uncertain
 
 ASKED = "$JS.API.STREAM.INFO.DECISIONS"
@@ -32,7 +32,7 @@ class Client:
 @pytest.mark.parametrize(("subject", "left"), [(ASKED, 1), ("mcs.ctl.c1.c2.usage", 0)])
 async def test_repeated_jetstream_timeouts_cause_a_switch_to_another_server(subject, left):
     client = Client()
-    client.connection = connection = Connection(client, "nats://a", request_timeout_s=0.01)
+    client.connection = connection = NatsConnection(client, "nats://a", request_timeout_s=0.01)
     for client.answers in (True, False, True, False):
         if client.answers:
             await connection.request(subject)
@@ -45,7 +45,7 @@ async def test_repeated_jetstream_timeouts_cause_a_switch_to_another_server(subj
 
 async def test_a_single_timeout_does_not_cause_a_switch_to_another_server():
     client = Client()
-    client.connection = connection = Connection(client, "nats://a", request_timeout_s=0.01)
+    client.connection = connection = NatsConnection(client, "nats://a", request_timeout_s=0.01)
     client.answers = False
     with pytest.raises(Uncertain):
         await connection.request(ASKED)

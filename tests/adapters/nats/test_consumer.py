@@ -6,7 +6,7 @@ import pytest
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.consumer import WINDOW, Consumer
+from mcs.adapters.nats.consumer import WINDOW, PullConsumer
 from mcs.errors import Unavailable
 from mcs.ports import Stream
 
@@ -33,7 +33,7 @@ class Case:
         self.connection = FakeConnection()
         self.delivered = []
         self.changes = 0
-        self.consumer = Consumer(
+        self.consumer = PullConsumer(
             self.connection,
             Stream.DECISIONS,
             subject,

@@ -8,20 +8,20 @@ import threading
 import pytest
 from cryptography import x509
 
-from mcs.adapters.certificates import issued_by, list_hosts
-from mcs.adapters.nats.credentials_folder import LIFE, CredentialsFolder, default_folder
-from mcs.deployment.nats_accounts import Member, Role
+from mcs.adapters.certificates import is_issued_by, list_hosts
+from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder, get_default_folder
+from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
-    MAX_SECRET,
-    first_members,
-    secret_name,
-    server_configuration,
+    MAX_SECRET_BYTES,
+    list_initial_members,
+    get_default_secret_name,
+    render_server_configuration,
 )
 from mcs.errors import BadName, BadSettings
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
-C1, C2 = Member(Role.CLUSTER, "c1"), Member(Role.CLUSTER, "c2")
-ANN = Member(Role.OPERATOR, "ann")
+C1, C2 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c2")
+ANN = NatsMember(NatsRole.OPERATOR, "ann")
 
 
 @pytest.fixture
@@ -43,16 +43,16 @@ def users(folder):
 def test_the_ca_signs_the_certificates_of_the_server_and_each_member(folder):
     authority = x509.load_pem_x509_certificate((folder.path / "ca.crt").read_bytes())
 
-    assert set(folder.members()) == {C1, ANN}
-    for place in (folder.server, folder.place(C1), folder.place(ANN)):
-        assert issued_by(certificate(place), authority)
+    assert set(folder.list_members()) == {C1, ANN}
+    for place in (folder.server, folder.get_member_path(C1), folder.get_member_path(ANN)):
+        assert is_issued_by(certificate(place), authority)
         assert (place / "ca.crt").read_bytes() == (folder.path / "ca.crt").read_bytes()
 
 
 def test_the_server_configuration_lists_exactly_the_users_in_the_member_certificates(folder):
     named = {
         name
-        for each in folder.members().values()
+        for each in folder.list_members().values()
         for name in each.extensions.get_extension_for_class(
             x509.SubjectAlternativeName
         ).value.get_values_for_type(x509.DNSName)
@@ -72,27 +72,27 @@ def test_private_keys_are_readable_only_by_their_owner(folder):
 
 
 def test_an_update_adds_the_missing_secret_of_an_auditor(folder):
-    auditor = Member(Role.AUDITOR, "ann")
+    auditor = NatsMember(NatsRole.AUDITOR, "ann")
     folder.update(NOW, add=[auditor])
     # Earlier versions of mcs wrote no Secret for auditors.
-    (folder.place(auditor) / "secret.json").unlink()
+    (folder.get_member_path(auditor) / "secret.json").unlink()
 
     folder.update(NOW)
 
-    found = folder.secret(auditor)
-    assert found["metadata"] == {"name": secret_name("ui"), "namespace": "mcs-system"}
+    found = folder.read_member_secret(auditor)
+    assert found["metadata"] == {"name": get_default_secret_name("ui"), "namespace": "mcs-system"}
     files = {name: base64.b64decode(text) for name, text in found["data"].items()}
-    assert files == {name: (folder.place(auditor) / name).read_bytes() for name in files}
+    assert files == {name: (folder.get_member_path(auditor) / name).read_bytes() for name in files}
     assert {*files} == {"ca.crt", "tls.crt", "tls.key"}
-    assert not (folder.place(ANN) / "secret.json").exists()
+    assert not (folder.get_member_path(ANN) / "secret.json").exists()
 
 
 def test_a_member_whose_key_was_moved_away_gets_no_new_certificate_or_secret(folder):
     for name in ("tls.key", "secret.json"):
-        (folder.place(C1) / name).unlink()
+        (folder.get_member_path(C1) / name).unlink()
 
     assert folder.update(NOW).issued == ()
-    assert not (folder.place(C1) / "secret.json").exists()
+    assert not (folder.get_member_path(C1) / "secret.json").exists()
 
 
 def test_a_second_update_changes_nothing(folder):
@@ -118,13 +118,13 @@ def test_a_removed_member_that_is_added_again_gets_a_new_user_name(folder):
 
 
 def test_a_renewed_certificate_is_for_the_same_user(folder):
-    before, known = certificate(folder.place(C1)), users(folder)
+    before, known = certificate(folder.get_member_path(C1)), users(folder)
 
-    change = folder.update(NOW + LIFE * 0.7)
+    change = folder.update(NOW + CERTIFICATE_LIFETIME * 0.7)
 
     assert set(change.issued) == {C1, ANN}
     assert change.server_certificate
-    assert certificate(folder.place(C1)) != before
+    assert certificate(folder.get_member_path(C1)) != before
     assert users(folder) == known
 
 
@@ -138,7 +138,7 @@ def test_changing_the_server_hosts_reissues_the_server_certificate(folder):
 
     assert change.server_certificate
     assert folder.url == "tls://nats.example.com:4222"
-    assert folder.login(C1).url == folder.url
+    assert folder.get_login(C1).url == folder.url
     assert {"localhost", "nats.example.com", "10.0.0.1"} <= set(
         list_hosts(certificate(folder.server))
     )
@@ -153,18 +153,18 @@ def test_a_ca_whose_key_is_missing_is_never_replaced(folder):
         folder.update(NOW, add=[C2])
 
     assert (folder.path / "ca.crt").read_bytes() == authority
-    assert not folder.place(C2).exists()
+    assert not folder.get_member_path(C2).exists()
 
 
 def test_a_missing_member_key_does_not_cause_a_new_certificate(folder):
-    (folder.place(C1) / "tls.key").unlink()
+    (folder.get_member_path(C1) / "tls.key").unlink()
 
     assert folder.update(NOW).issued == ()
 
 
 @pytest.mark.parametrize("file", ["tls.key", "tls.crt"])
 def test_a_certificate_and_a_key_that_do_not_match_are_replaced(folder, file):
-    (folder.place(C1) / file).write_bytes((folder.place(ANN) / file).read_bytes())
+    (folder.get_member_path(C1) / file).write_bytes((folder.get_member_path(ANN) / file).read_bytes())
 
     assert folder.update(NOW).issued == (C1,)
     assert folder.update(NOW).issued == ()
@@ -173,9 +173,9 @@ def test_a_certificate_and_a_key_that_do_not_match_are_replaced(folder, file):
 @pytest.mark.parametrize("verb", ["add", "remove"])
 def test_member_names_are_validated_before_any_file_changes(folder, verb):
     with pytest.raises(BadName):
-        folder.update(NOW, **{verb: [Member(Role.CLUSTER, "../operators/ann")]})
+        folder.update(NOW, **{verb: [NatsMember(NatsRole.CLUSTER, "../operators/ann")]})
 
-    assert set(folder.members()) == {C1, ANN}
+    assert set(folder.list_members()) == {C1, ANN}
 
 
 @pytest.mark.parametrize("host", ["tls://nats:4222", "nats:4222", "näts", "", "a b"])
@@ -192,7 +192,7 @@ def test_a_server_without_its_key_gets_another_certificate(folder):
 
 
 def test_concurrent_updates_lose_no_member(folder):
-    names = [Member(Role.CLUSTER, f"t{number}") for number in range(8)]
+    names = [NatsMember(NatsRole.CLUSTER, f"t{number}") for number in range(8)]
     threads = [
         threading.Thread(target=folder.update, args=(NOW,), kwargs={"add": [n]}) for n in names
     ]
@@ -205,14 +205,14 @@ def test_concurrent_updates_lose_no_member(folder):
 
 
 def test_a_member_subfolder_can_be_used_as_the_credentials_folder(folder):
-    assert CredentialsFolder(folder.place(C1)).login(ANN) == folder.login(C1)
+    assert CredentialsFolder(folder.get_member_path(C1)).get_login(ANN) == folder.get_login(C1)
 
 
 def test_the_error_for_missing_credentials_names_the_command_that_creates_them(folder, tmp_path):
     with pytest.raises(BadSettings, match="mcs nats add c2"):
-        folder.login(C2)
+        folder.get_login(C2)
     with pytest.raises(BadSettings, match="mcs nats init"):
-        CredentialsFolder(tmp_path / "other").login(C2)
+        CredentialsFolder(tmp_path / "other").get_login(C2)
 
 
 def test_the_error_for_an_unwritable_folder_names_the_folder(tmp_path):
@@ -225,28 +225,28 @@ def test_the_error_for_an_unwritable_folder_names_the_folder(tmp_path):
 def test_the_default_folder_is_under_xdg_config_home(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
 
-    assert default_folder() == tmp_path / "mcs" / "nats"
+    assert get_default_folder() == tmp_path / "mcs" / "nats"
 
 
 def test_the_member_url_includes_the_configured_port(folder):
     folder.update(NOW, server_hosts=["10.0.0.1"], port=30222)
 
     assert folder.url == "tls://10.0.0.1:30222"
-    assert folder.login(C1).url == folder.url
+    assert folder.get_login(C1).url == folder.url
 
 
 def test_operators_use_the_local_url_and_agents_use_the_server_url(folder):
-    folder.locate_server("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
+    folder.save_server_location("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     assert folder.context == "kind-c1"
-    assert folder.login(ANN).url == "kubernetes://kind-c1/mcs-nats/nats-0/4222"
-    assert folder.login(C1).url == folder.url
+    assert folder.get_login(ANN).url == "kubernetes://kind-c1/mcs-nats/nats-0/4222"
+    assert folder.get_login(C1).url == folder.url
 
-    folder.locate_server("kind-c1", "")
-    assert folder.login(ANN).url == folder.url
+    folder.save_server_location("kind-c1", "")
+    assert folder.get_login(ANN).url == folder.url
 
 
 def test_deleting_the_folder_keeps_unrelated_files(folder):
-    folder.locate_server("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
+    folder.save_server_location("kind-c1", "kubernetes://kind-c1/mcs-nats/nats-0/4222")
     mine = folder.path / "notes"
     mine.write_text("mine")
     folder.delete()
@@ -260,7 +260,7 @@ def test_deleting_the_folder_keeps_unrelated_files(folder):
 
 def add_unrelated_files(folder):
     """Create unrelated files next to the files of mcs, and return their paths."""
-    made = [folder.path / "clusters/notes/a", folder.place(C1) / "notes", folder.server / "notes"]
+    made = [folder.path / "clusters/notes/a", folder.get_member_path(C1) / "notes", folder.server / "notes"]
     for file in made:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("mine")
@@ -271,7 +271,7 @@ def test_unrelated_files_in_subfolders_survive_member_removal_and_deletion(folde
     mine = add_unrelated_files(folder)
 
     assert folder.update(NOW, remove=[C1]).removed == (C1,)
-    assert set(folder.members()) == {ANN}
+    assert set(folder.list_members()) == {ANN}
     folder.delete()
 
     assert {file for file in folder.path.rglob("*") if file.is_file()} == set(mine)
@@ -310,12 +310,12 @@ def test_an_interrupted_first_update_is_completed(folder):
 def test_the_server_secret_fits_350_clusters_and_is_rejected_above_the_size_limit(folder):
     """The docs promise 350 clusters. Issuing real certificates for them would take 30 s."""
     members = [
-        Member(each.role, each.name, "0a1b2c3d")
-        for each in first_members(f"cluster-{number}" for number in range(350))
+        NatsMember(each.role, each.name, "0a1b2c3d")
+        for each in list_initial_members(f"cluster-{number}" for number in range(350))
     ]
     certificates = 4096
-    assert len(server_configuration(members)) < MAX_SECRET - certificates
+    assert len(render_server_configuration(members)) < MAX_SECRET_BYTES - certificates
 
-    (folder.server / "nats.conf").write_text(" " * MAX_SECRET)
+    (folder.server / "nats.conf").write_text(" " * MAX_SECRET_BYTES)
     with pytest.raises(BadSettings, match="about 350 clusters"):
-        folder.server_secret()
+        folder.read_server_secret()

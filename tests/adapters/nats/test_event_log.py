@@ -8,7 +8,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from mcs.adapters.nats import consumer_api
-from mcs.adapters.nats.credentials import Credentials, connect_options
+from mcs.adapters.nats.credentials import Credentials, build_connect_options
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import AppendRejected, BadSettings, LogError, Unavailable, Uncertain
@@ -185,7 +185,7 @@ def nkey():
 async def test_a_client_authenticates_by_nkey_or_password(tmp_path):
     seed_file = tmp_path / "user.nk"
     seed_file.write_text(nkey() + "\n")
-    _, public = connect_options(Credentials(nkey_file=str(seed_file)))
+    _, public = build_connect_options(Credentials(nkey_file=str(seed_file)))
     assert public.startswith("U")
     conf = tmp_path / "nats.conf"
     users = f"[{{nkey: {public}}}, {{user: ann, password: secret}}]"

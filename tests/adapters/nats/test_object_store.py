@@ -4,7 +4,7 @@ import pytest
 
 from mcs.adapters.nats import object_store
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.object_store import BUCKET, CHUNKS, STREAM, JetStreamSnapshots
+from mcs.adapters.nats.object_store import BUCKET, CHUNK_PREFIX, STREAM, JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams
 from mcs.errors import BadSnapshot, Unavailable
 from mcs.testing.nats_server import embedded_server
@@ -57,9 +57,9 @@ async def test_a_save_purges_old_chunks_without_metadata(tmp_path, monkeypatch):
         log = await connect(server.url)
         await apply_streams(log)
         snapshots = JetStreamSnapshots(log.connection)
-        await log.connection.client.jetstream().publish(CHUNKS + "dead", b"x")
+        await log.connection.client.jetstream().publish(CHUNK_PREFIX + "dead", b"x")
         await snapshots.save("a", b"1")
-        assert CHUNKS + "dead" in await chunk_subjects(log), "it may belong to a save in progress"
+        assert CHUNK_PREFIX + "dead" in await chunk_subjects(log), "it may belong to a save in progress"
         monkeypatch.setattr(object_store, "_ORPHAN_AGE_NS", 0)
         await snapshots.save("a", b"2")
 
@@ -69,5 +69,5 @@ async def test_a_save_purges_old_chunks_without_metadata(tmp_path, monkeypatch):
 
 
 async def chunk_subjects(log):
-    info = await log.connection.client.jsm().stream_info(STREAM, subjects_filter=CHUNKS + ">")
+    info = await log.connection.client.jsm().stream_info(STREAM, subjects_filter=CHUNK_PREFIX + ">")
     return sorted(info.state.subjects or {})

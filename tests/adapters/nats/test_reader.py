@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from mcs.adapters.nats.consumer import WINDOW, Consumer
+from mcs.adapters.nats.consumer import WINDOW, PullConsumer
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.jetstream_api import ApiResponse, call_api
 from mcs.adapters.nats.streams import apply_streams
@@ -121,7 +121,7 @@ async def test_a_deleted_consumer_is_replaced(tmp_path, subject):
 @pytest.mark.parametrize("subject", ["", "mcs.dec.>"])
 @pytest.mark.parametrize("lost", [4, 8])
 async def test_a_message_lost_in_transit_is_read_again(tmp_path, monkeypatch, subject, lost):
-    arrived, dropped = Consumer._receive, []
+    arrived, dropped = PullConsumer._receive, []
 
     async def lossy(self, message):
         if message.data == b"%d" % lost and not dropped:
@@ -129,7 +129,7 @@ async def test_a_message_lost_in_transit_is_read_again(tmp_path, monkeypatch, su
             return
         await arrived(self, message)
 
-    monkeypatch.setattr(Consumer, "_receive", lossy)
+    monkeypatch.setattr(PullConsumer, "_receive", lossy)
     async with embedded_server(tmp_path) as server:
         log = await connected(server)
         reader = await log.read(DEC, subject=subject)

@@ -10,7 +10,7 @@ from mcs.adapters.nats.streams import apply_streams
 from mcs.adapters.process.clock import SystemClock
 from mcs.errors import Unavailable
 from mcs.events.frames import digest
-from mcs.log.checked_log import CheckedLog, KnownLog
+from mcs.log.checked_log import CheckedLog, StreamFingerprint
 from mcs.ports import Stream
 from tools.polling import retry
 from tools.servers.nats_cluster import NatsCluster
@@ -49,7 +49,7 @@ async def test_scaling_from_one_replica_to_three_causes_no_reported_loss(tmp_pat
             incomplete += not all(each.current for each in copies)
             subject = known.subject if number % 2 else ""
             mark = digest(known.subject, known.data)
-            before = KnownLog(identity, known.sequence, mark, known.time_ns, known.subject)
+            before = StreamFingerprint(identity, known.sequence, mark, known.time_ns, known.subject)
             agent = CheckedLog(log, SystemClock(), reset="", partial=True, known={OBS: before})
             # The check must never raise LogLost.
             await retry(agent.check, ignoring=(Unavailable,))

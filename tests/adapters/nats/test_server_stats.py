@@ -5,10 +5,10 @@ import time
 
 import pytest
 
-from mcs.adapters.certificates import days_left
+from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.server_stats import account_space, served_certificate, server_stats
-from mcs.deployment.nats_accounts import STATISTICS
+from mcs.adapters.nats.server_stats import fetch_account_space, get_server_certificate, fetch_server_stats
+from mcs.deployment.nats_accounts import STATISTICS_SUBJECT
 from mcs.testing.nats_server import embedded_server
 from tests.attacks.federation import AUDITOR, OPERATOR, running_server
 
@@ -18,8 +18,8 @@ pytestmark = pytest.mark.live
 async def test_an_operator_gets_clock_and_disk_of_each_server(tmp_path):
     async with running_server(tmp_path) as federation:
         connection = (await federation.connect(OPERATOR)).connection
-        (server,) = await server_stats(connection)
-        account = await account_space(connection)
+        (server,) = await fetch_server_stats(connection)
+        account = await fetch_account_space(connection)
 
     assert abs(server.time_s - time.time()) < 60
     assert 0 <= server.used < server.limit
@@ -28,21 +28,21 @@ async def test_an_operator_gets_clock_and_disk_of_each_server(tmp_path):
 
 async def test_an_auditor_gets_no_server_statistics(tmp_path):
     async with running_server(tmp_path) as federation:
-        assert await server_stats((await federation.connect(AUDITOR)).connection) == ()
+        assert await fetch_server_stats((await federation.connect(AUDITOR)).connection) == ()
 
 
 async def test_the_certificate_that_the_server_presents_is_returned(tmp_path):
     async with running_server(tmp_path) as federation:
-        found = served_certificate((await federation.connect(OPERATOR)).connection)
+        found = get_server_certificate((await federation.connect(OPERATOR)).connection)
 
-    assert 300 < days_left(found) < 366
-    assert days_left(b"none") == 0.0
+    assert 300 < get_days_until_expiry(found) < 366
+    assert get_days_until_expiry(b"none") == 0.0
 
 
 async def test_a_server_without_tls_has_no_certificate(tmp_path):
     async with embedded_server(tmp_path) as server:
         log = await connect(server.url)
-        assert served_certificate(log.connection) == b""
+        assert get_server_certificate(log.connection) == b""
         await log.close()
 
 
@@ -72,8 +72,8 @@ async def test_all_servers_are_listed_although_new_ones_have_not_counted_their_p
                 await log.connection.publish(request.reply, json.dumps(each).encode())
 
         try:
-            await log.connection.subscribe(STATISTICS, reply)
-            servers = await server_stats(log.connection)
+            await log.connection.subscribe(STATISTICS_SUBJECT, reply)
+            servers = await fetch_server_stats(log.connection)
         finally:
             await log.close()
 

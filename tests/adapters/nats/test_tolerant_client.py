@@ -16,7 +16,7 @@ from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tools.polling import eventually
-from tools.servers.silent_link import SilentLink
+from tools.servers.silent_link import PartitionableLink
 
 LINES = {
     "subject": b"PUB mcs.obs.c1.\xff\xfe 2\r\n{}\r\n",
@@ -122,7 +122,7 @@ async def test_close_succeeds_after_another_waiter_was_cancelled(tmp_path):
 
 
 async def test_close_succeeds_while_writes_to_an_unresponsive_server_are_blocked(tmp_path):
-    async with embedded_server(tmp_path) as server, SilentLink(server.port) as link:
+    async with embedded_server(tmp_path) as server, PartitionableLink(server.port) as link:
         log = await connect(f"nats://127.0.0.1:{link.port}")
         link.silence()
         # Publish more data than all buffers along the way can hold.

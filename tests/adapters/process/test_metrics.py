@@ -15,7 +15,7 @@ from mcs.adapters.process.metrics import (
 from mcs.errors import NotFound, Uncertain
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.ports import Stream
-from mcs.runtime.counters import Name
+from mcs.runtime.counters import CounterName
 from mcs.runtime.workqueue import WorkQueue
 from mcs.testing.api_server.cluster import MemoryCluster
 from mcs.testing.event_log import Fate, MemoryBroker
@@ -112,7 +112,7 @@ async def test_api_writes_are_counted_by_result():
 
 def test_every_controller_counter_is_exported():
     registry = CollectorRegistry()
-    counters = {(name, "x"): number for number, name in enumerate(get_args(Name), start=1)}
+    counters = {(name, "x"): number for number, name in enumerate(get_args(CounterName), start=1)}
     register_controller_metrics(counters, {}, registry)
 
     samples = [sample for metric in registry.collect() for sample in metric.samples]

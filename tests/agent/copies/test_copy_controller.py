@@ -15,11 +15,11 @@ from mcs.errors import Busy, Forbidden, NotFound
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodPlaced
 from mcs.events.observations import ClusterJoined, DelegateRejected
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.objects.copies import KINDS, content, copy_name
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content, make_copy_name
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.log.placement_ledger import PlacementLedger
-from mcs.names import PodKey, delegate_name
+from mcs.names import PodKey, format_delegate_name
 from mcs.testing.sealing import PlainSealing
 from tests.agent.executor.test_executor import Target
 from tests.support.members import KEYS, USER_POD, Log, Member
@@ -56,7 +56,7 @@ class Source(Member):
     def __init__(self, log, name="c1"):
         super().__init__(log, name)
         self.sealed = sealed(log, name)
-        self.ledger = PlacementLedger.of_source(self.connection, name)
+        self.ledger = PlacementLedger.for_source(self.connection, name)
         self.originals = ObjectResponder(self.context(), self.ledger.ledger)
         self.manifests = ManifestResponder(self.context(), self.ledger.ledger)
         self.questions = 0
@@ -72,13 +72,13 @@ class Source(Member):
 
     async def put(self, kind, name="app", namespace="default", **fields):
         manifest = {"metadata": {"name": name}, **fields}
-        await self.cluster.create(KINDS[kind], manifest, namespace=namespace)
+        await self.cluster.create(COPY_KINDS_BY_NAME[kind], manifest, namespace=namespace)
 
     async def change(self, kind, name="app", **fields):
-        await self.cluster.patch(KINDS[kind], name, fields, namespace="default")
+        await self.cluster.patch(COPY_KINDS_BY_NAME[kind], name, fields, namespace="default")
 
     async def remove(self, kind, name="app"):
-        await self.cluster.delete(KINDS[kind], name, namespace="default")
+        await self.cluster.delete(COPY_KINDS_BY_NAME[kind], name, namespace="default")
 
     async def place(self, spec, *, name="a", target="c2", attempt=1, notes=None, labels=None):
         """Create an elected pod, place it in `target`, and return the decision."""
@@ -88,7 +88,7 @@ class Source(Member):
             PODS, {**USER_POD, "metadata": metadata, "spec": spec}, namespace="default"
         )
         uid, key = pod.metadata.uid, PodKey("default", name)
-        delegate = delegate_name(self.name, key)
+        delegate = format_delegate_name(self.name, key)
         placed = PodPlaced(
             placement=f"{uid}.{attempt}",
             uid=uid,
@@ -97,7 +97,7 @@ class Source(Member):
             namespace="default",
             name=name,
             delegate=delegate,
-            digest=user_pod(pod, KEYS).digest,
+            digest=reconstruct_user_pod(pod, KEYS).digest,
             node="n1",
         )
         self.log.decide(placed, target=target, source=self.name)
@@ -122,15 +122,15 @@ class Pair:
 
     async def copy(self, kind, name="app", source="c1"):
         """Return the content of the copy, or None if it does not exist."""
-        copied = copy_name(source, name)
+        copied = make_copy_name(source, name)
         try:
-            return content(await self.target.cluster.read(KINDS[kind], copied, namespace="default"))
+            return extract_copy_content(await self.target.cluster.read(COPY_KINDS_BY_NAME[kind], copied, namespace="default"))
         except NotFound:
             return None
 
     async def copies(self):
         """Return the names of all objects of the copied kinds in the target."""
-        lists = [await self.target.cluster.list(kind) for kind in KINDS.values()]
+        lists = [await self.target.cluster.list(kind) for kind in COPY_KINDS_BY_NAME.values()]
         return {item.metadata.name for listed in lists for item in listed.items}
 
     async def withdraw(self, placed):
@@ -176,7 +176,7 @@ async def test_a_delegate_starts_with_copies_of_the_objects_it_references(kind, 
         assert await pair.copy(kind) == fields
         whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
         (reference,) = whole["spec"]["containers"][0]["envFrom"][0].values()
-        assert reference == {"name": copy_name("c1", "app")}
+        assert reference == {"name": make_copy_name("c1", "app")}
 
 
 @pytest.mark.parametrize("notes", [{}, {KEYS.clustername: "c2"}])
@@ -193,7 +193,7 @@ async def test_a_claim_template_is_copied_to_the_target(notes):
 
         assert await pair.copy(CLAIM_TEMPLATE) == template
         whole = await pair.target.cluster.read(PODS, pod.metadata.name, namespace="default")
-        copied = {**claim, "resourceClaimTemplateName": copy_name("c1", "app")}
+        copied = {**claim, "resourceClaimTemplateName": make_copy_name("c1", "app")}
         assert whole["spec"]["resourceClaims"] == [copied]
 
 
@@ -245,7 +245,7 @@ async def test_deleted_and_changed_copies_are_repaired():
         await pair.source.put(SECRET, data={"a": HIDDEN})
         await pair.source.place(env(SECRET, "app"))
         original = await eventually(lambda: pair.copy(SECRET))
-        name, kind = copy_name("c1", "app"), KINDS[SECRET]
+        name, kind = make_copy_name("c1", "app"), COPY_KINDS_BY_NAME[SECRET]
 
         await pair.target.cluster.patch(kind, name, {"data": {"a": "AAAA"}}, namespace="default")
         await eventually(lambda: _equals(pair.copy(SECRET), original))
@@ -257,7 +257,7 @@ async def test_deleted_and_changed_copies_are_repaired():
 async def test_copies_are_deleted_after_their_last_delegate():
     async with Pair().running() as pair:
         await pair.target.cluster.create(
-            KINDS[CONFIG], {"metadata": {"name": "app"}}, namespace="default"
+            COPY_KINDS_BY_NAME[CONFIG], {"metadata": {"name": "app"}}, namespace="default"
         )
         for kind in (CONFIG, SECRET):
             await pair.source.put(kind)
@@ -315,7 +315,7 @@ async def test_copies_of_an_earlier_agent_are_kept_up_to_date_and_collected():
         await pair.withdraw(placed[1])
         await pair.source.change(CONFIG, data={"a": "2"})
         await eventually(lambda: _equals(pair.copy(CONFIG), {"data": {"a": "2"}}))
-        await eventually(lambda: _equals(pair.copies(), {copy_name("c1", "app")}))
+        await eventually(lambda: _equals(pair.copies(), {make_copy_name("c1", "app")}))
 
 
 @pytest.mark.parametrize("reference", [{}, {"optional": True}])
@@ -345,8 +345,8 @@ async def test_service_account_tokens_are_never_copied():
 
 async def test_a_target_object_with_the_name_of_a_copy_is_not_overwritten():
     async with Pair().running() as pair:
-        own = {"metadata": {"name": copy_name("c1", "app")}, "data": {"a": "own"}}
-        await pair.target.cluster.create(KINDS[CONFIG], own, namespace="default")
+        own = {"metadata": {"name": make_copy_name("c1", "app")}, "data": {"a": "own"}}
+        await pair.target.cluster.create(COPY_KINDS_BY_NAME[CONFIG], own, namespace="default")
         await pair.source.put(CONFIG, data={"a": "1"})
         placed = await pair.source.place(env(CONFIG, "app"))
 
@@ -358,7 +358,7 @@ async def test_a_target_object_with_the_name_of_a_copy_is_not_overwritten():
 async def own(pair, kind, name, metadata, data):
     """Create an object that belongs to the target."""
     manifest = {"metadata": {"name": name, **metadata}, "data": data}
-    await pair.target.cluster.create(KINDS[kind], manifest, namespace="default")
+    await pair.target.cluster.create(COPY_KINDS_BY_NAME[kind], manifest, namespace="default")
 
 
 async def data(pair, kind, name):
@@ -389,9 +389,9 @@ async def test_a_ca_bundle_of_the_target_overrides_the_sources(kind, name, metad
         assert await data(pair, kind, name) == {"ca": "Qg=="}
 
         change = {"data": {"ca": "Qw=="}}
-        await pair.target.cluster.patch(KINDS[kind], name, change, namespace="default")
+        await pair.target.cluster.patch(COPY_KINDS_BY_NAME[kind], name, change, namespace="default")
         await eventually(lambda: _equals(data(pair, kind, name), change["data"]))
-        await pair.target.cluster.delete(KINDS[kind], name, namespace="default")
+        await pair.target.cluster.delete(COPY_KINDS_BY_NAME[kind], name, namespace="default")
         await eventually(lambda: _equals(data(pair, kind, name), {"ca": "QQ=="}))
 
 
@@ -434,10 +434,10 @@ async def test_many_pods_share_one_copy():
         for each in placed:
             await eventually(lambda each=each: pair.target.pod(each.delegate))
 
-    assert made == [copy_name("c1", "app")]
+    assert made == [make_copy_name("c1", "app")]
 
 
-async def test_a_silent_source_delays_only_its_own_pods_i8():
+async def test_an_unresponsive_source_delays_only_its_own_pods_i8():
     pair = Pair()
     silent = Source(pair.log, "c3")
     async with pair.running():
@@ -452,12 +452,12 @@ async def test_a_silent_source_delays_only_its_own_pods_i8():
             await eventually(lambda: pair.target.pod(waiting.delegate))
 
 
-async def test_an_object_that_cannot_be_copied_delays_no_other_i8(monkeypatch, caplog):
+async def test_an_object_that_cannot_be_copied_does_not_delay_others_i8(monkeypatch, caplog):
     monkeypatch.setattr(copy_controller, "BATCH_SIZE", 1)
     pair = Pair()
 
     def refuse(request):
-        if request.name == copy_name("c1", "bad"):
+        if request.name == make_copy_name("c1", "bad"):
             raise Busy("later")
 
     async with pair.running():

@@ -6,7 +6,7 @@ from mcs.agent.copies.copy_table import CopyKey
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.errors import Conflict
 from mcs.kubernetes.kinds import LAST_APPLIED
-from mcs.kubernetes.objects.copies import KINDS
+from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME
 from tests.support.members import KEYS, Log, Member
 
 APPLIED = {"manager": "argocd", "operation": "Apply", "fieldsV1": {"f:data": {"f:a": {}}}}
@@ -30,12 +30,12 @@ class Copy:
         return await self.writer.write(self.key, {"data": {"a": value}})
 
     async def change_metadata(self, metadata):
-        kind, patch = KINDS[self.key.kind], {"metadata": metadata}
+        kind, patch = COPY_KINDS_BY_NAME[self.key.kind], {"metadata": metadata}
         await self.cluster.patch(kind, self.key.copy_name, patch, namespace="default")
 
     async def read(self):
         return await self.cluster.read(
-            KINDS[self.key.kind], self.key.copy_name, namespace="default"
+            COPY_KINDS_BY_NAME[self.key.kind], self.key.copy_name, namespace="default"
         )
 
 

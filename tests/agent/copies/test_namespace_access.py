@@ -1,7 +1,7 @@
 """Tests for the RoleBindings that the agent creates in labeled namespaces."""
 
 from mcs.agent.copies import namespace_access
-from mcs.agent.copies.namespace_access import BINDINGS, NamespaceAccessController
+from mcs.agent.copies.namespace_access import ROLE_BINDINGS, NamespaceAccessController
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NAMESPACES
 from tests.support.members import Log, Member, running, settled
@@ -12,7 +12,7 @@ PLAIN = {"metadata": {"labels": {"multicluster-scheduler": None}}}
 
 
 async def bound(member):
-    listed = await member.cluster.list(BINDINGS)
+    listed = await member.cluster.list(ROLE_BINDINGS)
     return {item.metadata.namespace for item in listed.items}
 
 
@@ -42,7 +42,7 @@ async def test_a_missing_permission_is_logged_and_does_not_delay_other_namespace
     member = Member(Log(), "c1")
 
     def refuse(request):
-        if request.kind is BINDINGS and request.namespace == "default":
+        if request.kind is ROLE_BINDINGS and request.namespace == "default":
             raise Forbidden("no", code=403, reason="Forbidden")
 
     member.cluster.validators.append(refuse)

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.agent.executor.creations import CreateTracker
-from mcs.decisions.delegate_reconciler import Creation
+from mcs.decisions.delegate_reconciler import CreationState
 
 
 @pytest.fixture
@@ -29,15 +29,15 @@ def sent():
 def test_a_create_request_is_open_as_soon_as_it_is_marked_sent():
     requests, _ = sent()
 
-    assert requests.get_state("p") is Creation.OPEN
-    assert requests.get_state("q") is Creation.NONE
+    assert requests.get_state("p") is CreationState.OPEN
+    assert requests.get_state("q") is CreationState.NONE
 
 
 def test_a_rejected_request_counts_as_not_sent():
     requests, _ = sent()
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is Creation.NONE
+    assert requests.get_state("p") is CreationState.NONE
 
 
 def test_a_refusal_does_not_resolve_an_earlier_unanswered_request():
@@ -47,7 +47,7 @@ def test_a_refusal_does_not_resolve_an_earlier_unanswered_request():
     requests.mark_sent("p")
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is Creation.OPEN
+    assert requests.get_state("p") is CreationState.OPEN
     assert requests.is_unanswered("p")
     assert requests.get_remaining_s("p") == 60.0
 
@@ -58,7 +58,7 @@ def test_an_observed_delegate_stays_created_whatever_the_response():
     requests.mark_unanswered("p")
     requests.mark_refused("p")
 
-    assert requests.get_state("p") is Creation.MADE
+    assert requests.get_state("p") is CreationState.MADE
     assert not requests.is_unanswered("p")
 
 
@@ -72,7 +72,7 @@ def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
 
 
 def test_finding_or_losing_the_delegate_resolves_an_unanswered_request():
-    for settle, state in (("mark_created", Creation.MADE), ("mark_vanished", Creation.LOST)):
+    for settle, state in (("mark_created", CreationState.MADE), ("mark_vanished", CreationState.LOST)):
         requests, _ = sent()
         requests.mark_unanswered("p")
         getattr(requests, settle)("p")

@@ -5,20 +5,20 @@ import pytest
 
 from mcs.errors import NotFound
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.pods.delegate_sets import delegate_sets
-from mcs.names import PodKey, delegate_name
+from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
+from mcs.names import PodKey, format_delegate_name
 from tests.agent.executor.test_executor import Target
 from tests.decisions import placements
 from tests.support.members import KEYS, Home, settled
 from tools.polling import eventually
 
-SETS = delegate_sets(KEYS)
+SETS = get_delegate_set_kind(KEYS)
 WEB = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "controller": True}
 NAME = "c1.statefulset.web"
 
 
 def delegate(number):
-    return delegate_name("c1", PodKey("default", f"web-{number}"))
+    return format_delegate_name("c1", PodKey("default", f"web-{number}"))
 
 
 def placed(number, owner=WEB):

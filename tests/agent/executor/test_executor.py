@@ -43,7 +43,7 @@ class Target(Member):
         super().__init__(log or Log(), "c2", cluster, connection)
         self.home = Home()
         asker = asker or self.home
-        self.placements = PlacementLedger.of_target(self.connection, "c2")
+        self.placements = PlacementLedger.for_target(self.connection, "c2")
         context = self.context(placements=self.placements, sealed=asker)
         self.executor = Executor(context)
         self.creates = self.deletes = 0
@@ -91,7 +91,7 @@ async def test_log_lines_name_the_delegate_that_was_created_and_deleted(caplog):
     assert f"deleted delegate default/{DELEGATE} of c1" in messages
 
 
-async def test_a_restarted_executor_creates_nothing_again():
+async def test_a_restarted_executor_does_not_recreate_a_deleted_delegate():
     target = Target()
     target.decide(placed())
     async with target.acting():
@@ -244,7 +244,7 @@ async def test_a_placement_withdrawn_before_its_creation_is_reported_never_creat
         assert target.creates == 0
 
 
-async def test_an_earlier_leader_may_have_a_create_in_flight_for_a_withdrawn_placement_i1():
+async def test_a_new_leader_waits_out_creates_that_may_be_in_flight_i1():
     target = Target()
     target.decide(placed())
     target.decide(withdrawn())
@@ -254,7 +254,7 @@ async def test_an_earlier_leader_may_have_a_create_in_flight_for_a_withdrawn_pla
         await eventually(target.executor.ready.is_set)
         (event,) = await eventually(lambda: target.published(DelegateGone))
         assert event.end is End.NEVER_CREATED
-        assert target.clock.monotonic() - begun >= creations.SETTLE_S / 2
+        assert target.clock.monotonic() - begun >= creations.IN_FLIGHT_TIMEOUT_S / 2
 
         # Should it appear even later, it is deleted by the decision that ended its placement.
         await target.cluster.create(PODS, msgspec.json.decode(late), namespace="default")
@@ -363,7 +363,7 @@ async def test_a_create_with_a_lost_response_results_in_one_delegate():
         assert len((await target.cluster.list(PODS)).items) == 1
 
 
-async def test_a_delegate_deleted_before_its_create_was_answered_is_not_created_again_i1():
+async def test_a_delegate_deleted_before_the_create_response_is_not_recreated_i1():
     target = Target()
 
     async def lose(request):
@@ -425,7 +425,7 @@ async def test_a_withdrawn_placement_is_not_reported_while_a_create_may_be_in_fl
         (event,) = await eventually(lambda: target.published(DelegateGone))
 
         assert event.end is End.NEVER_CREATED
-        assert target.clock.monotonic() - sent >= creations.SETTLE_S / 2
+        assert target.clock.monotonic() - sent >= creations.IN_FLIGHT_TIMEOUT_S / 2
 
 
 def failing(target, error):
@@ -518,7 +518,7 @@ async def test_a_name_that_stays_taken_by_an_earlier_attempt_is_reported():
         assert "of an earlier attempt is still being deleted" in event.message
 
 
-async def test_a_create_whose_answer_cannot_be_read_may_have_taken_effect_i1(monkeypatch):
+async def test_a_create_with_an_unreadable_response_may_have_taken_effect_i1(monkeypatch):
     monkeypatch.setattr(creations, "IN_FLIGHT_TIMEOUT_S", 1000.0)
     target = Target()
     failing(target, ClusterError("the answer is no pod", code=200))

@@ -57,7 +57,7 @@ def test_a_release_of_a_forgotten_placement_is_forgotten_too():
             await target.executor.ready.wait()
             await eventually(lambda: not placements, what="the placement is forgotten")
 
-            await target.placements.decisions.reached(target.decide(released()))
+            await target.placements.decisions.wait_for_sequence(target.decide(released()))
             await eventually(lambda: not placements, what="the release is forgotten")
             assert target.placements.waiting == {}
             assert target.published(DelegateGone) == []

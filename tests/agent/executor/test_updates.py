@@ -24,7 +24,7 @@ def change(target, *, spec=None, status=None, **metadata):
 
 
 def notes(pod):
-    return {k: v for k, v in (pod.metadata.annotations or {}).items() if not KEYS.ours(k)}
+    return {k: v for k, v in (pod.metadata.annotations or {}).items() if not KEYS.is_mcs_key(k)}
 
 
 async def events(target):
@@ -113,7 +113,7 @@ async def test_a_local_delegate_from_an_older_agent_is_updated_except_for_its_la
     target, home = Target(), {"source": "c2"}
     made = msgspec.json.decode(manifest(source="c2"))
     made["metadata"]["name"] = DELEGATE
-    own = {key: value for key, value in made["metadata"]["labels"].items() if KEYS.ours(key)}
+    own = {key: value for key, value in made["metadata"]["labels"].items() if KEYS.is_mcs_key(key)}
     made["metadata"]["labels"] = {**own, KEYS.key("app"): "a"}
     await target.opt_in()
     await target.cluster.create(PODS, made, namespace="default")

@@ -30,13 +30,13 @@ from mcs.events.observations import (
 )
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, PODS
-from mcs.names import virtual_node
+from mcs.names import format_virtual_node_name
 from mcs.runtime.control.forecasts import send_forecasts
 from mcs.settings import AgentSettings
 from tests.support.members import KEYS, Log, Member, settled
 from tools.polling import eventually
 
-NODE = virtual_node("c2")
+NODE = format_virtual_node_name("c2")
 STARTED = "2026-01-01T00:00:00Z"
 
 
@@ -322,7 +322,7 @@ async def test_a_proxy_follows_its_second_attempt_in_another_cluster():
         proxy.observe(target="c3")
 
         await proxy.shows("Running")
-        assert await proxy.is_bound() == virtual_node("c3")
+        assert await proxy.is_bound() == format_virtual_node_name("c3")
 
 
 async def test_a_deleted_proxy_stays_until_its_delegate_has_ended():
@@ -373,7 +373,7 @@ async def test_a_running_proxy_is_released_by_two_writes_and_without_an_event():
         assert "Withdrawn" not in await source.events()
 
 
-async def test_a_release_before_the_log_was_read_is_carried_out_by_the_next_agent():
+async def test_a_release_during_a_restart_is_carried_out_by_the_next_agent():
     source = Source()
     async with source.acting():
         proxy = await source.proxy()

@@ -11,7 +11,7 @@ from mcs.agent.gateway import gateway
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
-from mcs.kubernetes.objects.gateway_slices import SLICES, slice_manifest, slice_spec
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, build_slice_manifest, build_slice_spec
 from mcs.ports import HttpResponse
 from mcs.runtime.counters import COUNTERS
 from tests.agent.feedback.test_feedback import Source, condition
@@ -123,7 +123,7 @@ class Home(Source):
         )
 
     async def slices(self):
-        listed = await self.cluster.list(SLICES)
+        listed = await self.cluster.list(ENDPOINT_SLICES)
         return {each.metadata.name: each for each in listed.items}
 
     async def slice(self):
@@ -414,7 +414,7 @@ async def _moved(source):
     return found and found.endpoints[0].addresses == ("10.0.0.10",)
 
 
-async def test_network_policies_hold_for_clients_of_the_gateway():
+async def test_network_policies_apply_to_clients_of_the_gateway():
     only_hubs = {
         "podSelector": {"matchLabels": {"app": "web"}},
         "policyTypes": ["Ingress"],
@@ -453,7 +453,7 @@ async def test_network_policies_hold_for_clients_of_the_gateway():
 
 async def test_a_missing_endpoint_slice_permission_is_shown_in_the_ready_condition():
     async def refuse(request):
-        if request.kind is SLICES:
+        if request.kind is ENDPOINT_SLICES:
             raise Forbidden("endpointslices is forbidden")
 
     home = Home()
@@ -480,8 +480,8 @@ async def test_ports_in_a_previous_agents_endpoint_slices_are_not_reused():
     other = service(ports=[HTTP]) | {"metadata": {"name": "z"}}
     uid = (await first.cluster.create(SERVICES, other, namespace="default")).metadata.uid
     ports = {ServicePort(port=80): 11249, ServicePort(port=443): 11248}
-    left = slice_manifest("z", uid, slice_spec(ADDRESS, ports))
-    await first.cluster.create(SLICES, left, namespace="default")
+    left = build_slice_manifest("z", uid, build_slice_spec(ADDRESS, ports))
+    await first.cluster.create(ENDPOINT_SLICES, left, namespace="default")
     async with Home(log=first.log, cluster=first.cluster).acting() as second:
         found = await eventually(second.slice)
         assert found.ports[0].port not in (11248, 11249)
@@ -491,7 +491,7 @@ async def test_endpoint_slices_of_other_controllers_are_not_modified():
     labels = {"kubernetes.io/service-name": "web"}
     other = {"metadata": {"name": "web-x1", "labels": labels}, "addressType": "IPv4"}
     async with Home().acting() as source:
-        await source.cluster.create(SLICES, other, namespace="default")
+        await source.cluster.create(ENDPOINT_SLICES, other, namespace="default")
         before = (await source.slices())["web-x1"]
         await source.serve()
         await running(source)

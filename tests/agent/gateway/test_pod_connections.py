@@ -12,7 +12,7 @@ from mcs.agent.gateway.pod_connections import BURST_S, BandwidthLimiter, connect
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.kubernetes.nodes.kubelet_api import passed
+from mcs.kubernetes.nodes.kubelet_api import select_upgrade_headers
 from mcs.ports import HttpRequest
 
 pytestmark = pytest.mark.real_time  # these tests use sockets
@@ -59,8 +59,8 @@ class Kubelet:
         asked = msgspec.msgpack.decode(question, type=PodStreamRequest).request
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
         connection = HttpConnection(reader, writer, h11.CLIENT)
-        headers = (("host", "kubelet"), *passed(asked.headers))
-        await connection.ask(HttpRequest(asked.method, asked.target("ns", "lab"), headers))
+        headers = (("host", "kubelet"), *select_upgrade_headers(asked.headers))
+        await connection.send_request(HttpRequest(asked.method, asked.build_path("ns", "lab"), headers))
         return connection
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.observer.new_nodes import PATIENCE_S, NewNodes
+from mcs.agent.observer.new_nodes import MAX_HOLD_S, NewNodeBuffer
 from mcs.agent.observer.usage import NodeRequestTotals
 from mcs.events.constraints import Taint
 from tests.log_builder import node
@@ -29,7 +29,7 @@ def clock():
 
 @pytest.fixture
 def new(clock, usage, published):
-    return NewNodes(clock, usage, published.append)
+    return NewNodeBuffer(clock, usage, published.append)
 
 
 def test_no_node_is_held_back_without_pending_pods(new):
@@ -107,7 +107,7 @@ async def test_a_held_node_is_published_after_the_timeout(new, clock, published)
         await turns()
         new.set_waiting("u", BIG)
         new.hold_if_awaited(None, node())
-        await clock.advance(PATIENCE_S - 1)
+        await clock.advance(MAX_HOLD_S - 1)
         assert published == []
         await clock.advance(1)
 

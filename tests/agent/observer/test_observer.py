@@ -36,8 +36,8 @@ from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 from mcs.ports import Patch, Stream
-from mcs.projections.membership import Admission, Membership
-from mcs.projections.membership import Member as FederationMember
+from mcs.projections.membership import FrameAdmission, Membership
+from mcs.projections.membership import ClusterMember as FederationMember
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ObjectInformer
 from mcs.runtime.informers.pods import PodInformer
@@ -80,7 +80,7 @@ class Target:
         self.objects = None
         if "target" in roles:
             self.objects = ObjectInformer(self.cluster, self.clock)
-            self.ledger = PlacementLedger.of_target(self.connection, "c2")
+            self.ledger = PlacementLedger.for_target(self.connection, "c2")
         self.observer = Observer(
             self.publisher,
             self.clock,
@@ -633,7 +633,7 @@ async def test_a_change_of_schema_publishes_everything_again(monkeypatch):
     assert target.observer.resyncs == last
 
 
-async def test_every_frame_is_stored_even_if_each_first_answer_is_lost():
+async def test_every_frame_is_stored_even_if_each_first_ack_is_lost():
     target = Target()
     await target.node("n1")
     for name in "abc":
@@ -654,8 +654,8 @@ async def test_every_frame_is_stored_even_if_each_first_answer_is_lost():
         assert target.observer.complete.is_set()
 
     admissions = admitted(target.log)
-    assert set(admissions) == {Admission.ACCEPTED, Admission.OLD}
-    assert admissions.count(Admission.ACCEPTED) == admissions.count(Admission.OLD)
+    assert set(admissions) == {FrameAdmission.ACCEPTED, FrameAdmission.OLD}
+    assert admissions.count(FrameAdmission.ACCEPTED) == admissions.count(FrameAdmission.OLD)
 
 
 def admitted(log):

@@ -8,7 +8,7 @@ from mcs.errors import Forbidden
 from mcs.events.constraints import Dependency
 from mcs.events.observations import DelegateObserved, ProxyObserved
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.nodes.virtual_nodes import binding
+from mcs.kubernetes.nodes.virtual_nodes import build_binding
 from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
 from mcs.ports import Patch
 from mcs.runtime.pod_writes import post_to_pod
@@ -146,7 +146,7 @@ async def test_a_proxy_keeps_its_devices_when_it_is_bound():
     await create_template(target)
     pod = await target.proxy("a", CLAIMS)
     async with target.running():
-        await post_to_pod(target.cluster, pod, "binding", binding(pod, "mcs-c1"))
+        await post_to_pod(target.cluster, pod, "binding", build_binding(pod, "mcs-c1"))
         await target.settled()
         assert (await target.cluster.get(PODS, "a", namespace="default")).spec.node_name
 

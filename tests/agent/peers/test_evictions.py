@@ -5,7 +5,7 @@ import msgspec
 from mcs.agent.peers.evictions import EvictionReviewer, ProxyEvictor
 from mcs.errors import Busy
 from mcs.kubernetes.kinds import PODS
-from mcs.names import virtual_node
+from mcs.names import format_virtual_node_name
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.members import KEYS, Log, Member, manifest
 from tools.polling import eventually
@@ -45,7 +45,7 @@ class Federation:
     async def run_elsewhere(self, name):
         """Create a proxy on the target's virtual node, and return the name of its delegate."""
         proxy = await self.source.create_proxy(name)
-        await self.source.bind(name, virtual_node("c2"))
+        await self.source.bind(name, format_virtual_node_name("c2"))
         made = msgspec.json.decode(manifest(name=name, uid=proxy.metadata.uid))
         delegate = await self.target.cluster.create(PODS, made, namespace="default")
         await eventually(lambda: self._is_bound(proxy.metadata.uid))

@@ -7,7 +7,7 @@ import msgspec
 from mcs.agent.peers import manifests
 from mcs.agent.peers.manifests import FETCH_TIMEOUT_S, ManifestReader
 from mcs.errors import NoAnswer, Unavailable
-from mcs.kubernetes.pods.delegate import manifest_digest
+from mcs.kubernetes.pods.delegate import compute_manifest_digest
 from mcs.projections.placement import Placement
 from tests.support.clocks import HandClock
 from tests.support.members import running
@@ -34,7 +34,7 @@ class Sources:
 
     def placement(self, number=0, source="c1", digest=None):
         uid = f"u{number}"
-        digest = digest or manifest_digest(self.pods.get(uid, ""))
+        digest = digest or compute_manifest_digest(self.pods.get(uid, ""))
         return Placement(id=f"{uid}.1", uid=uid, attempt=1, source=source, digest=digest)
 
 
@@ -50,7 +50,7 @@ async def test_many_manifests_are_fetched_in_one_request():
         assert sources.reader.get(placements[7]) == '{"pod": 7}'
 
 
-async def test_a_silent_source_delays_only_its_own_pods_i8():
+async def test_an_unresponsive_source_delays_only_its_own_pods_i8():
     sources = Sources(2)
     sources.errors["c1"] = NoAnswer("no responders")
     silent, other = sources.placement(0), sources.placement(1, source="c2")
@@ -91,7 +91,7 @@ async def test_a_manifest_is_not_used_until_its_digest_matches_the_log():
         assert sources.notified == []
 
         # The log catches up with the changed pod.
-        placement.digest = manifest_digest(sources.pods["u0"])
+        placement.digest = compute_manifest_digest(sources.pods["u0"])
         sources.reader.get(placement)
         await sources.clock.advance(0)
         assert sources.reader.get(placement) == '{"pod": 0}'

@@ -7,7 +7,7 @@ import msgspec
 from mcs.agent.peers.manifests import ManifestResponder
 from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
 from tests.support.members import KEYS, Log, Member, settled
 from tools.polling import eventually
@@ -29,7 +29,7 @@ class Source(Member):
         pod = await self.create_pod(name=name, annotations=annotations, **metadata)
         uid = pod.metadata.uid
         names = {"uid": uid, "source": "c1", "target": "c2", "namespace": "default", "name": name}
-        digest = user_pod(pod, KEYS).digest
+        digest = reconstruct_user_pod(pod, KEYS).digest
         placed = PodPlaced(placement=f"{uid}.1", delegate="d", digest=digest, node="n1", **names)
         self.placed = placed
         if read:

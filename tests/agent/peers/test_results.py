@@ -8,16 +8,16 @@ import pytest
 
 from mcs.agent.peers import results
 from mcs.agent.peers.results import BATCH_SIZE, DelegateResults, ResultCollector, ResultResponder
-from mcs.decisions.proxy_reconciler import Results
+from mcs.decisions.proxy_reconciler import ResultsState
 from mcs.errors import Forbidden, Invalid
 from mcs.events.decisions import ClusterLost
 from mcs.kubernetes.kinds import PODS
-from mcs.kubernetes.objects.results import NAMED_BY, TASK_RESULTS
+from mcs.kubernetes.objects.results import NODE_ID_ANNOTATION, TASK_RESULTS
 from mcs.projections.placement import Placement
 from tests.support.members import Log, Member, manifest, running, settled
 from tools.polling import eventually
 
-ANNOTATIONS = {NAMED_BY: "w-1"}
+ANNOTATIONS = {NODE_ID_ANNOTATION: "w-1"}
 
 
 @pytest.fixture(autouse=True)
@@ -55,7 +55,7 @@ class Federation:
 
     async def step(self, name="a", **outputs):
         """Create a proxy and a delegate with `outputs`, and return the proxy and placement."""
-        proxy = await self.source.create_proxy(name, **{NAMED_BY: f"w-{name}"})
+        proxy = await self.source.create_proxy(name, **{NODE_ID_ANNOTATION: f"w-{name}"})
         uid = proxy.metadata.uid
         made = msgspec.json.decode(manifest(name=name, uid=uid))
         made["metadata"]["annotations"] |= ANNOTATIONS
@@ -81,9 +81,9 @@ class Federation:
 async def test_a_result_is_stored_in_the_source_before_it_counts_as_collected():
     async with Federation().running() as federation:
         proxy, latest = await federation.step(result="42")
-        assert federation.collector.get_state(proxy, latest) == Results(due=True)
+        assert federation.collector.get_state(proxy, latest) == ResultsState(due=True)
 
-        assert await federation.settle(proxy, latest) == Results()
+        assert await federation.settle(proxy, latest) == ResultsState()
 
         assert federation.written() == {"w-a": {"result": "42"}}
         assert federation.changed == [proxy.metadata.uid]
@@ -98,7 +98,7 @@ async def test_no_result_is_in_the_log_i10():
 
 async def test_a_pod_that_wrote_no_result_is_not_waited_for():
     async with Federation().running() as federation:
-        assert await federation.settle(*await federation.step()) == Results()
+        assert await federation.settle(*await federation.step()) == ResultsState()
         assert federation.written() == {}
 
 
@@ -109,10 +109,10 @@ async def test_local_pods_and_pods_without_results_are_not_waited_for():
     elsewhere = Placement(id="u.1", uid="u", attempt=1, target="c2")
     here = Placement(id="u.1", uid="u", attempt=1, target="c1")
 
-    assert federation.collector.get_state(plain, elsewhere) == Results()
-    assert federation.collector.get_state(step, here) == Results()
-    assert federation.collector.get_state(step, None) == Results()
-    assert federation.collector.get_state(step, elsewhere) == Results(due=True)
+    assert federation.collector.get_state(plain, elsewhere) == ResultsState()
+    assert federation.collector.get_state(step, here) == ResultsState()
+    assert federation.collector.get_state(step, None) == ResultsState()
+    assert federation.collector.get_state(step, elsewhere) == ResultsState(due=True)
 
 
 async def test_more_results_than_fit_in_one_batch_all_arrive():
@@ -132,7 +132,7 @@ async def test_a_restarted_source_writes_the_result_again():
         partial = {"metadata": metadata, "outputs": {"result": "", "exitCode": "0"}}
         await federation.source.cluster.create(TASK_RESULTS, partial, namespace="default")
 
-        assert await federation.settle(proxy, latest) == Results()
+        assert await federation.settle(proxy, latest) == ResultsState()
 
         assert federation.written() == {"w-a": {"result": "42", "exitCode": "0"}}
 
@@ -169,7 +169,7 @@ async def test_results_of_a_lost_cluster_are_given_up():
         proxy, latest = await federation.step(result="42")
         federation.source.log.decide(ClusterLost(cluster="c2"))
         await eventually(lambda: federation.source.cluster_status.lost)
-        assert await federation.settle(proxy, latest) == Results(lost="the cluster is lost")
+        assert await federation.settle(proxy, latest) == ResultsState(lost="the cluster is lost")
 
 
 async def test_results_of_a_deleted_delegate_are_lost():
@@ -194,7 +194,7 @@ async def test_a_cluster_cannot_fetch_the_results_of_another_source():
         ]
 
 
-async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
+async def test_a_result_that_the_source_refuses_does_not_delay_others_i8():
     async with Federation().running() as federation:
         bad, good = await federation.step("bad", x=1), await federation.step("good", x=2)
         forbidden = await federation.step("forbidden", x=3)
@@ -209,7 +209,7 @@ async def test_a_result_that_the_source_never_accepts_delays_no_other_i8():
         federation.collector.request_results(*forbidden)
 
         assert "must be of type string" in (await federation.settle(*bad)).lost
-        assert await federation.settle(*good) == Results()
+        assert await federation.settle(*good) == ResultsState()
         await eventually(lambda: "cannot create resource" in federation.late.get("forbidden", ""))
 
 

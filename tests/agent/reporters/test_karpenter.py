@@ -1,6 +1,6 @@
 """Tests for publishing autoscaling node pools and the nodes that they add."""
 
-from mcs.agent.reporters.karpenter import ABSENT_S, POLL_S, KarpenterReader
+from mcs.agent.reporters.karpenter import POLL_WHEN_ABSENT_S, POLL_S, KarpenterReader
 from mcs.errors import NotFound, Unreachable
 from mcs.events.observations import (
     DelegateObserved,
@@ -117,7 +117,7 @@ async def test_node_pools_are_polled_less_often_without_karpenter():
 
     target.cluster.before = fail
     async with target.running(), running(karpenter.reader):
-        await target.clock.advance(ABSENT_S + POLL_S)
+        await target.clock.advance(POLL_WHEN_ABSENT_S + POLL_S)
         await turns()
 
-    assert [later - asked[0] for later in asked] == [0, ABSENT_S]
+    assert [later - asked[0] for later in asked] == [0, POLL_WHEN_ABSENT_S]

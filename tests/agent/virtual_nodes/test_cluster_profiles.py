@@ -6,7 +6,7 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.objects.cluster_profiles import CLUSTER_SET, PROFILES
+from mcs.kubernetes.objects.cluster_profiles import CLUSTER_SET_LABEL, CLUSTER_PROFILES
 from tests.support.members import Log, Member, settled
 from tools.polling import eventually
 
@@ -29,7 +29,7 @@ class Source(Member):
 
     async def shown(self):
         """Return the names of the ClusterProfiles."""
-        listed = await self.cluster.list(PROFILES, namespace=HOME)
+        listed = await self.cluster.list(CLUSTER_PROFILES, namespace=HOME)
         return [item.metadata.name for item in listed.items]
 
     async def is_empty(self):
@@ -39,7 +39,7 @@ class Source(Member):
         """Return a profile's status if its health condition has this value, else None."""
         if name not in await self.shown():
             return None
-        found = await self.cluster.read(PROFILES, name, namespace=HOME)
+        found = await self.cluster.read(CLUSTER_PROFILES, name, namespace=HOME)
         status = found.get("status")
         return status if status and status["conditions"][0]["status"] == healthy else None
 
@@ -52,7 +52,7 @@ async def test_each_target_gets_a_cluster_profile_if_the_namespace_is_labeled(mo
     async with source.running(source.targets, source.profiles):
         await settled()
         assert not await source.shown(), "no administrator wants an inventory"
-        stated = {"metadata": {"labels": {CLUSTER_SET: "ours"}}}
+        stated = {"metadata": {"labels": {CLUSTER_SET_LABEL: "ours"}}}
         await source.cluster.patch(NAMESPACES, HOME, stated)
 
         status = await eventually(lambda: source.status("c2"))
@@ -73,11 +73,11 @@ async def test_each_target_gets_a_cluster_profile_if_the_namespace_is_labeled(mo
 
 async def test_a_profile_of_another_manager_is_kept_and_does_not_block_others():
     source = Source()
-    stated = {"name": HOME, "labels": {CLUSTER_SET: "ours"}}
+    stated = {"name": HOME, "labels": {CLUSTER_SET_LABEL: "ours"}}
     await source.cluster.create(NAMESPACES, {"metadata": stated})
-    await source.cluster.create(PROFILES, {"metadata": {"name": "c2"}}, namespace=HOME)
+    await source.cluster.create(CLUSTER_PROFILES, {"metadata": {"name": "c2"}}, namespace=HOME)
     for name in ("c2", "c3"):
         source.beat(name, 500)
     async with source.running(source.targets, source.profiles):
         assert await eventually(lambda: source.status("c3"))
-        assert "status" not in await source.cluster.read(PROFILES, "c2", namespace=HOME)
+        assert "status" not in await source.cluster.read(CLUSTER_PROFILES, "c2", namespace=HOME)

@@ -10,8 +10,8 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRecovered, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.kubernetes.kinds import LEASES, NODES, PODS
-from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE, Endpoint
-from mcs.names import virtual_node
+from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE, KubeletAddress
+from mcs.names import format_virtual_node_name
 from mcs.ports import Stream
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.pods import PodInformer
@@ -19,7 +19,7 @@ from tests.cloud_controllers import aws, azure, gce, monitor
 from tests.support.members import KEYS, Log, Member, SlowLog, settled
 from tools.polling import eventually
 
-NODE = virtual_node("c2")
+NODE = format_virtual_node_name("c2")
 ROOM = {"cpu": 4000, "memory": 1 << 30, "pods": 110}
 
 
@@ -84,7 +84,7 @@ async def test_each_target_has_a_node_and_a_lease():
         source.join("c2")
         source.join("c1")
         await source.becomes("True")
-        await source.becomes("True", virtual_node("c1"))
+        await source.becomes("True", format_virtual_node_name("c1"))
 
         node = await source.node(NODE)
         assert node.spec.taints[0].key == "virtual-kubelet.io/provider"
@@ -145,10 +145,10 @@ async def test_the_clusters_own_virtual_node_never_becomes_not_ready():
         source.join("c1")
         source.log.decide(ClusterLost(cluster="c1"))
         await eventually(lambda: source.cluster_status.lost)
-        await source.becomes("True", virtual_node("c1"))
+        await source.becomes("True", format_virtual_node_name("c1"))
         await settled()
 
-        assert await source.ready(virtual_node("c1")) == "True"
+        assert await source.ready(format_virtual_node_name("c1")) == "True"
 
 
 async def test_a_deleted_node_is_created_again_at_once():
@@ -261,7 +261,7 @@ async def test_a_removed_clusters_node_waits_for_a_proxy_that_is_being_bound_to_
         assert await source.node(NODE)
 
 
-async def test_a_virtual_node_returns_for_a_proxy_that_was_bound_too_late_i7():
+async def test_a_virtual_node_is_recreated_for_a_proxy_that_was_bound_late_i7():
     """Without the node, the pod garbage collector would delete the proxy."""
     async with Source().acting() as source:
         epoch = source.join()
@@ -329,7 +329,7 @@ async def test_an_unknown_virtual_node_is_kept():
 
 async def test_node_features_are_declared_once_even_if_the_api_server_drops_them():
     async def endpoint_of(_node):
-        return Endpoint("10.0.0.1", 10250)
+        return KubeletAddress("10.0.0.1", 10250)
 
     source, patches = Source(endpoint_of=endpoint_of), []
 

@@ -2,7 +2,7 @@
 
 from mcs.agent.virtual_nodes.kubelet import VirtualKubelet
 from mcs.kubernetes.kinds import NODES, PODS
-from mcs.kubernetes.nodes.virtual_nodes import node_manifest
+from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
 from mcs.runtime.informers.nodes import NodeInformer
 from tests.kubernetes.daemon_pods import daemon_manifest
 from tests.support.members import KEYS, USER_POD, Log, Member, settled
@@ -25,7 +25,7 @@ class Source(Member):
         return self.running(self.nodes, self.kubelet)
 
     async def add_node(self):
-        await self.cluster.create(NODES, node_manifest("c2", KEYS))
+        await self.cluster.create(NODES, build_node_manifest("c2", KEYS))
 
     async def daemon(self, name="d", **fields):
         manifest = daemon_manifest(NODE, name=name, **fields)

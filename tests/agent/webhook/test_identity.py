@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.webhook.identity import REVIEWS, SelfSubjectReview, whoami
+from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS, SelfSubjectReview, whoami
 from mcs.errors import Forbidden, Unreachable
 from tests.support.clocks import LeapingClock
 
@@ -14,7 +14,7 @@ class Server:
         self.answers = list(answers)
 
     async def create(self, kind, manifest):
-        assert (kind, manifest["kind"]) == (REVIEWS, "SelfSubjectReview")
+        assert (kind, manifest["kind"]) == (SELF_SUBJECT_REVIEWS, "SelfSubjectReview")
         answer = self.answers.pop(0)
         if isinstance(answer, Exception):
             raise answer

@@ -3,7 +3,7 @@
 import json
 
 from mcs.agent.webhook.log_budget import HOUR_S, LogBudget
-from mcs.kubernetes.admission.review import review
+from mcs.kubernetes.admission.review import review_pod
 from mcs.names import Keys
 from tests.support.clocks import HandClock
 
@@ -18,7 +18,7 @@ def create(budget, namespace, *, operation="CREATE", **fields):
         "spec": {"containers": [{"name": "main"}]},
     }
     request = {"uid": "r", "namespace": namespace, "operation": operation, "object": pod, **fields}
-    _, body = review(json.dumps({"request": request}).encode(), KEYS, budget.charge)
+    _, body = review_pod(json.dumps({"request": request}).encode(), KEYS, budget.charge)
     return json.loads(body)["response"].get("status")
 
 
@@ -30,7 +30,7 @@ def flood(budget, namespace):
     return count
 
 
-def test_a_namespace_that_creates_too_many_pods_waits_and_others_do_not():
+def test_a_namespace_over_its_log_budget_is_throttled_but_others_are_not():
     clock = HandClock()
     budget = LogBudget(clock, MIB)
 

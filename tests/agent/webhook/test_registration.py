@@ -3,14 +3,14 @@ import json
 
 import pytest
 
-from mcs.agent.webhook.registration import Registration
+from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.errors import Forbidden
 from mcs.kubernetes.admission.registration import (
-    ANSWERS,
+    SECRET_PATHS_ANNOTATION,
     WEBHOOK,
-    Url,
-    registered_paths,
-    registered_word,
+    WebhookUrl,
+    list_registered_paths,
+    find_path_secret,
 )
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.status.rollout import DEPLOYMENTS
@@ -30,7 +30,7 @@ class StillClock:
 
 
 def registration(at, **options):
-    return Registration(at, Keys(), StillClock(), at=Url("https://a"), **options)
+    return WebhookRegistration(at, Keys(), StillClock(), at=WebhookUrl("https://a"), **options)
 
 
 async def registered(at):
@@ -50,7 +50,7 @@ async def test_a_missing_registration_is_created():
 
     hook, *_ = (await registered(at))["webhooks"]
     assert (
-        hook["clientConfig"]["url"] == f"https://a/mutate/{registered_word(await registered(at))}"
+        hook["clientConfig"]["url"] == f"https://a/mutate/{find_path_secret(await registered(at))}"
     )
     assert not made.get_unready_reason()
 
@@ -79,7 +79,7 @@ async def test_drift_and_a_new_certificate_authority_are_repaired():
     await registration(at).ensure_webhook(b"PEM")
 
     after = await at.read(WEBHOOKS, WEBHOOK)
-    new, old = map(registered_word, (after, before))
+    new, old = map(find_path_secret, (after, before))
     assert new != old
     assert json.loads(json.dumps(after["webhooks"]).replace(new, old)) == before["webhooks"]
     assert after["metadata"]["labels"] == {"mine": "x"}
@@ -137,21 +137,21 @@ async def reset(at):
     hooks = (await registered(at))["webhooks"]
     for hook in hooks:
         url = hook["clientConfig"]["url"]
-        hook["clientConfig"]["url"] = url.removesuffix("/" + registered_word(await registered(at)))
+        hook["clientConfig"]["url"] = url.removesuffix("/" + find_path_secret(await registered(at)))
     await at.patch(WEBHOOKS, WEBHOOK, {"webhooks": hooks})
 
 
-async def test_webhooks_answer_only_on_paths_that_nobody_guesses():
+async def test_webhooks_are_served_only_on_unguessable_paths():
     at = cluster()
     served = registration(at)
     await served.ensure_webhook(b"PEM")
 
-    paths = registered_paths(await registered(at))
+    paths = list_registered_paths(await registered(at))
 
     assert {path.rpartition("/")[0] for path in paths} == {
         *("/mutate", "/workloads", "/hints", "/evict", "/results")
     }
-    assert len(registered_word(await registered(at))) == 32
+    assert len(find_path_secret(await registered(at))) == 32
     assert all([await served.is_registered(path) for path in paths])
     for guessed in ("/mutate", "/evict", "/evict/", "/evict/0", ""):
         assert not await served.is_registered(guessed)
@@ -160,26 +160,26 @@ async def test_webhooks_answer_only_on_paths_that_nobody_guesses():
 async def test_all_replicas_share_the_path_suffix_and_a_restart_keeps_it():
     at = cluster()
     await registration(at).ensure_webhook(b"PEM")
-    paths = registered_paths(await registered(at))
+    paths = list_registered_paths(await registered(at))
 
     for each in (registration(at), registration(at, writes=False)):
         assert all([await each.is_registered(path) for path in paths])
         await each.ensure_webhook(b"PEM")
-        assert registered_paths(await registered(at)) == paths
+        assert list_registered_paths(await registered(at)) == paths
 
 
 async def test_a_reapplied_registration_works_immediately_and_gets_a_new_suffix():
     at = cluster()
     agent, keeper = registration(at, writes=False), registration(at)
     await keeper.ensure_webhook(b"PEM")
-    old = registered_paths(await registered(at))
+    old = list_registered_paths(await registered(at))
     await agent.ensure_webhook(b"PEM")
 
     await reset(at)
 
     assert await agent.is_registered("/evict")
     await keeper.ensure_webhook(b"PEM")
-    new = registered_paths(await registered(at))
+    new = list_registered_paths(await registered(at))
     assert not new & (old | {"/evict"})
     assert all([await agent.is_registered(path) for path in new])
     await agent.ensure_webhook(b"PEM")
@@ -221,8 +221,8 @@ def deployment(*, ready=2, annotations=None):
     ("agents", "has_word"),
     [
         (deployment(), False),
-        (deployment(ready=1, annotations=ANSWERS), False),
-        (deployment(annotations=ANSWERS), True),
+        (deployment(ready=1, annotations=SECRET_PATHS_ANNOTATION), False),
+        (deployment(annotations=SECRET_PATHS_ANNOTATION), True),
     ],
     ids=["older agents", "some older agents", "all new"],
 )
@@ -234,4 +234,4 @@ async def test_paths_get_a_suffix_only_after_all_agents_are_upgraded(agents, has
 
     await registration(at, agents=("default", "mcs-agent")).ensure_webhook(b"PEM")
 
-    assert bool(registered_word(await registered(at))) is has_word
+    assert bool(find_path_secret(await registered(at))) is has_word

@@ -10,9 +10,9 @@ from mcs.commands.cli_support.options import LARGEST
 from mcs.errors import BadSettings
 from mcs.events.decisions import Policy
 from mcs.log.moments import parse_moment
-from mcs.text.amounts import clock_time, since_ns
+from mcs.text.amounts import format_clock_time, parse_since_ns
 from tests import reference
-from tests.adapters.archive.exports import export_of
+from tests.adapters.archive.exports import export_to_folder
 from tests.support.logs import WorldLog
 from tests.support.pod_lives import whole_life
 
@@ -50,7 +50,7 @@ def test_the_log_holds_the_largest_number_of_an_option():
     ids=lambda typed: typed[-20:],
 )
 def test_any_time_can_be_shown(typed):
-    assert clock_time(since_ns(typed, 1e9), date=True)
+    assert format_clock_time(parse_since_ns(typed, 1e9), date=True)
 
 
 @pytest.mark.parametrize("typed", ["dec:" + "9" * 5000, "nan", "infs", "1e9s", "-5s", "9s9s"])
@@ -61,7 +61,7 @@ def test_what_is_no_moment_is_refused(typed):
 
 @pytest.mark.parametrize("typed", ["9" * 20 + "s", "dec:" + "9" * 19, "9999-12-31T23:59:59-14:00"])
 async def test_a_moment_outside_the_log_is_named(typed, tmp_path, capsys):
-    await export_of(WorldLog(whole_life()).broker, tmp_path / "log")
+    await export_to_folder(WorldLog(whole_life()).broker, tmp_path / "log")
 
     def run():
         with pytest.raises(SystemExit) as end:

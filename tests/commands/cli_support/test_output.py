@@ -8,8 +8,8 @@ import pytest
 from mcs.commands.cli_support.output import Output, echo_json
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
-from mcs.text.phrases import bad, phrase, printable
-from mcs.text.styles import paint
+from mcs.text.phrases import bad, build_text, replace_control_characters
+from mcs.text.styles import to_rich_text
 from tests.log_builder import World, proxy
 
 NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"
@@ -22,7 +22,7 @@ def printed(renderable):
 
 
 def test_control_characters_of_others_are_replaced_and_our_colours_stay():
-    text = printed(paint(phrase(bad(f"a{NASTY}b"))))
+    text = printed(to_rich_text(build_text(bad(f"a{NASTY}b"))))
 
     assert "owned" in text
     assert "\x1b[1;31m" in text
@@ -46,9 +46,9 @@ def test_json_has_them_escaped(capsys):
 
     written = capsys.readouterr().out
     assert json.loads(written) == {"name": NASTY}
-    assert printable(written) == written
+    assert replace_control_characters(written) == written
 
 
 @pytest.mark.parametrize("text", ["", "a\tb\nc", "é ✗ → 日本"])
 def test_other_text_stays(text):
-    assert printable(text) == text
+    assert replace_control_characters(text) == text

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.capacity.node_columns import NodeColumns
+from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.projections.inventory import Inventory
 from mcs.quantities import MAX_AMOUNT, PODS
 from tests.decisions.inventories import CLUSTERS, NODES, RandomInventory
@@ -17,7 +17,7 @@ def small(*nodes):
 
 
 def columns(*nodes):
-    return NodeColumns(small(*nodes), ["c1"])
+    return CapacityColumns(small(*nodes), ["c1"])
 
 
 def sums(subject, number=0):
@@ -52,18 +52,18 @@ def picture(subject, number):
 @pytest.mark.parametrize("seed", range(6))
 def test_updated_columns_equal_rebuilt_ones(seed):
     stock = RandomInventory(seed)
-    subject = NodeColumns(stock.inventory, CLUSTERS)
+    subject = CapacityColumns(stock.inventory, CLUSTERS)
     for _ in range(25):
         stock.change()
         subject.refresh()
-        fresh = NodeColumns(stock.inventory, CLUSTERS)
+        fresh = CapacityColumns(stock.inventory, CLUSTERS)
         for number in range(len(CLUSTERS)):
             assert picture(subject, number) == picture(fresh, number)
 
 
 def test_a_changed_amount_changes_one_row_and_no_layout():
     stock = RandomInventory(0)
-    subject = NodeColumns(stock.inventory, CLUSTERS)
+    subject = CapacityColumns(stock.inventory, CLUSTERS)
     layouts, end, positions = subject.layouts, subject.end, subject.position.tolist()
     stock.inventory.observe_pod("c2", "p", "n7", {"cpu": 7}, 1)
     subject.refresh()
@@ -76,16 +76,16 @@ def test_a_changed_amount_changes_one_row_and_no_layout():
 
 def test_reservations_beyond_64_bits_are_undone_exactly():
     subject = columns(node(cpu=MAX_AMOUNT))
-    before = subject.used("c1", "n1")
+    before = subject.get_used("c1", "n1")
     for sign in (1, 1, 1, -1, -1, -1):
-        subject.book("c1", "n1", {"cpu": MAX_AMOUNT}, sign)
+        subject.reserve("c1", "n1", {"cpu": MAX_AMOUNT}, sign)
 
-    assert subject.used("c1", "n1") == before == {}
+    assert subject.get_used("c1", "n1") == before == {}
 
 
 def test_columns_that_missed_changes_are_read_again():
     stock = RandomInventory(0)
-    subject = NodeColumns(stock.inventory, CLUSTERS)
+    subject = CapacityColumns(stock.inventory, CLUSTERS)
     stock.inventory.observe_pod("c1", "p", "n7", {"odd": 7}, 1)
     loads = stock.inventory.usage["c1"]
     for _ in range(20_000):
@@ -93,12 +93,12 @@ def test_columns_that_missed_changes_are_read_again():
     assert loads.since > 0
     subject.refresh()
 
-    assert subject.used("c1", "n7")["odd"] == 7
+    assert subject.get_used("c1", "n7")["odd"] == 7
 
 
 def test_nodes_are_ranked_by_name_in_any_row():
     inventory = small(*[node(f"n{number:02d}") for number in range(NODES)])
-    subject = NodeColumns(inventory, ["c1"])
+    subject = CapacityColumns(inventory, ["c1"])
     for gone, new in (("n03", "z"), ("n50", "a"), ("z", "n03")):
         inventory.drop_node("c1", gone)
         inventory.observe_node("c1", node(new), 1)
@@ -111,34 +111,34 @@ def test_nodes_are_ranked_by_name_in_any_row():
 def test_a_reservation_counts_at_once_until_the_next_refresh():
     subject = columns(*[node(f"n{number}", cpu=1000) for number in range(40)])
     before = sums(subject)
-    subject.book("c1", "n5", {"cpu": 300})
+    subject.reserve("c1", "n5", {"cpu": 300})
 
-    assert subject.used("c1", "n5") == {"cpu": 300, PODS: 1}
+    assert subject.get_used("c1", "n5") == {"cpu": 300, PODS: 1}
     assert sums(subject) != before
     subject.refresh()
-    assert subject.used("c1", "n5") == {}
+    assert subject.get_used("c1", "n5") == {}
     assert sums(subject) == before
 
 
 def test_undoing_a_reservation_restores_the_columns():
     subject = columns(node("n1", cpu=1000))
     for sign in (1, -1):
-        subject.book("c1", "n1", {"cpu": 300, "odd": 0}, sign)
+        subject.reserve("c1", "n1", {"cpu": 300, "odd": 0}, sign)
 
-    assert subject.used("c1", "n1") == {}
+    assert subject.get_used("c1", "n1") == {}
 
 
 def test_only_a_reservation_that_was_not_folded_is_a_change_at_the_next_refresh():
     inventory = small(node("n1", cpu=1000), node("n2", cpu=1000))
-    subject = NodeColumns(inventory, ["c1"])
+    subject = CapacityColumns(inventory, ["c1"])
     for name in ("n1", "n2"):
-        subject.book("c1", name, {"cpu": 300})
+        subject.reserve("c1", name, {"cpu": 300})
     inventory.charge("u1", "c1", "n1", {"cpu": 300}, booking=True)
     end = subject.end
     subject.refresh()
 
     assert subject.changes[end : subject.end].tolist() == [inventory.usage["c1"].rows["n2"]]
-    used = [subject.used("c1", name) for name in ("n1", "n2")]
+    used = [subject.get_used("c1", name) for name in ("n1", "n2")]
     assert used == [{"cpu": 300, PODS: 1}, {}]
 
 
@@ -152,7 +152,7 @@ def test_an_overcommitted_node_does_not_reduce_the_free_total_of_others():
     inventory = small(node("n1", cpu=100), node("n2", cpu=100))
     inventory.observe_pod("c1", "p", "n1", {"cpu": 5000}, 1)
 
-    assert sums(NodeColumns(inventory, ["c1"]))[1]["cpu"] == 100
+    assert sums(CapacityColumns(inventory, ["c1"]))[1]["cpu"] == 100
 
 
 def test_totals_of_a_cluster_are_limited_to_64_bits():
@@ -163,7 +163,7 @@ def test_totals_of_a_cluster_are_limited_to_64_bits():
 
 def test_an_unknown_cluster_has_no_columns():
     inventory = Inventory()
-    subject = NodeColumns(inventory, ["c1"])
+    subject = CapacityColumns(inventory, ["c1"])
     assert not any(sums(subject)[0].values())
     inventory.observe_node("c1", node(), 1)
     subject.refresh()

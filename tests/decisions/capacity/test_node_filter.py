@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from mcs.decisions.capacity.node_filter import NO_NODE, NodeFilter, NodeKinds
-from mcs.decisions.node_fit import filter_reason
+from mcs.decisions.node_fit import find_node_exclusion
 from tests.decisions.inventories import CLUSTERS, CONSTRAINTS, RandomInventory
 from tests.log_builder import excluded
 
@@ -20,11 +20,11 @@ def nodes(seed):
 @pytest.mark.parametrize("constraints", CONSTRAINTS)
 def test_filters_give_the_same_result_for_a_kind_and_each_of_its_nodes(constraints):
     kinds, node_filter, each = NodeKinds(), None, [None, *nodes(1)]
-    numbers = np.array([kinds.of(node) for node in each[:40]], np.int64)
+    numbers = np.array([kinds.get_number(node) for node in each[:40]], np.int64)
     node_filter = NodeFilter(constraints, kinds)
     node_filter.passes(each[:40], numbers, ALL)  # some kinds are known before the others exist
-    numbers = np.array([kinds.of(node) for node in each], np.int64)
-    bars = [NO_NODES if node is None else filter_reason(constraints, node) for node in each]
+    numbers = np.array([kinds.get_number(node) for node in each], np.int64)
+    bars = [NO_NODES if node is None else find_node_exclusion(constraints, node) for node in each]
 
     assert [node_filter.reason(*pair) for pair in zip(each, numbers.tolist(), strict=True)] == bars
     assert node_filter.passes(each, numbers, ALL).tolist() == [not bar for bar in bars]
@@ -40,24 +40,24 @@ def test_constraints_on_node_names_are_evaluated_for_each_node():
 
 def test_nodes_that_differ_only_in_their_name_are_of_one_kind():
     kinds, each = NodeKinds(), nodes(2)
-    numbers = {kinds.of(node) for node in each}
+    numbers = {kinds.get_number(node) for node in each}
 
     assert len(numbers) == len(kinds.examples) - 1 < len(each) / 5
 
 
 def test_a_node_whose_hostname_is_not_its_name_is_of_another_kind():
     kinds, node = NodeKinds(), nodes(2)[0]
-    before = kinds.of(node)
+    before = kinds.get_number(node)
     node.labels = {**node.labels, "kubernetes.io/hostname": "elsewhere"}
 
-    assert kinds.of(node) != before
+    assert kinds.get_number(node) != before
 
 
 def test_a_row_without_a_node_passes_no_filter():
     kinds = NodeKinds()
     node_filter = NodeFilter(CONSTRAINTS[0], kinds)
 
-    assert kinds.of(None) == NO_NODE
+    assert kinds.get_number(None) == NO_NODE
     assert node_filter.reason(None, NO_NODE) == NO_NODES
     assert node_filter.passes([None], np.array([NO_NODE]), ALL).tolist() == [False]
     assert node_filter.passes([], np.zeros(0, np.int64), ALL).tolist() == []

@@ -26,7 +26,7 @@ def test_the_shortfall_of_an_overcommitted_node_is_subtracted_from_other_nodes()
     on_n1 = [id for id, name in booked.items() if name == "n1"]
     # kube-scheduler exchanged two of them, and only one of the two was observed so far
     world.delegates("c1", "c1", delegate(on_n2, node="n1", phase=Phase.RUNNING))
-    assert world.state.inventory.used("c1", "n1")["cpu"] == 600
+    assert world.state.inventory.get_used("c1", "n1")["cpu"] == 600
     assert len(burst(world, first=4, count=2)) == 1
 
     (waiting,) = [world.state.backlog.proxies[uid] for *_, uid in world.state.backlog.queue.waiting]

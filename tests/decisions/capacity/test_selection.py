@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.capacity.selection import Choice, Selection
+from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.decisions import Fits, Insufficient, Policy
 from mcs.quantities import MAX_AMOUNT
@@ -21,7 +21,7 @@ def world(*events, score="most-replicas"):
 
 
 def line(made):
-    (found,) = made.state.backlog.queue.lines.values()
+    (found,) = made.state.backlog.queue.classes.values()
     return found
 
 
@@ -31,37 +31,37 @@ def places(choosing, pods, count):
     for _ in range(count):
         found.append(choosing.choose(pods))
         if found[-1] is not None:
-            choosing.book(found[-1], pods.requests)
+            choosing.reserve(found[-1], pods.requests)
     return found
 
 
 def test_pods_are_placed_where_most_fit_until_none_fits():
     made = world()
-    one, n1, n2 = Choice("c1", "n1"), Choice("c2", "n1"), Choice("c2", "n2")
+    one, n1, n2 = NodeChoice("c1", "n1"), NodeChoice("c2", "n1"), NodeChoice("c2", "n2")
 
-    found = places(Selection(made.state), line(made), 9)
+    found = places(ClusterSelector(made.state), line(made), 9)
     assert found == [n1, n2, n1, n2, one, n1, one, n2, None]
 
 
 def test_a_choice_can_be_limited_to_some_clusters():
     made = world()
-    choosing = Selection(made.state)
+    choosing = ClusterSelector(made.state)
 
-    assert choosing.choose(line(made), ["c1"]) == Choice("c1", "n1")
+    assert choosing.choose(line(made), ["c1"]) == NodeChoice("c1", "n1")
     assert choosing.choose(line(made), []) is None
     assert choosing.choose(line(made)).target == "c2"
 
 
 def test_undone_reservations_free_their_capacity():
     made = world()
-    choosing = Selection(made.state)
-    before = [choosing.replicas(line(made), name) for name in ("c1", "c2")]
+    choosing = ClusterSelector(made.state)
+    before = [choosing.count_replicas(line(made), name) for name in ("c1", "c2")]
     booked = [each for each in places(choosing, line(made), 9) if each is not None]
-    assert [choosing.replicas(line(made), name) for name in ("c1", "c2")] == [0, 0]
+    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == [0, 0]
     for choice in booked:
-        choosing.unbook(choice, BIG)
+        choosing.cancel_reservation(choice, BIG)
 
-    assert [choosing.replicas(line(made), name) for name in ("c1", "c2")] == before == [2, 6]
+    assert [choosing.count_replicas(line(made), name) for name in ("c1", "c2")] == before == [2, 6]
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
@@ -70,10 +70,10 @@ def test_a_preferred_cluster_counts_again_once_its_reservations_are_undone(score
     preferred = (Preference(weight=100, term=Term(labels=(there,))),)
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)), score=score)
     made.join("c3", node(cpu=300, labels={"zone": "a"}))
-    choosing, full = Selection(made.state), Choice("c3", "n1")
-    choosing.book(full, BIG)
+    choosing, full = ClusterSelector(made.state), NodeChoice("c3", "n1")
+    choosing.reserve(full, BIG)
     assert choosing.choose(line(made)).target != "c3"
-    choosing.unbook(full, BIG)
+    choosing.cancel_reservation(full, BIG)
 
     assert choosing.choose(line(made)) == full
 
@@ -86,31 +86,31 @@ def test_a_preference_of_any_weight_counts(kernel, monkeypatch):
     made = world(proxy(requests=BIG, constraints=Constraints(preferred=preferred)))
     made.join("c3", node(cpu=600, labels={"zone": "a"}))
 
-    found = places(Selection(made.state), line(made), 3)
+    found = places(ClusterSelector(made.state), line(made), 3)
     assert [choice.target for choice in found] == ["c3", "c3", "c2"]
 
 
 def test_a_private_selector_does_not_share_reservations():
     made = world()
-    choosing, apart = Selection(made.state), Selection(made.state, apart=True)
+    choosing, apart = ClusterSelector(made.state), ClusterSelector(made.state, apart=True)
     places(choosing, line(made), 3)
     places(apart, line(made), 9)
 
-    assert sum(choosing.replicas(line(made), name) for name in ("c1", "c2")) == 5
+    assert sum(choosing.count_replicas(line(made), name) for name in ("c1", "c2")) == 5
     assert made.state.inventory.cache is choosing.scores
 
 
 def test_reservations_are_dropped_after_their_cycle():
     made = world()
-    places(Selection(made.state), line(made), 9)
+    places(ClusterSelector(made.state), line(made), 9)
 
-    assert Selection(made.state).choose(line(made)) == Choice("c2", "n1")
+    assert ClusterSelector(made.state).choose(line(made)) == NodeChoice("c2", "n1")
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "binpack", "prefer:c1"])
 def test_the_ranking_has_the_clusters_that_take_the_pod_and_its_best_is_chosen(score):
     made = world(score=score)
-    choosing = Selection(made.state)
+    choosing = ClusterSelector(made.state)
     ranking = choosing.ranking(line(made))
     assert set(ranking) == {"c1", "c2"}
     assert choosing.choose(line(made)).target == max(ranking, key=lambda n: (ranking[n], n == "c1"))
@@ -121,7 +121,7 @@ def test_the_ranking_has_the_clusters_that_take_the_pod_and_its_best_is_chosen(s
 
 def test_reasons_take_reservations_into_account():
     made = world()
-    choosing = Selection(made.state)
+    choosing = ClusterSelector(made.state)
     assert choosing.reasons(line(made)) == {"c1": Fits(), "c2": Fits()}
     places(choosing, line(made), 9)
     reasons = choosing.reasons(line(made))
@@ -132,28 +132,28 @@ def test_reasons_take_reservations_into_account():
 
 def test_reasons_reflect_changes_between_cycles():
     made = world(proxy(requests={"cpu": 5000}))
-    assert Selection(made.state).reasons(line(made))["c2"] == Insufficient(resource="cpu")
+    assert ClusterSelector(made.state).reasons(line(made))["c2"] == Insufficient(resource="cpu")
     made.capacity("c2", node(cpu=9000))
-    assert Selection(made.state).reasons(line(made))["c2"] == Fits()
+    assert ClusterSelector(made.state).reasons(line(made))["c2"] == Fits()
     made.state.membership.members["c2"].lost = True
 
-    assert Selection(made.state).reasons(line(made))["c2"] == excluded("cluster-lost")
+    assert ClusterSelector(made.state).reasons(line(made))["c2"] == excluded("cluster-lost")
 
 
 def test_a_pin_to_an_unknown_cluster_has_its_own_reason():
     made = world(proxy(requests=BIG, pinned_to="c9"))
-    reasons = Selection(made.state).reasons(line(made))
+    reasons = ClusterSelector(made.state).reasons(line(made))
 
     assert reasons["c9"] == excluded("no-such-target-cluster")
     assert reasons["c1"] == excluded("pinned-elsewhere", "c9")
-    assert Selection(made.state).open_to(line(made)) == ()
+    assert ClusterSelector(made.state).list_allowed_clusters(line(made)) == ()
 
 
 def test_the_version_changes_with_everything_that_affects_placement():
     made = world()
 
     def stands():
-        return Selection(made.state).version(made.state)
+        return ClusterSelector(made.state).version(made.state)
 
     seen = [stands()]
     assert stands() == seen[0]
@@ -173,5 +173,5 @@ def test_without_target_clusters_no_pod_is_placed():
     alone = World()
     alone.join("c1", roles=("source",))
 
-    assert Selection(alone.state).choose(line(made)) is None
-    assert Selection(alone.state).reasons(line(made)) == {}
+    assert ClusterSelector(alone.state).choose(line(made)) is None
+    assert ClusterSelector(alone.state).reasons(line(made)) == {}

@@ -5,10 +5,10 @@ import itertools
 import pytest
 
 from mcs.decisions.capacity import node_columns
-from mcs.decisions.capacity.node_columns import NodeColumns
+from mcs.decisions.capacity.node_columns import CapacityColumns
 from mcs.decisions.capacity.node_filter import NodeFilter
 from mcs.decisions.capacity.shapes import EligibleNodes, ShapeCapacity
-from mcs.decisions.node_fit import MAX_REPLICAS, filter_reason, replicas
+from mcs.decisions.node_fit import MAX_REPLICAS, find_node_exclusion, count_replicas
 from mcs.events.constraints import Constraints
 from mcs.events.decisions import Fits, Insufficient
 from mcs.projections.inventory import Inventory
@@ -31,7 +31,7 @@ class Counted:
 
     def __init__(self, inventory, shapes=SHAPES, clusters=CLUSTERS):
         self.inventory, self.shapes = inventory, shapes
-        self.columns = NodeColumns(inventory, clusters)
+        self.columns = CapacityColumns(inventory, clusters)
         self.kept = [self.shape(*shape) for shape in shapes]
 
     def shape(self, requests, constraints):
@@ -41,9 +41,9 @@ class Counted:
     def plain(self, requests, constraints, cluster):
         """Return the replicas of each node, counted one node at a time."""
         return {
-            name: replicas(requests, node, self.columns.used(cluster, name))[0]
+            name: count_replicas(requests, node, self.columns.get_used(cluster, name))[0]
             for name, node in self.inventory.nodes.get(cluster, {}).items()
-            if not filter_reason(constraints, node)
+            if not find_node_exclusion(constraints, node)
         }
 
     def check(self):
@@ -65,7 +65,7 @@ class Counted:
             number = random.randrange(len(CLUSTERS))
             shape.update((number,))
             if shape.rooms[number]:
-                self.columns.book(CLUSTERS[number], shape.best(number), shape.requests)
+                self.columns.reserve(CLUSTERS[number], shape.best(number), shape.requests)
 
 
 @pytest.mark.parametrize("listed", [node_columns._MIN_CHANGES, 11])

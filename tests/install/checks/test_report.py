@@ -2,7 +2,7 @@
 
 from mcs.install.checks.check import CheckResult, Problem
 from mcs.install.checks.report import check_json, check_report
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 
 FINE = CheckResult(subject="NATS", check="a", title="it answers")
 SOON = CheckResult(
@@ -14,7 +14,7 @@ BROKEN = CheckResult(
 
 
 def shown(*results):
-    return [plain(line) for line in check_report(results)]
+    return [to_plain_text(line) for line in check_report(results)]
 
 
 def test_results_are_grouped_by_subject():

@@ -2,9 +2,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from mcs.kubernetes.admission.elected_pods import Creator, PodAdmission, Refused, mutate
+from mcs.kubernetes.admission.elected_pods import Creator, PodAdmission, PodRefusal, admit_pod
 from mcs.kubernetes.pods.proxy import restore_user_spec
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.tolerations import is_default_toleration as default
 from mcs.names import Keys
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted
@@ -45,7 +45,7 @@ def test_an_elected_pod_becomes_a_proxy():
     assert proxy["spec"]["schedulerName"] == "mcs"
     assert proxy["spec"]["nodeSelector"] == {"gpu": "yes"}
     assert proxy["spec"]["containers"] == [{"name": "c"}]
-    assert proxy["spec"]["tolerations"] == [GPU, NOT_READY, *OURS]
+    assert proxy["spec"]["tolerations"] == [GPU, NOT_READY, *PROXY_TOLERATIONS]
     assert proxy["metadata"]["annotations"] == ELECTED
 
 
@@ -81,7 +81,7 @@ def test_set_aside_fields_are_stored_in_an_annotation_that_users_cannot_forge():
     ],
 )
 def test_pods_that_are_not_elected_are_left_unchanged(untouched):
-    assert mutate(untouched, KEYS) == PodAdmission()
+    assert admit_pod(untouched, KEYS) == PodAdmission()
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_pods_that_are_not_elected_are_left_unchanged(untouched):
     ],
 )
 def test_a_pod_that_cannot_be_delegated_is_unchanged_with_a_warning(staying, words):
-    answer = mutate(staying, KEYS)
+    answer = admit_pod(staying, KEYS)
 
     assert answer.operations == ()
     [warning] = answer.warnings
@@ -133,9 +133,9 @@ def test_a_bound_copy_of_a_local_pod_loses_its_placement_annotations():
 
 
 def test_a_copy_of_a_proxy_without_its_set_aside_annotation_is_rejected_with_advice():
-    answer = mutate(copied(admitted(pod(**SET_ASIDE_FIELDS)), annotations=ELECTED), KEYS)
+    answer = admit_pod(copied(admitted(pod(**SET_ASIDE_FIELDS)), annotations=ELECTED), KEYS)
 
-    assert isinstance(answer, Refused)
+    assert isinstance(answer, PodRefusal)
     assert "default/a" in answer.message
     assert KEYS.set_aside in answer.message
     assert "--keep-annotations" in answer.message
@@ -156,7 +156,7 @@ def test_reapplying_the_original_manifest_leaves_a_proxy_unchanged():
     again = {**proxy, "spec": {**proxy["spec"], **SET_ASIDE_FIELDS}}
 
     assert admitted(again, old=proxy) == proxy
-    assert mutate(pod(), KEYS, old=pod()) == PodAdmission()
+    assert admit_pod(pod(), KEYS, old=pod()) == PodAdmission()
 
 
 def test_a_gated_pod_keeps_its_gate_and_finalizer_when_its_user_replaces_it():
@@ -171,7 +171,7 @@ def test_a_user_who_removes_only_the_gate_of_mcs_gets_it_back_with_a_warning():
     opened = {**waits, "spec": pod()["spec"]}
 
     assert admitted(opened, old=waits) == waits
-    [warning] = mutate(opened, KEYS, old=waits).warnings
+    [warning] = admit_pod(opened, KEYS, old=waits).warnings
     assert "default/a keeps the scheduling gate" in warning
 
 
@@ -180,7 +180,7 @@ def test_the_gate_is_not_restored_for_the_agent_or_for_a_forced_update(added):
     waits = admitted(pod(), home="c1", creator=ANN)
     opened = pod(annotations=waits["metadata"]["annotations"] | added)
 
-    assert mutate(opened, KEYS, old=waits) == PodAdmission()
+    assert admit_pod(opened, KEYS, old=waits) == PodAdmission()
 
 
 def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation():
@@ -193,7 +193,7 @@ def test_an_update_of_a_pod_that_left_its_source_keeps_the_placement_annotation(
 
 def test_a_pod_that_an_update_turns_into_a_proxy_is_elected():
     waiting = pod(annotations={}, schedulerName="mcs")
-    changed = pod(annotations={}, schedulerName="mcs", tolerations=list(OURS))
+    changed = pod(annotations={}, schedulerName="mcs", tolerations=list(PROXY_TOLERATIONS))
 
     assert admitted(changed, old=waiting) == admitted(pod())
 
@@ -201,7 +201,7 @@ def test_a_pod_that_an_update_turns_into_a_proxy_is_elected():
 def test_reinvoking_the_webhook_on_a_proxy_changes_nothing():
     proxy = admitted(pod(nodeSelector={"gpu": "yes"}, tolerations=[GPU]))
 
-    assert mutate(proxy, KEYS) == PodAdmission()
+    assert admit_pod(proxy, KEYS) == PodAdmission()
 
 
 def test_a_time_limited_unreachable_toleration_is_removed_from_a_proxy():
@@ -218,9 +218,9 @@ def test_a_pod_with_too_many_references_is_rejected_with_its_name():
         metadata={"name": "", "generateName": "job-"}, containers=[{"name": "c", "envFrom": many}]
     )
 
-    answer = mutate(greedy, KEYS, namespace="default")
+    answer = admit_pod(greedy, KEYS, namespace="default")
 
-    assert isinstance(answer, Refused)
+    assert isinstance(answer, PodRefusal)
     assert answer.code == 413
     assert "default/job-*" in answer.message
     assert "references to other objects" in answer.message
@@ -230,7 +230,7 @@ def test_environment_arguments_and_annotations_may_have_any_size():
     large = "x" * 1_000_000
     container = {"name": "c", "args": [large], "env": [{"name": "A", "value": large}]}
 
-    answer = mutate(pod(annotations=ELECTED | {"big": large}, containers=[container]), KEYS)
+    answer = admit_pod(pod(annotations=ELECTED | {"big": large}, containers=[container]), KEYS)
 
     assert isinstance(answer, PodAdmission)
 
@@ -238,8 +238,8 @@ def test_environment_arguments_and_annotations_may_have_any_size():
 def test_a_custom_domain_changes_the_annotation_keys():
     keys = Keys(domain="mcs.example.org")
 
-    assert mutate(pod(), keys) == PodAdmission()
-    proxy = mutate(pod(annotations={keys.elect: ""}), keys).operations
+    assert admit_pod(pod(), keys) == PodAdmission()
+    proxy = admit_pod(pod(annotations={keys.elect: ""}), keys).operations
     assert proxy[0]["value"] == ["mcs.example.org/delegate"]
 
 
@@ -308,8 +308,8 @@ def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempoten
 
     proxy = admitted(original)
 
-    assert mutate(proxy, KEYS) == PodAdmission()
-    assert mutate(proxy, KEYS, old=proxy) == PodAdmission()
+    assert admit_pod(proxy, KEYS) == PodAdmission()
+    assert admit_pod(proxy, KEYS, old=proxy) == PodAdmission()
     found = restore_user_spec(
         proxy["spec"], proxy["metadata"]["annotations"].get(KEYS.set_aside, "")
     )
@@ -329,21 +329,21 @@ def test_the_user_spec_can_be_restored_from_the_proxy_and_admission_is_idempoten
     ],
 )
 def test_a_pod_with_invalid_group_annotations_is_rejected_with_its_name(stated, words):
-    answer = mutate(pod(annotations=ELECTED | stated), KEYS)
+    answer = admit_pod(pod(annotations=ELECTED | stated), KEYS)
 
-    assert isinstance(answer, Refused)
+    assert isinstance(answer, PodRefusal)
     assert answer.code == 422
     assert "default/a" in answer.message
     assert words in answer.message
 
 
 def test_group_annotations_are_checked_only_on_elected_pods():
-    assert mutate(pod(annotations={KEYS.group_size: "0"}), KEYS) == PodAdmission()
+    assert admit_pod(pod(annotations={KEYS.group_size: "0"}), KEYS) == PodAdmission()
 
 
 def test_a_pod_of_a_group_is_admitted():
     stated = {KEYS.group: "g", KEYS.group_size: "3"}
-    answer = mutate(pod(annotations=ELECTED | stated), KEYS)
+    answer = admit_pod(pod(annotations=ELECTED | stated), KEYS)
 
     assert answer.warnings == ()
 
@@ -351,19 +351,19 @@ def test_a_pod_of_a_group_is_admitted():
 def test_a_kubernetes_group_without_a_size_is_admitted_with_a_warning():
     group = {"schedulingGroup": {"podGroupName": "workers-0"}}
 
-    [warning] = mutate(pod(**group), KEYS).warnings
+    [warning] = admit_pod(pod(**group), KEYS).warnings
 
     assert "default/a" in warning
     assert "'workers-0'" in warning
     assert KEYS.group_size in warning
-    assert mutate(pod(annotations=ELECTED | {KEYS.group_size: "2"}, **group), KEYS).warnings == ()
+    assert admit_pod(pod(annotations=ELECTED | {KEYS.group_size: "2"}, **group), KEYS).warnings == ()
 
 
 @pytest.mark.parametrize("value", ["false", "False", " no ", "off", "0"])
 def test_a_false_value_of_the_elect_annotation_opts_out(value):
     declined = {KEYS.elect: value}
 
-    assert mutate(pod(annotations=declined), KEYS) == PodAdmission()
+    assert admit_pod(pod(annotations=declined), KEYS) == PodAdmission()
     proxy = admitted(pod(nodeSelector={"a": "b"}))
     copy = {**proxy, "metadata": {**proxy["metadata"], "annotations": declined}}
     assert admitted(copy)["spec"] == {"containers": [{"name": "c"}], "nodeSelector": {"a": "b"}}

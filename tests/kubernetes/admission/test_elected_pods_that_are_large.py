@@ -4,14 +4,14 @@ import sys
 
 import pytest
 
-from mcs.kubernetes.admission.elected_pods import Refused, mutate
+from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
 from mcs.kubernetes.pods.own_labels import expand_match_label_keys
 from mcs.kubernetes.pods.tolerations import (
     select_set_aside,
     to_proxy_tolerations,
     to_user_tolerations,
 )
-from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, user_pod
+from mcs.kubernetes.pods.user_pod import LIMIT_RANGER_ANNOTATION, reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 
 MANY = 1000
@@ -48,7 +48,7 @@ def state_labels():
 
 
 @pytest.mark.parametrize("work", [tolerate, state_labels])
-def test_a_list_is_not_compared_each_with_each(work):
+def test_long_lists_in_a_pod_are_compared_in_linear_time(work):
     Compared.count = 0
 
     work()
@@ -72,7 +72,7 @@ def calls(work):
     return count
 
 
-def test_clients_that_apply_a_pod_are_not_looked_up_for_each_container():
+def test_managed_fields_of_many_clients_are_processed_in_linear_time():
     def applied(number):
         fields = [
             {"fieldsV1": {"f:spec": {"f:containers": {f'k:{{"name":"c{each}"}}': {"f:name": {}}}}}}
@@ -82,7 +82,7 @@ def test_clients_that_apply_a_pod_are_not_looked_up_for_each_container():
         annotations = {**ELECTED, LIMIT_RANGER_ANNOTATION: "set"}
         metadata = {"name": "a", "annotations": annotations, "managedFields": fields}
         proxy = as_read(admitted({"metadata": metadata, "spec": {"containers": containers}}))
-        return calls(lambda: user_pod(proxy, KEYS))
+        return calls(lambda: reconstruct_user_pod(proxy, KEYS))
 
     assert applied(400) < 5 * applied(100)
 
@@ -92,8 +92,8 @@ def test_an_update_that_makes_a_pod_too_large_for_the_log_is_refused():
     more = [{"key": f"k{each}", "operator": "Exists"} for each in range(MANY)]
     grown = {**proxy, "spec": {**proxy["spec"], "tolerations": more}}
 
-    answer = mutate(grown, KEYS, namespace="default", old=proxy)
+    answer = admit_pod(grown, KEYS, namespace="default", old=proxy)
 
-    assert isinstance(answer, Refused)
+    assert isinstance(answer, PodRefusal)
     assert answer.code == 413
     assert "tolerations" in answer.message

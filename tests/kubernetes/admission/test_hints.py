@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from mcs.kubernetes.admission.elected_pods import mutate
-from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints, hint_review
+from mcs.kubernetes.admission.elected_pods import admit_pod
+from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints, review_hints
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -88,17 +88,17 @@ def test_the_hints_webhook_limits_its_warnings_and_never_refuses_an_object():
     many = {f"{KEYS.domain}/elect{number}": "" for number in range(1000)}
     request = {"uid": "u", "kind": {"kind": "Pod"}, "object": pod(many)}
 
-    status, body = hint_review(json.dumps({"request": request}).encode(), KEYS)
+    status, body = review_hints(json.dumps({"request": request}).encode(), KEYS)
 
     response = json.loads(body)["response"]
     assert (status, response["allowed"], len(response["warnings"])) == (200, True, MAX_HINTS)
-    assert hint_review(b"[" * 100_000, KEYS)[0] == 400
+    assert review_hints(b"[" * 100_000, KEYS)[0] == 400
 
 
 def test_an_elected_pod_gets_hints_only_if_no_controller_created_it():
     stated = pod({ELECT: "", "clustername": "c2"}, spec={})
 
-    assert f"did you mean {CLUSTER}?" in mutate(stated, KEYS).warnings[0]
+    assert f"did you mean {CLUSTER}?" in admit_pod(stated, KEYS).warnings[0]
     stated["metadata"]["ownerReferences"] = [{"kind": "Job", "name": "j", "uid": "u"}]
     # The author of the Job's template has already received the warning.
-    assert mutate(stated, KEYS).warnings == ()
+    assert admit_pod(stated, KEYS).warnings == ()

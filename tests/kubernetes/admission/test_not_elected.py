@@ -1,6 +1,6 @@
 import pytest
 
-from mcs.kubernetes.admission.not_elected import asks, why_not_elected
+from mcs.kubernetes.admission.not_elected import requests_election, explain_not_elected
 from mcs.kubernetes.kinds import Metadata, Namespace, OwnerReference, Pod, PodSpec
 from mcs.names import Keys
 
@@ -35,12 +35,12 @@ def pod(annotations=None, *, owners=None, **spec):
     ],
 )
 def test_a_pod_that_is_not_elected_gets_a_reason_and_a_remedy(found, namespace, words):
-    assert asks(found, KEYS)
-    sentence = why_not_elected(found, namespace, KEYS)
+    assert requests_election(found, KEYS)
+    sentence = explain_not_elected(found, namespace, KEYS)
     assert [word for word in words if word not in sentence] == []
 
 
 def test_ordinary_and_opted_out_pods_do_not_request_election():
-    assert not asks(pod({"note": "1"}, scheduler_name="default-scheduler"), KEYS)
-    assert not asks(pod(scheduler_name="mcs", node_name="n"), KEYS)
-    assert not asks(pod({KEYS.elect: "false", KEYS.clustername: "c2"}), KEYS)
+    assert not requests_election(pod({"note": "1"}, scheduler_name="default-scheduler"), KEYS)
+    assert not requests_election(pod(scheduler_name="mcs", node_name="n"), KEYS)
+    assert not requests_election(pod({KEYS.elect: "false", KEYS.clustername: "c2"}), KEYS)

@@ -1,10 +1,10 @@
 from mcs.kubernetes.admission.agent_policies import build_agent_policies
-from mcs.kubernetes.admission.change_policy import changes_policy
+from mcs.kubernetes.admission.change_policy import build_changes_policy
 from mcs.kubernetes.admission.policies import (
     build_delegates_policy,
     build_nodes_policy,
-    policy_binding,
-    proxies_policy,
+    build_policy_binding,
+    build_proxies_policy,
     quote_cel,
 )
 from mcs.names import Keys
@@ -16,9 +16,9 @@ def policies():
     made = build_agent_policies("mcs-system", "me", KEYS)
     limits = [each for each in made if each["kind"] == "ValidatingAdmissionPolicy"]
     of_all = [
-        proxies_policy(),
+        build_proxies_policy(),
         build_delegates_policy("me", KEYS),
-        changes_policy(KEYS),
+        build_changes_policy(KEYS),
         build_nodes_policy(),
     ]
     return [*of_all, *limits]
@@ -43,7 +43,7 @@ def test_each_agent_policy_applies_only_to_the_agent_and_has_a_binding():
 
 
 def test_a_policy_binding_denies_by_default():
-    spec = policy_binding("p")["spec"]
+    spec = build_policy_binding("p")["spec"]
 
     assert spec == {"policyName": "p", "validationActions": ["Deny"]}
 

@@ -4,10 +4,10 @@ import copy
 import pytest
 
 from mcs.kubernetes.admission.registration import (
-    Service,
-    Url,
-    drift,
-    webhook_configuration,
+    WebhookService,
+    WebhookUrl,
+    build_drift_patch,
+    build_webhook_configuration,
 )
 from mcs.names import Keys
 
@@ -15,8 +15,8 @@ KEYS = Keys()
 
 
 def webhook(at=None, *, source=True):
-    at = at or Url("https://10.0.0.1:9443/")
-    made = webhook_configuration(at, b"PEM", KEYS, source=source, target=not source)
+    at = at or WebhookUrl("https://10.0.0.1:9443/")
+    made = build_webhook_configuration(at, b"PEM", KEYS, source=source, target=not source)
     return made["webhooks"][0]
 
 
@@ -50,21 +50,21 @@ def test_the_webhook_is_registered_by_url_or_service():
         "caBundle": bundle,
         "url": "https://10.0.0.1:9443/mutate",
     }
-    assert webhook(Service(namespace="mcs-system", name="agent"))["clientConfig"] == {
+    assert webhook(WebhookService(namespace="mcs-system", name="agent"))["clientConfig"] == {
         "caBundle": bundle,
         "service": {"namespace": "mcs-system", "name": "agent", "port": 443, "path": "/mutate"},
     }
-    assert Service(namespace="n", name="s").hosts == ("s.n.svc", "s.n.svc.cluster.local", "s.n")
+    assert WebhookService(namespace="n", name="s").hosts == ("s.n.svc", "s.n.svc.cluster.local", "s.n")
 
 
-WANTED = webhook_configuration(Url("https://a"), b"PEM", KEYS)
+WANTED = build_webhook_configuration(WebhookUrl("https://a"), b"PEM", KEYS)
 
 
 def test_an_unchanged_registration_needs_no_repair():
     actual = copy.deepcopy(WANTED)
     actual["metadata"] |= {"uid": "u", "labels": {"mine": "x"}}
 
-    assert drift(WANTED, actual) is None
+    assert build_drift_patch(WANTED, actual) is None
 
 
 def test_api_server_defaults_do_not_count_as_drift():
@@ -73,7 +73,7 @@ def test_api_server_defaults_do_not_count_as_drift():
     actual["webhooks"][0]["added"] = {}
     del actual["webhooks"][0]["objectSelector"]
 
-    assert drift(WANTED, actual) is None
+    assert build_drift_patch(WANTED, actual) is None
 
 
 @pytest.mark.parametrize(
@@ -90,12 +90,12 @@ def test_drift_is_repaired_completely(broken):
     actual = copy.deepcopy(WANTED)
     actual["webhooks"][0] |= broken
 
-    assert drift(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
+    assert build_drift_patch(WANTED, actual) == {"webhooks": WANTED["webhooks"]}
 
 
 def test_a_second_webhook_in_the_configuration_is_drift():
     actual = copy.deepcopy(WANTED)
     actual["webhooks"].append({"name": "other"})
 
-    assert drift(WANTED, actual) is not None
-    assert drift(WANTED, {}) is not None
+    assert build_drift_patch(WANTED, actual) is not None
+    assert build_drift_patch(WANTED, {}) is not None

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.kubernetes.admission.review import review
+from mcs.kubernetes.admission.review import review_pod
 from mcs.names import Keys
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -16,7 +16,7 @@ ELECTED = {"metadata": {"name": "a", "annotations": {KEYS.elect: ""}}, "spec": {
 
 def send_review(pod, **fields):
     request = {"uid": "r-1", "namespace": "default", "operation": "CREATE", "object": pod, **fields}
-    status, body = review(json.dumps({"request": request}).encode(), KEYS)
+    status, body = review_pod(json.dumps({"request": request}).encode(), KEYS)
     assert status == 200
     answer = json.loads(body)
     assert (answer["apiVersion"], answer["kind"]) == ("admission.k8s.io/v1", "AdmissionReview")
@@ -113,7 +113,7 @@ def test_updates_of_ordinary_pods_and_subresource_requests_are_allowed_unchanged
     ],
 )
 def test_a_body_without_a_pod_review_is_a_bad_request(body):
-    status, answer = review(body, KEYS)
+    status, answer = review_pod(body, KEYS)
 
     # A malformed pod is allowed if the webhook finds no mcs key in it.
     if status == 200:
@@ -145,9 +145,9 @@ def test_a_malformed_pod_never_crashes_the_webhook(spec, metadata):
     pod = {"metadata": {"annotations": {KEYS.elect: ""}, **metadata}, "spec": spec}
     body = json.dumps({"request": {"uid": "r", "operation": "CREATE", "object": pod}}).encode()
 
-    assert review(body, KEYS)[0] in {200, 400}
+    assert review_pod(body, KEYS)[0] in {200, 400}
 
 
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_get_status_400(body):
-    assert review(body, KEYS)[0] == 400
+    assert review_pod(body, KEYS)[0] == 400

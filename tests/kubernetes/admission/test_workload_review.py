@@ -3,7 +3,7 @@ import json
 import msgspec
 import pytest
 
-from mcs.kubernetes.admission.workload_review import WorkloadReview, warnings, workload_review
+from mcs.kubernetes.admission.workload_review import WorkloadReview, list_service_warnings, decode_workload_review
 from mcs.kubernetes.kinds import Metadata, Service, ServicePort, ServiceSpec
 from mcs.names import Keys
 
@@ -21,7 +21,7 @@ def warned(patterns=(), target="", **fields):
     annotations = {KEYS.elect: ""} | ({KEYS.clustername: target} if target else {})
     pods = Metadata(labels={"app": "web", "tier": "a"}, annotations=annotations)
     review = WorkloadReview(uid="u", namespace="n", pods=pods, **fields)
-    return warnings(review, [OTHER, WEB, PEERS], "c1", patterns, KEYS)
+    return list_service_warnings(review, [OTHER, WEB, PEERS], "c1", patterns, KEYS)
 
 
 def test_an_elected_workload_behind_a_service_gets_a_warning():
@@ -46,15 +46,15 @@ def test_a_review_has_the_pods_metadata_and_allows_the_workload():
     template = {"metadata": {"labels": {"app": "web"}}}
     request = {"uid": "u", "namespace": "n", "object": {"spec": {"template": template}}}
     request["object"]["spec"]["serviceName"] = "peers"
-    review = workload_review(json.dumps({"request": request}).encode())
+    review = decode_workload_review(json.dumps({"request": request}).encode())
 
     assert (review.namespace, review.pods.labels) == ("n", {"app": "web"})
     assert review.subdomain == "peers"
-    response = json.loads(review.answer(["careful"]))["response"]
+    response = json.loads(review.encode_response(["careful"]))["response"]
     assert response == {"uid": "u", "allowed": True, "warnings": ["careful"]}
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{}", b'{"request": {"uid": "u", "object": []}}'])
 def test_an_invalid_review_body_raises_a_decode_error(body):
     with pytest.raises(msgspec.DecodeError):
-        workload_review(body)
+        decode_workload_review(body)

@@ -2,7 +2,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.events.observations import NodeObserved
-from mcs.kubernetes.nodes.cluster_summary import summary
+from mcs.kubernetes.nodes.cluster_summary import summarize_cluster
 
 
 def node(name, cpu=1000, pods=10, **fields):
@@ -12,7 +12,7 @@ def node(name, cpu=1000, pods=10, **fields):
 def test_totals_count_all_nodes_but_free_capacity_counts_only_schedulable_nodes():
     nodes = [node("a"), node("b", ready=False), node("c", cordoned=True)]
 
-    found = summary(nodes, {"a": {"cpu": 300, "memory": 5}}, {"a": 2, "b": 1})
+    found = summarize_cluster(nodes, {"a": {"cpu": 300, "memory": 5}}, {"a": 2, "b": 1})
 
     assert found.totals == {"cpu": 3000, "pods": 30}
     assert found.free == {"cpu": 700, "pods": 8}
@@ -20,13 +20,13 @@ def test_totals_count_all_nodes_but_free_capacity_counts_only_schedulable_nodes(
 
 
 def test_an_overcommitted_node_does_not_reduce_the_free_total():
-    found = summary([node("a"), node("b")], {"a": {"cpu": 5000}}, {})
+    found = summarize_cluster([node("a"), node("b")], {"a": {"cpu": 5000}}, {})
 
     assert found.free == {"cpu": 1000, "pods": 20}
 
 
 def test_a_cluster_without_nodes_has_empty_totals():
-    found = summary([], {}, {})
+    found = summarize_cluster([], {}, {})
 
     assert (found.totals, found.free, found.nodes) == ({}, {}, 0)
 
@@ -40,7 +40,7 @@ def test_the_order_of_nodes_changes_nothing(drawn, random):
     shuffled = list(nodes)
     random.shuffle(shuffled)
 
-    found = summary(nodes, {}, {})
+    found = summarize_cluster(nodes, {}, {})
 
-    assert found == summary(shuffled, {}, {})
+    assert found == summarize_cluster(shuffled, {}, {})
     assert all(found.free.get(name, 0) <= amount for name, amount in found.totals.items())

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.kubernetes.nodes.kubelet_api import Subresource, node_subresource, parse, passed
+from mcs.kubernetes.nodes.kubelet_api import Subresource, find_node_subresource, parse_kubelet_request, select_upgrade_headers
 
 CASES = {
     "/containerLogs/ns/web/main?follow=true&tailLines=5&stream=Stdout": (
@@ -23,18 +23,18 @@ CASES = {
 
 @pytest.mark.parametrize("target", CASES)
 def test_a_kubelet_request_is_translated_to_an_api_request_for_the_delegate(target):
-    request = parse("GET", target, ())
+    request = parse_kubelet_request("GET", target, ())
 
     assert request is not None
     assert (request.namespace, request.pod) == ("ns", "web")
-    assert request.target("other", "d") == f"/api/v1/namespaces/other/pods/d/{CASES[target]}"
+    assert request.build_path("other", "d") == f"/api/v1/namespaces/other/pods/d/{CASES[target]}"
 
 
 @pytest.mark.parametrize(
     "target", ["/", "/pods", "/exec", "/exec/ns", "/exec/ns/web", "/portForward/a", "/exec//web/c"]
 )
 def test_paths_that_are_not_pod_subresources_are_not_parsed(target):
-    assert parse("GET", target, ()) is None
+    assert parse_kubelet_request("GET", target, ()) is None
 
 
 def test_only_upgrade_headers_are_forwarded():
@@ -48,18 +48,18 @@ def test_only_upgrade_headers_are_forwarded():
         ("x-remote-user", "admin"),
     )
 
-    assert [name for name, _ in passed(headers)] == [name for name, _ in headers[:4]]
+    assert [name for name, _ in select_upgrade_headers(headers)] == [name for name, _ in headers[:4]]
 
 
 def test_path_traversal_in_a_pod_name_cannot_reach_another_object():
-    request = parse("GET", "/containerLogs/ns/web%2F..%2F..%2Fsecrets/main", ())
+    request = parse_kubelet_request("GET", "/containerLogs/ns/web%2F..%2F..%2Fsecrets/main", ())
 
-    assert request is None or "secrets" not in request.target("ns", "d")
+    assert request is None or "secrets" not in request.build_path("ns", "d")
 
 
 def test_paths_require_the_same_node_subresources_as_on_a_kubelet():
     paths = {"/metrics/resource": "metrics", "/stats/summary": "stats", "/logs/a": "log"}
     paths |= {"/exec/a/b/c": "proxy", "/metricsx": "proxy", "/": "proxy"}
 
-    assert {path: node_subresource(path) for path in paths} == paths
+    assert {path: find_node_subresource(path) for path in paths} == paths
     assert Subresource("exec") is Subresource.EXEC

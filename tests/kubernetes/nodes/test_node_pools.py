@@ -11,13 +11,13 @@ from mcs.events.constraints import Taint
 from mcs.events.observations import NodePoolObserved
 from mcs.kubernetes.nodes.node_pools import (
     KarpenterPool,
-    karpenter_pool,
-    limited_growth,
+    observe_karpenter_pool,
+    sum_scale_up_capacity,
     parse_pool,
 )
 from mcs.quantities import MAX_AMOUNT
 from mcs.query.why.explanation import standing
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 
 GPU = "nvidia.com/gpu"
@@ -84,7 +84,7 @@ def test_the_documented_pool_example_waits_for_a_new_node():
     world.delegates("gpu-west", "onprem", delegate("train-7.1", problem="no node has a GPU"))
     world.tick(times=40)
 
-    assert f"\nNow {plain(standing(world.state, 'train-7'))}.\n" in page
+    assert f"\nNow {to_plain_text(standing(world.state, 'train-7'))}.\n" in page
 
 
 def karpenter(spec=None, status=None, **metadata):
@@ -104,7 +104,7 @@ def karpenter(spec=None, status=None, **metadata):
         "spec": {"template": template, **(spec or {})},
         "status": status or {},
     }
-    return karpenter_pool(msgspec.convert(manifest, KarpenterPool))
+    return observe_karpenter_pool(msgspec.convert(manifest, KarpenterPool))
 
 
 def test_a_karpenter_pool_can_add_its_limits_minus_its_current_resources():
@@ -144,11 +144,11 @@ def test_a_karpenter_pool_that_cannot_scale_up_is_not_reported(fields):
 def test_only_pools_with_a_cpu_limit_count_as_scale_up_capacity():
     def karpenter(**limits):
         stated = {"metadata": {"name": "any"}, "spec": {"limits": limits}}
-        return karpenter_pool(msgspec.convert(stated, KarpenterPool))
+        return observe_karpenter_pool(msgspec.convert(stated, KarpenterPool))
 
     a100 = msgspec.structs.replace(parse_pool(f"a100=8x{GPU},96cpu,max=3"), nodes=1)
     full = msgspec.structs.replace(parse_pool("old=4cpu,max=1"), nodes=2)
 
-    assert limited_growth([a100, full]) == {"cpu": 192_000, GPU: 16}
-    assert limited_growth([karpenter(cpu="16")])["cpu"] == 16_000
-    assert limited_growth([karpenter(), karpenter(memory="1Gi")]) == {}
+    assert sum_scale_up_capacity([a100, full]) == {"cpu": 192_000, GPU: 16}
+    assert sum_scale_up_capacity([karpenter(cpu="16")])["cpu"] == 16_000
+    assert sum_scale_up_capacity([karpenter(), karpenter(memory="1Gi")]) == {}

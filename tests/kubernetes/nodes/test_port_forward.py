@@ -3,8 +3,8 @@
 import pytest
 
 from mcs.errors import Unavailable
-from mcs.kubernetes.nodes.kubelet_api import passed
-from mcs.kubernetes.nodes.port_forward import PortFrames, framed, port_request
+from mcs.kubernetes.nodes.kubelet_api import select_upgrade_headers
+from mcs.kubernetes.nodes.port_forward import PortForwardDecoder, encode_data_frame, build_port_forward_request
 
 PORT = (8888).to_bytes(2, "little")
 
@@ -20,19 +20,19 @@ def sent(message, kind=0x82):
 
 
 def test_a_port_forward_request_names_one_port_and_its_headers_are_forwarded():
-    request = port_request("default", "lab", 8888)
+    request = build_port_forward_request("default", "lab", 8888)
 
-    assert request.target("ns", "c1-default-lab") == (
+    assert request.build_path("ns", "c1-default-lab") == (
         "/api/v1/namespaces/ns/pods/c1-default-lab/portforward?ports=8888"
     )
     assert request.method == "GET"
-    assert passed(request.headers) == request.headers
+    assert select_upgrade_headers(request.headers) == request.headers
 
 
 @pytest.mark.parametrize("size", [0, 1, 124, 125, 126, 65_534, 65_535, 100_000])
 def test_data_for_the_pod_is_one_masked_message_on_channel_0(size):
     data = bytes(each % 251 for each in range(size))
-    frame = framed(data)
+    frame = encode_data_frame(data)
 
     assert frame[0] == 0x82
     assert frame[1] & 0x80
@@ -48,22 +48,22 @@ def test_data_from_the_pod_is_reassembled_from_chunks_of_any_size(step):
     parts = [b"a", b"b" * 125, b"c" * 70_000]
     stream = sent(b"\0" + PORT) + sent(b"\1" + PORT)
     stream += b"".join(sent(b"\0" + part) for part in parts) + sent(b"", 0x88)
-    frames = PortFrames()
+    frames = PortForwardDecoder()
 
-    found = [frames.data(stream[at : at + step]) for at in range(0, len(stream), step)]
+    found = [frames.feed(stream[at : at + step]) for at in range(0, len(stream), step)]
 
     assert b"".join(found) == b"".join(parts)
     assert frames.ended
 
 
 def test_an_error_of_the_kubelet_is_raised_with_its_text():
-    frames = PortFrames()
-    assert frames.data(sent(b"\0" + PORT) + sent(b"\1" + PORT)) == b""
+    frames = PortForwardDecoder()
+    assert frames.feed(sent(b"\0" + PORT) + sent(b"\1" + PORT)) == b""
 
     with pytest.raises(Unavailable, match="connection refused"):
-        frames.data(sent(b"\1error forwarding port 8888: connection refused"))
+        frames.feed(sent(b"\1error forwarding port 8888: connection refused"))
 
 
 def test_an_oversized_frame_is_refused_instead_of_buffered():
     with pytest.raises(Unavailable):
-        PortFrames().data(b"\x82\x7f" + b"\xff" * 8)
+        PortForwardDecoder().feed(b"\x82\x7f" + b"\xff" * 8)

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.kubernetes.nodes.remote_command import CommandStatus, has_status
+from mcs.kubernetes.nodes.remote_command import ExitStatusTracker, ends_with_status
 
 REPLY = b"\x80\x03\x00\x02\x00\x00\x00\x04\x00\x00\x00\x01"
 OUTPUT = b"\x00\x00\x00\x03\x00\x00\x00\x05hello"
@@ -21,21 +21,21 @@ def failure(frame):
 
 @pytest.mark.parametrize("size", [1, 3, 7, 8, 9, 100])
 def test_only_complete_frames_are_forwarded(size):
-    status, sent = CommandStatus(), REPLY + OUTPUT * 3 + OUTPUT[:-1]
+    status, sent = ExitStatusTracker(), REPLY + OUTPUT * 3 + OUTPUT[:-1]
     parts = [sent[at : at + size] for at in range(0, len(sent), size)]
 
-    assert b"".join(status.whole(part) for part in parts) == REPLY + OUTPUT * 3
-    assert failure(status.failure("it broke")) == "it broke"
+    assert b"".join(status.feed(part) for part in parts) == REPLY + OUTPUT * 3
+    assert failure(status.build_failure_frame("it broke")) == "it broke"
 
 
 def test_no_failure_frame_is_added_after_the_exit_status_was_sent():
-    status = CommandStatus()
+    status = ExitStatusTracker()
 
-    assert status.whole(REPLY + OUTPUT + ENDED) == REPLY + OUTPUT + ENDED
-    assert status.failure("it broke") == b""
+    assert status.feed(REPLY + OUTPUT + ENDED) == REPLY + OUTPUT + ENDED
+    assert status.build_failure_frame("it broke") == b""
 
 
 def test_only_spdy_commands_end_with_an_exit_status():
-    assert has_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
-    assert not has_status((("x-stream-protocol-version", "portforward.k8s.io"),))
-    assert not has_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))
+    assert ends_with_status((("X-Stream-Protocol-Version", "v4.channel.k8s.io"),))
+    assert not ends_with_status((("x-stream-protocol-version", "portforward.k8s.io"),))
+    assert not ends_with_status((("sec-websocket-protocol", "v5.channel.k8s.io"),))

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Metadata
-from mcs.kubernetes.nodes.resource_metrics import ContainerMetrics, Meters, PodMetrics, exposition
+from mcs.kubernetes.nodes.resource_metrics import ContainerMetrics, UsageCounters, PodMetrics, format_resource_metrics
 
 BEGAN_S = 1767225600
 
@@ -20,7 +20,7 @@ def metrics(second, cpu, memory="64Mi", window="15.5s"):
 
 
 def test_cpu_rates_are_accumulated_into_counters():
-    meters = Meters()
+    meters = UsageCounters()
     (first,) = meters.add("u", *metrics(10, "500m"))
     (second,) = meters.add("u", *metrics(30, "1500000000n"))
     (again,) = meters.add("u", *metrics(30, "1500000000n"))
@@ -31,9 +31,9 @@ def test_cpu_rates_are_accumulated_into_counters():
 
 
 def test_the_counters_of_a_dropped_pod_restart_from_zero():
-    meters = Meters()
+    meters = UsageCounters()
     meters.add("u", *metrics(10, "1"))
-    meters.keep([])
+    meters.retain([])
 
     assert meters.add("u", *metrics(20, "1"))[0].cpu_s == 15.5
 
@@ -41,18 +41,18 @@ def test_the_counters_of_a_dropped_pod_restart_from_zero():
 @pytest.mark.parametrize("bad", [metrics(10, "much"), metrics(10, "1Zi")])
 def test_unreadable_metrics_are_refused(bad):
     with pytest.raises(BadQuantity):
-        Meters().add("u", *bad)
+        UsageCounters().add("u", *bad)
 
 
 def test_the_metrics_text_has_the_format_of_a_kubelet():
-    usage = Meters().add("u", *metrics(10, "2", window="1m0s"))
+    usage = UsageCounters().add("u", *metrics(10, "2", window="1m0s"))
 
     labels = '{container="main",namespace="default",pod="web"}'
-    assert exposition({("default", "web"): usage}).splitlines() == [
+    assert format_resource_metrics({("default", "web"): usage}).splitlines() == [
         f"container_cpu_usage_seconds_total{labels} 120.0 1767225610000",
         f"container_memory_working_set_bytes{labels} 67108864 1767225610000",
         f"container_start_time_seconds{labels} 1767225550.0 1767225610000",
         "node_cpu_usage_seconds_total 120.0",
         "node_memory_working_set_bytes 67108864",
     ]
-    assert exposition({}) == ""
+    assert format_resource_metrics({}) == ""

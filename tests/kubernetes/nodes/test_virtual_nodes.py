@@ -3,14 +3,14 @@ import pytest
 
 from mcs.kubernetes.kinds import Node
 from mcs.kubernetes.nodes.virtual_nodes import (
-    Endpoint,
-    lease_manifest,
-    lease_patch,
-    node_manifest,
-    node_patch,
-    status_patch,
+    KubeletAddress,
+    build_lease_manifest,
+    build_lease_patch,
+    build_node_manifest,
+    build_node_patch,
+    build_node_status_patch,
 )
-from mcs.kubernetes.observations import virtual_node_observed
+from mcs.kubernetes.observations import observe_virtual_node
 from mcs.names import Keys
 from mcs.ports import Patch
 from mcs.testing.api_server.patches import patched
@@ -25,23 +25,23 @@ def as_node(document):
 
 
 def made():
-    document = node_manifest("c2", KEYS)
+    document = build_node_manifest("c2", KEYS)
     document["metadata"] |= {"uid": "u-9", "resourceVersion": "5"}
     return document
 
 
 def settled(document):
     """Return the node after the agent's patch, and assert that no second patch is needed."""
-    patch = node_patch(as_node(document), "c2", KEYS)
+    patch = build_node_patch(as_node(document), "c2", KEYS)
     after = patched(document, patch, Patch.MERGE) if patch else document
-    assert node_patch(as_node(after), "c2", KEYS) is None
+    assert build_node_patch(as_node(after), "c2", KEYS) is None
     return after
 
 
 def shown(document, version=VERSION, **options):
-    patch = status_patch(as_node(document), version, at=AT, **options)
+    patch = build_node_status_patch(as_node(document), version, at=AT, **options)
     after = patched(document, patch, Patch.STRATEGIC) if patch else document
-    assert status_patch(as_node(after), version, at="later", **options) is None
+    assert build_node_status_patch(as_node(after), version, at="later", **options) is None
     return after["status"]
 
 
@@ -57,11 +57,11 @@ def test_a_virtual_node_represents_its_target():
     assert labels["virtual-kubelet.io/provider"] == "mcs"
     assert labels["multicluster.admiralty.io/target"] == "c2"
     assert labels["node.kubernetes.io/exclude-from-external-load-balancers"] == "true"
-    assert virtual_node_observed(as_node(document), KEYS).target == "c2"
+    assert observe_virtual_node(as_node(document), KEYS).target == "c2"
 
 
 def test_a_fresh_node_needs_no_repair():
-    assert node_patch(as_node(made()), "c2", KEYS) is None
+    assert build_node_patch(as_node(made()), "c2", KEYS) is None
 
 
 def test_a_virtual_node_has_no_label_by_which_workloads_choose_or_spread_over_nodes():
@@ -110,7 +110,7 @@ def test_a_removed_taint_is_restored_and_other_taints_are_kept():
     lost = {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute", "timeAdded": AT}
     document["spec"]["taints"] = [lost]
 
-    patch = node_patch(as_node(document), "c2", KEYS)
+    patch = build_node_patch(as_node(document), "c2", KEYS)
 
     assert patch["metadata"]["resourceVersion"] == "5"
     assert settled(document)["spec"]["taints"] == [lost, *made()["spec"]["taints"]]
@@ -141,7 +141,7 @@ def test_capacity_that_another_client_wrote_is_removed():
 
 def test_a_node_with_a_kubelet_endpoint_declares_websocket_support():
     """Otherwise API servers from 1.36 on report a broken `kubectl exec` as a success."""
-    served = {"endpoint": Endpoint("10.0.0.1", 10250), "declare": True}
+    served = {"endpoint": KubeletAddress("10.0.0.1", 10250), "declare": True}
 
     assert shown(made(), **served)["declaredFeatures"] == ["ExtendWebSocketsToKubelet"]
     assert "declaredFeatures" not in shown(made(), declare=True)
@@ -171,7 +171,7 @@ def test_conditions_set_to_unknown_by_kubernetes_are_restored():
 
 
 def test_the_lease_is_owned_by_its_node():
-    lease = lease_manifest(as_node(made()), holder="agent-1", at="2026-01-01T00:00:00.000000Z")
+    lease = build_lease_manifest(as_node(made()), holder="agent-1", at="2026-01-01T00:00:00.000000Z")
 
     assert (lease["metadata"]["name"], lease["metadata"]["namespace"]) == (
         "mcs-c2",
@@ -179,16 +179,16 @@ def test_the_lease_is_owned_by_its_node():
     )
     assert lease["metadata"]["ownerReferences"][0]["uid"] == "u-9"
     assert lease["spec"]["leaseDurationSeconds"] == 40
-    renewed = patched(lease, lease_patch(holder="agent-2", at="later"), Patch.MERGE)
+    renewed = patched(lease, build_lease_patch(holder="agent-2", at="later"), Patch.MERGE)
     assert renewed["spec"] == lease["spec"] | {"holderIdentity": "agent-2", "renewTime": "later"}
 
 
 @pytest.mark.parametrize("before", [{}, {"country": "fr", "old": "1"}])
 def test_the_local_node_is_patched_to_record_the_current_cluster_labels(before):
-    labels, document = {"price": "3", "country": "de"}, node_manifest("c1", KEYS, before)
+    labels, document = {"price": "3", "country": "de"}, build_node_manifest("c1", KEYS, before)
 
-    after = patched(document, node_patch(as_node(document), "c1", KEYS, labels), Patch.MERGE)
+    after = patched(document, build_node_patch(as_node(document), "c1", KEYS, labels), Patch.MERGE)
 
     assert after["metadata"]["annotations"] == {KEYS.cluster_labels: "country=de,price=3"}
-    assert after == node_manifest("c1", KEYS, labels)
-    assert node_patch(as_node(after), "c1", KEYS, labels) is None
+    assert after == build_node_manifest("c1", KEYS, labels)
+    assert build_node_patch(as_node(after), "c1", KEYS, labels) is None

@@ -8,13 +8,13 @@ from hypothesis import strategies as st
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.objects.copies import (
-    copy_name,
-    decoded,
+    make_copy_name,
+    decode_copies_annotation,
     encode_copies_annotation,
     restore_original_names,
-    with_copies,
+    redirect_to_copies,
 )
-from mcs.kubernetes.objects.dependencies import dependencies
+from mcs.kubernetes.objects.dependencies import list_dependencies
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -58,11 +58,11 @@ def test_every_kind_of_reference_is_redirected_to_a_copy(reference):
     spec = reference("app")
     before = json.dumps(spec)
 
-    copied, (named,) = with_copies(spec, "c1")
+    copied, (named,) = redirect_to_copies(spec, "c1")
 
-    assert copied == reference(copy_name("c1", "app"))
+    assert copied == reference(make_copy_name("c1", "app"))
     assert json.dumps(spec) == before, "manifests are shared"
-    (known,) = dependencies(spec)
+    (known,) = list_dependencies(spec)
     assert (named.kind, named.name) == (known.kind, known.name)
 
 
@@ -82,7 +82,7 @@ def test_every_kind_of_reference_is_redirected_to_a_copy(reference):
     ],
 )
 def test_an_object_is_optional_if_every_reference_is(spec, optional):
-    _, (named,) = with_copies(spec, "c1")
+    _, (named,) = redirect_to_copies(spec, "c1")
 
     assert named.optional is optional
 
@@ -92,7 +92,7 @@ def test_the_root_ca_config_map_is_not_copied():
         {"configMap": {"name": "kube-root-ca.crt"}},
         {"secret": {"name": "kube-root-ca.crt"}},
     ]
-    copied, named = with_copies({"volumes": [{"projected": {"sources": sources}}]}, "c1")
+    copied, named = redirect_to_copies({"volumes": [{"projected": {"sources": sources}}]}, "c1")
 
     assert named == (Dependency(kind="Secret", name="kube-root-ca.crt"),)
     assert copied["volumes"][0]["projected"]["sources"][0] == sources[0]
@@ -127,12 +127,12 @@ def test_the_root_ca_config_map_is_not_copied():
     )
 )
 def test_a_malformed_spec_never_raises_an_error(value):
-    with_copies({"containers": value, "volumes": value, "imagePullSecrets": value}, "c1")
+    redirect_to_copies({"containers": value, "volumes": value, "imagePullSecrets": value}, "c1")
 
 
 @given(st.text(min_size=1), st.sampled_from(["c1", "a" * 59]))
 def test_copies_have_valid_names(name, source):
-    copied = copy_name(source, name)
+    copied = make_copy_name(source, name)
 
     assert len(copied) <= 253
     assert copied.startswith(source)
@@ -143,26 +143,26 @@ def test_copies_have_valid_names(name, source):
 def test_copies_of_different_objects_and_sources_have_different_names():
     pairs = [("a", "b-c"), ("a-b", "c"), ("a", "b.c"), ("a", "x" * 253), ("a", "x" * 252 + "y")]
 
-    assert len({copy_name(*pair) for pair in pairs}) == len(pairs)
+    assert len({make_copy_name(*pair) for pair in pairs}) == len(pairs)
 
 
 @pytest.mark.parametrize("text", ["", "{", "[1]", '[{"kind": "Secret"}]', "[" * 10_000, "\ud800"])
 def test_an_invalid_copies_annotation_lists_no_objects(text):
-    assert not decoded(text)
-    assert (decoded(text) is None) is bool(text)
+    assert not decode_copies_annotation(text)
+    assert (decode_copies_annotation(text) is None) is bool(text)
 
 
 def test_the_copies_annotation_survives_encoding_and_decoding():
     named = (Dependency(kind="Secret", name='a b"', optional=True),)
 
-    assert decoded(encode_copies_annotation(named)) == named
+    assert decode_copies_annotation(encode_copies_annotation(named)) == named
 
 
 def test_messages_about_a_delegate_name_the_original():
     named = encode_copies_annotation(
         (Dependency(kind="Secret", name="login"), Dependency(kind="Secret", name='a"b'))
     )
-    text = json.dumps([f"no key x in Secret {copy_name('c1', name)}" for name in ("login", 'a"b')])
+    text = json.dumps([f"no key x in Secret {make_copy_name('c1', name)}" for name in ("login", 'a"b')])
 
     shown = restore_original_names(text, {KEYS.copies: named}, {KEYS.source: "c1"}, KEYS)
 

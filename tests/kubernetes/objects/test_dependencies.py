@@ -1,13 +1,13 @@
 import pytest
 
 from mcs.events.constraints import Dependency
-from mcs.kubernetes.objects.dependencies import dependencies, needs
+from mcs.kubernetes.objects.dependencies import list_dependencies, select_required_in_target
 
 CA = "kube-root-ca.crt"
 
 
 def found(**spec):
-    return [(item.kind, item.name) for item in dependencies(spec)]
+    return [(item.kind, item.name) for item in list_dependencies(spec)]
 
 
 def env(ref, **named):
@@ -94,7 +94,7 @@ def test_a_dependency_is_optional_only_if_every_reference_to_it_is():
         "volumes": [{"name": "v", "secret": {"secretName": "s"}}],
     }
 
-    seen = {item.name: item.optional for item in dependencies(spec)}
+    seen = {item.name: item.optional for item in list_dependencies(spec)}
 
     assert seen == {"s": False, "m": True}
 
@@ -103,14 +103,14 @@ def test_a_target_must_have_the_dependencies_that_are_neither_copied_nor_optiona
     each = [Dependency(kind=kind, name="x") for kind in ("ConfigMap", "Secret", "ServiceAccount")]
     spare = Dependency(kind="ClusterTrustBundle", name="x", optional=True)
 
-    assert needs([*each, spare]) == (each[2],)
+    assert select_required_in_target([*each, spare]) == (each[2],)
 
 
 def test_image_pull_secrets_are_dependencies():
     assert found(imagePullSecrets=[{"name": "registry"}, {}]) == [("Secret", "registry")]
 
 
-def test_dependencies_have_names_only_each_once_and_sorted():
+def test_dependencies_contain_only_names_and_are_unique_and_sorted():
     spec = {
         "imagePullSecrets": [{"name": "z"}, {"name": "a"}],
         "containers": [
@@ -118,7 +118,7 @@ def test_dependencies_have_names_only_each_once_and_sorted():
         ],
     }
 
-    assert dependencies(spec) == (
+    assert list_dependencies(spec) == (
         Dependency(kind="ConfigMap", name="z"),
         Dependency(kind="Secret", name="a", optional=True),
         Dependency(kind="Secret", name="z"),

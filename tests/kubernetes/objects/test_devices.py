@@ -7,13 +7,13 @@ from mcs.kubernetes.objects.devices import (
     DeviceClass,
     ResourceClaim,
     ResourceSlice,
-    current,
-    devices,
-    of_nodes,
-    of_pods,
-    offers,
-    selection,
-    use,
+    select_current_devices,
+    parse_resource_slice,
+    count_devices_by_node,
+    count_devices_by_pod,
+    classify_devices,
+    parse_device_class,
+    parse_resource_claim,
 )
 
 PREFIX = "deviceclass.resource.kubernetes.io/"
@@ -23,7 +23,7 @@ NVIDIA = "device.driver == 'gpu.nvidia.com' && device.attributes['gpu.nvidia.com
 def device_class(name, *expressions, **spec):
     selectors = [{"cel": {"expression": each}} for each in expressions]
     item = {"metadata": {"name": name}, "spec": {"selectors": selectors, **spec}}
-    return selection(msgspec.convert(item, DeviceClass))
+    return parse_device_class(msgspec.convert(item, DeviceClass))
 
 
 def device(name, **attributes):
@@ -36,11 +36,11 @@ def published(*found, driver="gpu.nvidia.com", node="n1", generation=1, **spec):
     where = {"nodeName": node} if node else {}
     pool = {"name": node, "generation": generation}
     spec = {"driver": driver, "pool": pool, "devices": found, **where, **spec}
-    return devices(msgspec.convert({"spec": spec}, ResourceSlice))
+    return parse_resource_slice(msgspec.convert({"spec": spec}, ResourceSlice))
 
 
 def resource_slice(*found, **spec):
-    return [*current([published(*found, **spec)])]
+    return [*select_current_devices([published(*found, **spec)])]
 
 
 def claim(*found, pods=("p1",), driver="gpu.nvidia.com", pool="n1", **result):
@@ -49,14 +49,14 @@ def claim(*found, pods=("p1",), driver="gpu.nvidia.com", pool="n1", **result):
         "allocation": {"devices": {"results": results}},
         "reservedFor": [{"resource": "pods", "uid": uid} for uid in pods],
     }
-    return use(msgspec.convert({"status": status}, ResourceClaim))
+    return parse_resource_claim(msgspec.convert({"status": status}, ResourceClaim))
 
 
 def counted(found, *classes):
     """Return the device counts of each node, by class name."""
     return {
         node: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
-        for node, amounts in of_nodes(offers(found, classes)).items()
+        for node, amounts in count_devices_by_node(classify_devices(found, classes)).items()
     }
 
 
@@ -113,7 +113,7 @@ def test_only_the_latest_generation_of_each_pool_counts():
         published(device("gpu-1"), node="n2", generation=1),
     ]
 
-    assert counted(current(slices), device_class("all")) == {"n2": {"all": 2}}
+    assert counted(select_current_devices(slices), device_class("all")) == {"n2": {"all": 2}}
 
 
 def test_a_device_that_several_nodes_share_is_not_counted_for_any_one_node():
@@ -138,7 +138,7 @@ def test_a_tainted_device_is_not_counted():
 
 def used(*claims):
     classes = [device_class("gpu", NVIDIA.format("gpu")), device_class("all")]
-    found = of_pods(offers(GPUS, classes), [each for each in claims if each])
+    found = count_devices_by_pod(classify_devices(GPUS, classes), [each for each in claims if each])
     return {
         uid: {name.removeprefix(PREFIX): count for name, count in amounts.items()}
         for uid, amounts in found.items()
@@ -158,5 +158,5 @@ def test_shared_and_admin_access_devices_do_not_count_as_used():
 
 
 def test_a_claim_without_devices_uses_nothing():
-    assert use(ResourceClaim()) is None
+    assert parse_resource_claim(ResourceClaim()) is None
     assert used(claim("gpu-0", pods=()), claim("gone")) == {}

@@ -5,12 +5,12 @@ import pytest
 
 from mcs.kubernetes.kinds import ServicePort, ServiceSpec
 from mcs.kubernetes.objects.gateway_slices import (
-    forwarded,
-    named_ports,
-    slice_manifest,
-    slice_spec,
+    list_forwardable_ports,
+    get_named_ports,
+    build_slice_manifest,
+    build_slice_spec,
 )
-from mcs.kubernetes.pods.origin import decoded
+from mcs.kubernetes.pods.origin import decode_pod
 
 HTTP = ServicePort(name="http", port=80, target_port="web", protocol="TCP")
 DNS = ServicePort(name="dns", port=53, protocol="UDP")
@@ -19,7 +19,7 @@ DNS = ServicePort(name="dns", port=53, protocol="UDP")
 def test_one_slice_has_all_ports_and_is_owned_by_its_service():
     plain = ServicePort(port=8888, app_protocol="kubernetes.io/ws")
 
-    manifest = slice_manifest("lab", "u1", slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248}))
+    manifest = build_slice_manifest("lab", "u1", build_slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248}))
 
     assert msgspec.json.decode(msgspec.json.encode(manifest)) == {
         "metadata": {
@@ -39,7 +39,7 @@ def test_one_slice_has_all_ports_and_is_owned_by_its_service():
             {"name": "", "protocol": "TCP", "port": 11248, "appProtocol": "kubernetes.io/ws"},
         ],
     }
-    assert slice_spec("fd00::9", {HTTP: 1}).address_type == "IPv6"
+    assert build_slice_spec("fd00::9", {HTTP: 1}).address_type == "IPv6"
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_one_slice_has_all_ports_and_is_owned_by_its_service():
     ],
 )
 def test_the_gateway_serves_only_tcp_ports_of_services_that_are_not_headless(spec, ports):
-    assert forwarded(spec) == ports
+    assert list_forwardable_ports(spec) == ports
 
 
 def test_named_ports_are_read_from_all_containers_of_a_proxy():
@@ -61,4 +61,4 @@ def test_named_ports_are_read_from_all_containers_of_a_proxy():
         "initContainers": [{"ports": [{"name": "proxy", "containerPort": 15001}]}],
         "containers": [{"name": "main"}, {"ports": [{"containerPort": 80},
         {"name": "web", "containerPort": 8080}]}]}}"""
-    assert named_ports(decoded(pod)) == {"proxy": 15001, "web": 8080}
+    assert get_named_ports(decode_pod(pod)) == {"proxy": 15001, "web": 8080}

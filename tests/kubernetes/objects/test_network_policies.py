@@ -2,12 +2,12 @@
 
 import pytest
 
-from mcs.kubernetes.objects.network_policies import Client, admits, isolating
+from mcs.kubernetes.objects.network_policies import IngressClient, is_ingress_allowed, select_isolating_policies
 
 LAB = {"app": "lab"}
-HUB = Client("10.0.0.5", "default", {"team": "a"}, {"role": "hub"})
-FOREIGN = Client("10.0.0.6", "other", {"team": "b"}, {"role": "hub"})
-OUTSIDE = Client("172.17.1.9")
+HUB = IngressClient("10.0.0.5", "default", {"team": "a"}, {"role": "hub"})
+FOREIGN = IngressClient("10.0.0.6", "other", {"team": "b"}, {"role": "hub"})
+OUTSIDE = IngressClient("172.17.1.9")
 
 HUBS = {"podSelector": {"matchLabels": {"role": "hub"}}}
 TEAM_B = {"namespaceSelector": {"matchLabels": {"team": "b"}}}
@@ -20,9 +20,9 @@ def policy(*rules, **spec):
 
 def allowed(*policies, port=8888, names=()):
     """Return the names of the clients that may connect to the pod with the labels `LAB`."""
-    limits = isolating(policies, LAB)
+    limits = select_isolating_policies(policies, LAB)
     clients = {"hub": HUB, "foreign": FOREIGN, "outside": OUTSIDE}
-    return {name for name, each in clients.items() if admits(limits, "default", each, port, names)}
+    return {name for name, each in clients.items() if is_ingress_allowed(limits, "default", each, port, names)}
 
 
 ALL = {"hub", "foreign", "outside"}
@@ -84,4 +84,4 @@ def test_an_ingress_rule_can_be_limited_to_some_ports(ports, opened):
 )
 def test_selectors_may_have_expressions(expression, selected):
     limits = policy(podSelector={"matchExpressions": [expression]})
-    assert bool(isolating([limits], LAB)) is selected
+    assert bool(select_isolating_policies([limits], LAB)) is selected

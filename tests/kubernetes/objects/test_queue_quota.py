@@ -1,7 +1,7 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.kubernetes.objects.queue_quota import quota_patch
+from mcs.kubernetes.objects.queue_quota import build_quota_patch
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -45,29 +45,29 @@ def quotas(patch):
 def test_a_queue_gets_its_share_of_each_resource(share, expected):
     had = queue(share, dict.fromkeys(expected, "1"))
 
-    patch = quota_patch(had, CAPACITY, KEYS)
+    patch = build_quota_patch(had, CAPACITY, KEYS)
 
     assert quotas(patch) == expected
     assert set(patch["spec"]) == {"resourceGroups"}, "the patch must not take over other fields"
     assert patch["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["lendingLimit"] == "0"
-    assert quota_patch({**had, "spec": patch["spec"]}, CAPACITY, KEYS) is None
+    assert build_quota_patch({**had, "spec": patch["spec"]}, CAPACITY, KEYS) is None
 
 
 def test_an_equal_quota_in_another_notation_needs_no_patch():
-    assert quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
+    assert build_quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
 
 
 def test_a_resource_that_no_cluster_has_gets_a_quota_of_zero():
-    assert quotas(quota_patch(queue("100%", {"amd.com/gpu": "4"}), CAPACITY, KEYS)) == {
+    assert quotas(build_quota_patch(queue("100%", {"amd.com/gpu": "4"}), CAPACITY, KEYS)) == {
         "amd.com/gpu": "0"
     }
 
 
 def test_quotas_of_several_flavors_stay_as_they_are():
-    assert quota_patch(queue("100%", {"cpu": "1"}, {"cpu": "2"}), CAPACITY, KEYS) is None
+    assert build_quota_patch(queue("100%", {"cpu": "1"}, {"cpu": "2"}), CAPACITY, KEYS) is None
 
 
 @pytest.mark.parametrize("share", ["", "half", "101%", "-1%", "50"])
 def test_an_invalid_quota_annotation_is_refused_with_the_valid_range(share):
     with pytest.raises(BadSettings, match=rf"^annotation {KEYS.quota} is .* from 0% to 100%"):
-        quota_patch(queue(share, {"cpu": "1"}), CAPACITY, KEYS)
+        build_quota_patch(queue(share, {"cpu": "1"}), CAPACITY, KEYS)

@@ -12,14 +12,14 @@ from mcs.kubernetes.kinds import (
     STORAGE_CLASSES,
     Metadata,
 )
-from mcs.kubernetes.objects.referenced_objects import is_open_to, object_observed, opening
+from mcs.kubernetes.objects.referenced_objects import is_open_to, observe_object, format_label_command
 
 ENABLED = {"multicluster-scheduler": "enabled"}
 
 
 def reported(kind, name="x", **metadata):
     item = kind.type(metadata=Metadata(name=name, **metadata))
-    return object_observed(kind, item)
+    return observe_object(kind, item)
 
 
 def opened(*clusters, value="enabled"):
@@ -46,7 +46,7 @@ def test_a_quota_is_reported_again_when_its_limits_change():
     def value(spec, **status):
         data = {"metadata": {"name": "q", "namespace": "ci"}, "spec": spec, "status": status}
         item = msgspec.json.decode(msgspec.json.encode(data), type=QUOTAS.type)
-        return object_observed(QUOTAS, item).value
+        return observe_object(QUOTAS, item).value
 
     few, many = ({"hard": {"pods": number}} for number in "59")
     assert value(few) == value(few, used={"pods": "3"}) != value(many)
@@ -82,9 +82,9 @@ def test_an_object_is_open_to_the_clusters_that_are_reported(value, source, expe
 
 
 def test_the_suggested_command_labels_an_object_for_a_source():
-    assert opening("Namespace", "ci", "ci", "c1") == (
+    assert format_label_command("Namespace", "ci", "ci", "c1") == (
         "kubectl label namespace ci from.multicluster-scheduler/c1=enabled"
     )
-    assert opening("ServiceAccount", "build", "ci", "c1") == (
+    assert format_label_command("ServiceAccount", "build", "ci", "c1") == (
         "kubectl --namespace ci label serviceaccount build from.multicluster-scheduler/c1=enabled"
     )

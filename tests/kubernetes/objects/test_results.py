@@ -7,13 +7,13 @@ import pytest
 
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.results import (
-    Result,
-    at_home,
+    TaskResult,
+    build_source_result,
     list_result_dependencies,
-    name_at_home,
-    result,
+    get_result_name,
+    extract_task_result,
 )
-from mcs.kubernetes.pods.delegate import delegate_manifest
+from mcs.kubernetes.pods.delegate import build_delegate_manifest
 from mcs.names import Keys, PodKey
 
 NODE_ID = "workflows.argoproj.io/node-id"
@@ -52,7 +52,7 @@ def step(labels=None, annotations=None):
 
 
 def delegate(pod):
-    return delegate_manifest(
+    return build_delegate_manifest(
         json.dumps(pod),
         keys=Keys(),
         source="c1",
@@ -96,7 +96,7 @@ def test_pods_that_write_no_results_are_not_changed():
     pod = step(annotations={})
     assert delegate(pod)["spec"]["containers"] == pod["spec"]["containers"]
     assert INSTANCE not in delegate(pod)["metadata"]["labels"]
-    assert name_at_home(msgspec.convert(pod, Pod)) == ""
+    assert get_result_name(msgspec.convert(pod, Pod)) == ""
 
 
 @pytest.mark.parametrize("env", [None, {}, "x", [1, None], [{"name": 3}], [{}]])
@@ -121,7 +121,7 @@ def test_in_the_source_the_result_has_the_name_owner_and_instance_of_the_proxy(i
         "outputs": {"result": "42"},
     }
 
-    assert at_home(result(written), proxy) == {
+    assert build_source_result(extract_task_result(written), proxy) == {
         "apiVersion": "argoproj.io/v1alpha1",
         "kind": "WorkflowTaskResult",
         "metadata": {
@@ -136,11 +136,11 @@ def test_in_the_source_the_result_has_the_name_owner_and_instance_of_the_proxy(i
 
 def test_a_result_from_a_target_cannot_affect_another_workflow():
     proxy = msgspec.convert(step(), Pod)
-    forged = Result(
+    forged = TaskResult(
         labels={WORKFLOW: "other"}, fields={"kind": "Secret", "metadata": {"name": "x"}}
     )
 
-    made = at_home(forged, proxy)
+    made = build_source_result(forged, proxy)
 
     assert (made["kind"], made["metadata"]["name"]) == ("WorkflowTaskResult", "w-1")
     assert made["metadata"]["labels"] == {WORKFLOW: "w"}

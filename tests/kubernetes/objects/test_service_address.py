@@ -4,10 +4,10 @@ import pytest
 
 from mcs.kubernetes.kinds import Metadata, Node, NodeAddress, NodeStatus
 from mcs.kubernetes.objects.service_address import (
-    Address,
-    awaits_load_balancer,
-    load_balancer,
-    node_port,
+    ServiceAddress,
+    is_load_balancer_coming,
+    find_load_balancer_address,
+    find_node_port_address,
 )
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
@@ -29,31 +29,31 @@ def node(name, labels=None, **addresses):
     ("ingress", "host"), [({"ip": "1.2.3.4"}, "1.2.3.4"), ({"hostname": "a.elb"}, "a.elb")]
 )
 def test_a_load_balancer_has_an_ip_address_or_a_name(ingress, host):
-    assert load_balancer(service(ingress)) == Address(host, 4222)
-    assert load_balancer(service()) is None
+    assert find_load_balancer_address(service(ingress)) == ServiceAddress(host, 4222)
+    assert find_load_balancer_address(service()) is None
 
 
 def test_a_finalizer_shows_that_a_load_balancer_will_come():
-    assert awaits_load_balancer(service(finalizers=["service.kubernetes.io/load-balancer-cleanup"]))
-    assert not awaits_load_balancer(service())
+    assert is_load_balancer_coming(service(finalizers=["service.kubernetes.io/load-balancer-cleanup"]))
+    assert not is_load_balancer_coming(service())
 
 
 def test_a_node_is_reached_at_its_external_address_if_it_has_one():
     inside, outside = node("a", InternalIP="10.0.0.1"), node("b", ExternalIP="5.6.7.8")
 
-    assert node_port(service(), [inside]) == Address("10.0.0.1", 30222)
-    assert node_port(service(), [inside, outside]) == Address("5.6.7.8", 30222)
+    assert find_node_port_address(service(), [inside]) == ServiceAddress("10.0.0.1", 30222)
+    assert find_node_port_address(service(), [inside, outside]) == ServiceAddress("5.6.7.8", 30222)
 
 
 def test_the_current_node_address_is_kept_while_a_node_has_it():
     nodes = [node("a", InternalIP="10.0.0.1"), node("b", InternalIP="10.0.0.2")]
 
-    assert node_port(service(), nodes, "10.0.0.2") == Address("10.0.0.2", 30222)
-    assert node_port(service(), nodes, "10.0.0.9") == Address("10.0.0.1", 30222)
+    assert find_node_port_address(service(), nodes, "10.0.0.2") == ServiceAddress("10.0.0.2", 30222)
+    assert find_node_port_address(service(), nodes, "10.0.0.9") == ServiceAddress("10.0.0.1", 30222)
 
 
 def test_virtual_nodes_and_host_name_addresses_are_not_used_for_node_ports():
     virtual = node("mcs-c2", {VIRTUAL_NODE_TAINT: PROVIDER}, InternalIP="10.0.0.3")
 
-    assert node_port(service(), [virtual, node("a", Hostname="a")]) is None
-    assert node_port(service(port=0), [node("a", InternalIP="10.0.0.1")]) is None
+    assert find_node_port_address(service(), [virtual, node("a", Hostname="a")]) is None
+    assert find_node_port_address(service(port=0), [node("a", InternalIP="10.0.0.1")]) is None

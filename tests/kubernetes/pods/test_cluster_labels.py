@@ -5,15 +5,15 @@ import pytest
 
 from mcs.errors import BadName
 from mcs.kubernetes.pods.cluster_labels import (
-    CLUSTER_LABEL,
+    CLUSTER_NAME_LABEL,
     ClusterProperty,
-    preferred_clusters,
-    property_labels,
-    requires_any,
-    without_fulfilled,
+    parse_preferred_clusters,
+    convert_properties_to_labels,
+    requires_any_label,
+    remove_satisfied_requirements,
 )
 
-LABELS = {CLUSTER_LABEL: "onprem", "price": "3"}
+LABELS = {CLUSTER_NAME_LABEL: "onprem", "price": "3"}
 
 
 def expression(key, operator, *values):
@@ -25,15 +25,15 @@ def required(*terms):
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": made}}
 
 
-HERE = expression(CLUSTER_LABEL, "In", "onprem", "west")
+HERE = expression(CLUSTER_NAME_LABEL, "In", "onprem", "west")
 CHEAP = expression("price", "Lt", "5")
 DEAR = expression("price", "Gt", "5")
 FAST = expression("disk", "In", "ssd")
 
 
 def test_satisfied_cluster_labels_are_removed_from_a_node_selector():
-    spec = {"nodeSelector": {CLUSTER_LABEL: "onprem", "disk": "ssd"}, "containers": []}
-    assert without_fulfilled(spec, LABELS) == {"nodeSelector": {"disk": "ssd"}, "containers": []}
+    spec = {"nodeSelector": {CLUSTER_NAME_LABEL: "onprem", "disk": "ssd"}, "containers": []}
+    assert remove_satisfied_requirements(spec, LABELS) == {"nodeSelector": {"disk": "ssd"}, "containers": []}
 
 
 @pytest.mark.parametrize(
@@ -46,20 +46,20 @@ def test_satisfied_cluster_labels_are_removed_from_a_node_selector():
         ([[FAST], [HERE]], None),
         # An empty term matches no node.
         ([[], [HERE, FAST]], [[FAST]]),
-        ([[expression(CLUSTER_LABEL, "NotIn", "west")]], None),
+        ([[expression(CLUSTER_NAME_LABEL, "NotIn", "west")]], None),
     ],
 )
 def test_satisfied_cluster_labels_are_removed_from_node_affinity(terms, left):
-    made = without_fulfilled({"affinity": required(*terms)}, LABELS)["affinity"]
+    made = remove_satisfied_requirements({"affinity": required(*terms)}, LABELS)["affinity"]
     assert made == (required(*left) if left else {"nodeAffinity": {}})
 
 
 def test_a_pod_without_cluster_label_rules_is_unchanged():
     spec = {"nodeSelector": {"disk": "ssd"}, "affinity": required([FAST])}
-    assert not requires_any(spec, LABELS)
-    assert without_fulfilled(spec, LABELS) is spec
-    assert requires_any({"affinity": required([FAST], [CHEAP])}, LABELS)
-    assert requires_any({"nodeSelector": {"price": "3"}}, LABELS)
+    assert not requires_any_label(spec, LABELS)
+    assert remove_satisfied_requirements(spec, LABELS) is spec
+    assert requires_any_label({"affinity": required([FAST], [CHEAP])}, LABELS)
+    assert requires_any_label({"nodeSelector": {"price": "3"}}, LABELS)
 
 
 @pytest.mark.parametrize(
@@ -73,11 +73,11 @@ def test_a_pod_without_cluster_label_rules_is_unchanged():
 )
 def test_a_requirement_that_only_some_nodes_satisfy_is_kept(term, left):
     spot = {"price": "1"}
-    made = without_fulfilled({"affinity": required(term)}, LABELS, [{}, spot])["affinity"]
+    made = remove_satisfied_requirements({"affinity": required(term)}, LABELS, [{}, spot])["affinity"]
     assert made == (required(*left) if left else {"nodeAffinity": {}})
 
-    selector = {"nodeSelector": {"price": "1", CLUSTER_LABEL: "onprem"}}
-    assert without_fulfilled(selector, LABELS, [{}, spot]) == {"nodeSelector": spot}
+    selector = {"nodeSelector": {"price": "1", CLUSTER_NAME_LABEL: "onprem"}}
+    assert remove_satisfied_requirements(selector, LABELS, [{}, spot]) == {"nodeSelector": spot}
 
 
 def test_only_cluster_properties_that_are_valid_labels_become_labels():
@@ -87,18 +87,18 @@ def test_only_cluster_properties_that_are_valid_labels_become_labels():
 
     long = "x" * 64
     found = [stated("country", "de"), stated("note", "no label"), stated("blob", long)]
-    assert property_labels([*found, stated(long, "y")]) == {"country": "de"}
-    assert len(property_labels(stated(f"p{number}", "y") for number in range(99))) == 32
+    assert convert_properties_to_labels([*found, stated(long, "y")]) == {"country": "de"}
+    assert len(convert_properties_to_labels(stated(f"p{number}", "y") for number in range(99))) == 32
 
 
 def test_preferred_clusters_get_descending_weights_in_steps_of_100():
-    first, second = preferred_clusters(" onprem,aws ")
-    assert first.term.labels[0].holds({CLUSTER_LABEL: "onprem"})
+    first, second = parse_preferred_clusters(" onprem,aws ")
+    assert first.term.labels[0].holds({CLUSTER_NAME_LABEL: "onprem"})
     assert (first.weight, second.weight) == (200, 100)
-    assert preferred_clusters(" ") == ()
+    assert parse_preferred_clusters(" ") == ()
 
 
 @pytest.mark.parametrize("stated", ["a,,b", "On Prem", "a b", ",".join(["a"] * 17)])
 def test_malformed_preferences_are_refused(stated):
     with pytest.raises(BadName):
-        preferred_clusters(stated)
+        parse_preferred_clusters(stated)

@@ -5,8 +5,8 @@ import pytest
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.delegate import delegate_manifest
-from mcs.kubernetes.pods.ownership import owner
+from mcs.kubernetes.pods.delegate import build_delegate_manifest
+from mcs.kubernetes.pods.ownership import find_delegate_owner
 from mcs.names import Keys, PodKey
 
 KEYS = Keys()
@@ -16,7 +16,7 @@ TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 
 def delegate(metadata=None, *, target="c2", pod=POD, text=None, **spec):
-    return delegate_manifest(
+    return build_delegate_manifest(
         text or json.dumps({"metadata": metadata or {}, "spec": {"hostname": "h"} | spec}),
         keys=KEYS,
         source="c1",
@@ -37,7 +37,7 @@ def spec_of(**spec):
 def test_a_built_delegate_is_recognised_as_delegate():
     made = delegate()
 
-    assert owner(msgspec.convert(made, Pod), KEYS) == ("c1", "u-1.2")
+    assert find_delegate_owner(msgspec.convert(made, Pod), KEYS) == ("c1", "u-1.2")
     del (
         made["metadata"]["annotations"][KEYS.mirrored],
         made["metadata"]["annotations"][KEYS.updated],
@@ -89,7 +89,7 @@ def test_source_only_labels_and_annotations_are_not_copied_to_a_delegate(key):
 def test_users_cannot_override_the_ownership_labels_of_a_delegate():
     stated = {KEYS.proxy_uid: "u-9", KEYS.source: "s"}
 
-    assert owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == ("c1", "u-1.2")
+    assert find_delegate_owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == ("c1", "u-1.2")
 
 
 @pytest.mark.parametrize(
@@ -240,7 +240,7 @@ def test_all_mounts_of_a_removed_token_volume_are_removed():
 
 def test_an_unreadable_manifest_raises():
     with pytest.raises(BadManifest):
-        delegate_manifest(
+        build_delegate_manifest(
             "", keys=KEYS, source="c", target="t", pod=POD, uid="u", attempt=0, name="n"
         )
 

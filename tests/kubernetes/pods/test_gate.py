@@ -5,10 +5,10 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.gate import leave, run_elsewhere, run_here, stay
-from mcs.kubernetes.pods.ownership import Role, home_placement, is_proxy, role
+from mcs.kubernetes.pods.gate import build_relocation_patch, build_run_remote_patch, build_run_local_patch, build_cancel_relocation_patch
+from mcs.kubernetes.pods.ownership import PodRole, find_local_placement, is_proxy, classify_pod
 from mcs.kubernetes.pods.proxy import add_gate, restore_user_spec
-from mcs.names import Keys, placement_id
+from mcs.names import Keys, format_placement_id
 from mcs.ports import Patch
 from mcs.testing.api_server import pod_rules
 from mcs.testing.api_server.patches import patched
@@ -41,29 +41,29 @@ def read(pod):
     return msgspec.convert(pod, Pod)
 
 
-def test_at_home_a_pod_is_what_its_user_wrote():
+def test_a_local_pod_keeps_the_spec_that_its_user_wrote():
     plain = waiting()
     del plain["spec"]["schedulingGates"]
 
-    after = changed(waiting(), run_here(read(waiting()), placement_id("u", 2), KEYS))
+    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 2), KEYS))
 
     assert after["spec"] == plain["spec"]
     assert after["metadata"]["finalizers"] == ["x/y"]
-    assert role(read(after), KEYS) is Role.HOME
-    assert home_placement(read(after), KEYS) == "u.2"
+    assert classify_pod(read(after), KEYS) is PodRole.LOCAL
+    assert find_local_placement(read(after), KEYS) == "u.2"
 
 
 def test_a_local_pod_has_its_own_name_in_the_delegate_name_annotation():
-    after = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
+    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
 
     assert after["metadata"]["annotations"][KEYS.delegate_name] == after["metadata"]["name"]
 
 
 def test_a_copy_of_a_local_pod_is_not_treated_as_a_local_pod():
-    after = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
+    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
     after["metadata"]["uid"] = "other"
 
-    assert role(read(after), KEYS) is Role.OTHER
+    assert classify_pod(read(after), KEYS) is PodRole.OTHER
 
 
 specs = pytest.mark.parametrize(
@@ -88,7 +88,7 @@ specs = pytest.mark.parametrize(
 def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(stated):
     before = waiting(**stated)
 
-    after = changed(before, run_elsewhere(read(before), KEYS))
+    after = changed(before, build_run_remote_patch(read(before), KEYS))
 
     assert is_proxy(read(after))
     assert after["spec"]["nodeSelector"]["virtual-kubelet.io/provider"] == "mcs"
@@ -115,12 +115,12 @@ def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(
     ids=["may still move", "bound to a local node first", "deleted before it was bound"],
 )
 def test_a_canceled_relocation_removes_the_finalizer(field, change, free):
-    here = changed(waiting(), run_here(read(waiting()), placement_id("u", 1), KEYS))
-    leaving = changed(here, leave(read(here), KEYS))
+    here = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    leaving = changed(here, build_relocation_patch(read(here), KEYS))
     assert KEYS.finalizer in leaving["metadata"]["finalizers"]
 
     leaving[field] = {**leaving[field], **change}
-    patch = stay(read(leaving), KEYS)
+    patch = build_cancel_relocation_patch(read(leaving), KEYS)
 
     assert (patch is not None) == free
     if patch is not None:
@@ -139,17 +139,17 @@ def compute_toleration_seconds(pod):
 
 @specs
 def test_a_canceled_relocation_restores_the_unreachable_toleration_limit(stated):
-    here = changed(waiting(**stated), run_here(read(waiting()), placement_id("u", 1), KEYS))
-    leaving = changed(here, leave(read(here), KEYS))
+    here = changed(waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    leaving = changed(here, build_relocation_patch(read(here), KEYS))
     leaving["spec"]["nodeName"] = "n1"
 
-    stays = changed(leaving, stay(read(leaving), KEYS))
+    stays = changed(leaving, build_cancel_relocation_patch(read(leaving), KEYS))
 
     assert compute_toleration_seconds(stays) == compute_toleration_seconds(here)
 
 
 def test_a_forged_set_aside_annotation_adds_no_toleration_or_selector():
-    after = changed(waiting(), run_elsewhere(read(waiting()), KEYS))
+    after = changed(waiting(), build_run_remote_patch(read(waiting()), KEYS))
 
     forged = json.dumps({"tolerations": [GPU], "nodeSelector": {"a": "b"}})
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from mcs.decisions.taints import tolerated
+from mcs.decisions.taints import is_tolerated
 from mcs.events.constraints import Taint
-from mcs.kubernetes.observations import proxy_observed
-from mcs.kubernetes.pods.templates import pod_templates
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.observations import observe_proxy
+from mcs.kubernetes.pods.templates import find_pod_templates
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 
 GPU = "nvidia.com/gpu"
@@ -26,12 +26,12 @@ def create_proxy(annotations=None, written=None, **spec):
 
 
 def tolerates(observed, key, effect="NoSchedule"):
-    return tolerated(Taint(key=key, value="x", effect=effect), observed.constraints.tolerations)
+    return is_tolerated(Taint(key=key, value="x", effect=effect), observed.constraints.tolerations)
 
 
 @pytest.mark.parametrize("field", ["containers", "initContainers"])
 def test_a_pod_tolerates_the_taint_of_an_extended_resource_that_it_requests(field):
-    observed = proxy_observed(create_proxy(**{field: [WITH_GPU]}), KEYS)
+    observed = observe_proxy(create_proxy(**{field: [WITH_GPU]}), KEYS)
 
     assert tolerates(observed, GPU)
     assert not tolerates(observed, GPU, "NoExecute")
@@ -45,21 +45,21 @@ def test_a_pod_tolerates_the_taint_of_an_extended_resource_that_it_requests(fiel
 def test_standard_resources_and_zero_gpus_imply_no_toleration(name, amount):
     container = MAIN | {"resources": {"requests": {name: amount}}}
 
-    assert not proxy_observed(create_proxy(containers=[container]), KEYS).constraints.tolerations
+    assert not observe_proxy(create_proxy(containers=[container]), KEYS).constraints.tolerations
 
 
 def test_a_template_with_only_a_gpu_limit_tolerates_the_gpu_taint():
     container = MAIN | {"resources": {"limits": {GPU: 1}}}
-    (template,) = pod_templates([{"spec": {"containers": [container]}}], "default")
+    (template,) = find_pod_templates([{"spec": {"containers": [container]}}], "default")
 
-    assert tolerates(template.proxy(KEYS, number=0, source="c1", created=""), GPU)
+    assert tolerates(template.observe_proxy(KEYS, number=0, source="c1", created=""), GPU)
 
 
 def test_a_gpu_limit_stays_a_request_in_a_namespace_with_a_limit_range():
     written = {'k:{"name":"gpu"}': {"f:resources": {"f:limits": {f"f:{GPU}": {}}}}}
     annotations = {"kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu request"}
 
-    observed = proxy_observed(create_proxy(annotations, written, containers=[WITH_GPU]), KEYS)
+    observed = observe_proxy(create_proxy(annotations, written, containers=[WITH_GPU]), KEYS)
 
     assert observed.requests.keys() == {GPU}
     assert tolerates(observed, GPU)
@@ -68,13 +68,13 @@ def test_a_gpu_limit_stays_a_request_in_a_namespace_with_a_limit_range():
 def test_tolerations_from_admission_count_for_placement_but_are_not_in_the_spec():
     proxy = create_proxy(tolerations=[SANDBOX])
 
-    assert tolerates(proxy_observed(proxy, KEYS), "sandbox")
-    assert "tolerations" not in user_pod(proxy, KEYS).spec
+    assert tolerates(observe_proxy(proxy, KEYS), "sandbox")
+    assert "tolerations" not in reconstruct_user_pod(proxy, KEYS).spec
 
 
 def test_tolerations_of_node_conditions_are_left_to_each_cluster():
     pressure = SANDBOX | {"key": "node.kubernetes.io/memory-pressure"}
 
-    observed = proxy_observed(create_proxy(tolerations=[pressure]), KEYS)
+    observed = observe_proxy(create_proxy(tolerations=[pressure]), KEYS)
 
-    assert observed == proxy_observed(create_proxy(), KEYS)
+    assert observed == observe_proxy(create_proxy(), KEYS)

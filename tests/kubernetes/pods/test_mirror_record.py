@@ -5,11 +5,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.observations import delegate_observed
-from mcs.kubernetes.pods.delegate import delegate_manifest
-from mcs.kubernetes.pods.delegate_patches import metadata_patch, status_patch
-from mcs.kubernetes.pods.tolerations import OURS
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.observations import observe_delegate
+from mcs.kubernetes.pods.delegate import build_delegate_manifest
+from mcs.kubernetes.pods.delegate_patches import build_metadata_patch, build_conditions_patch
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import proxy_status
 from mcs.names import SCHEDULER_NAME, Keys, PodKey
 from mcs.ports import Patch
@@ -31,7 +31,7 @@ class Pair:
             "spec": {
                 "nodeName": "mcs-c2",
                 "schedulerName": SCHEDULER_NAME,
-                "tolerations": list(OURS),
+                "tolerations": list(PROXY_TOLERATIONS),
                 **gates,
             },
             "status": {"phase": "Running", "conditions": []},
@@ -60,13 +60,13 @@ class Pair:
         document = getattr(self, side)
         annotations = document["metadata"].get("annotations") or {}
         gate = [c["status"] for c in document["status"]["conditions"] if c["type"] == GATE]
-        return {key: annotations[key] for key in annotations if not KEYS.ours(key)}, gate
+        return {key: annotations[key] for key in annotations if not KEYS.is_mcs_key(key)}, gate
 
     def _user(self):
-        return user_pod(as_read(self.proxy), KEYS)
+        return reconstruct_user_pod(as_read(self.proxy), KEYS)
 
     def _wanted(self):
-        return delegate_manifest(
+        return build_delegate_manifest(
             self._user().text,
             keys=KEYS,
             source="c1",
@@ -82,9 +82,9 @@ class Pair:
         if self.delegate["metadata"]["annotations"][KEYS.updated] == user.digest:
             return 0
         conditions = user.pod.status.conditions or ()
-        if status := status_patch(_pod(self.delegate), conditions, KEYS, at=AT):
+        if status := build_conditions_patch(_pod(self.delegate), conditions, KEYS, at=AT):
             self._patch(status)
-        patch = metadata_patch(_pod(self.delegate), self._wanted(), KEYS, digest=user.digest)
+        patch = build_metadata_patch(_pod(self.delegate), self._wanted(), KEYS, digest=user.digest)
         self._patch(patch)
         return 1
 
@@ -93,8 +93,8 @@ class Pair:
         self.delegate = patched(self.delegate, patch, Patch.STRATEGIC)
 
     def _back(self):
-        seen = delegate_observed(_pod(self.delegate), "u1.1", KEYS)
-        wanted = proxy_status.shown(_pod(self.proxy), seen, KEYS, at=AT)
+        seen = observe_delegate(_pod(self.delegate), "u1.1", KEYS)
+        wanted = proxy_status.build_mirror_patch(_pod(self.proxy), seen, KEYS, at=AT)
         if wanted is not None:
             self.proxy = patched(self.proxy, wanted, Patch.STRATEGIC)
         return wanted is not None

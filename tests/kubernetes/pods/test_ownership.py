@@ -2,8 +2,8 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Node, Pod
-from mcs.kubernetes.pods.ownership import Owner, Role, is_virtual, node_of, owner, role
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.ownership import DelegateOwner, PodRole, is_virtual_node, find_node_name, find_delegate_owner, classify_pod
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import Keys
 from tests.kubernetes.daemon_pods import REQUIRED, daemon_pod
 
@@ -18,7 +18,7 @@ def pod(labels=None, annotations=None, **spec):
 
 
 def test_a_delegates_labels_give_its_source_and_placement():
-    assert owner(pod(LABELS), KEYS) == Owner(source="c1", placement="u-1.2")
+    assert find_delegate_owner(pod(LABELS), KEYS) == DelegateOwner(source="c1", placement="u-1.2")
 
 
 @pytest.mark.parametrize(
@@ -37,39 +37,39 @@ def test_a_delegates_labels_give_its_source_and_placement():
     ],
 )
 def test_a_pod_without_three_valid_ownership_labels_is_not_a_delegate(labels):
-    assert owner(pod(labels), KEYS) is None
-    assert role(pod(labels), KEYS) is Role.OTHER
+    assert find_delegate_owner(pod(labels), KEYS) is None
+    assert classify_pod(pod(labels), KEYS) is PodRole.OTHER
 
 
 def test_a_proxy_has_the_scheduler_of_mcs_and_the_toleration_of_virtual_nodes():
-    ours = list(OURS)
+    ours = list(PROXY_TOLERATIONS)
 
-    assert role(pod(schedulerName="mcs", tolerations=ours), KEYS) is Role.PROXY
-    assert role(pod(schedulerName="mcs", tolerations=ours, nodeName="n"), KEYS) is Role.PROXY
-    assert role(pod(schedulerName="other", tolerations=ours), KEYS) is Role.OTHER
+    assert classify_pod(pod(schedulerName="mcs", tolerations=ours), KEYS) is PodRole.PROXY
+    assert classify_pod(pod(schedulerName="mcs", tolerations=ours, nodeName="n"), KEYS) is PodRole.PROXY
+    assert classify_pod(pod(schedulerName="other", tolerations=ours), KEYS) is PodRole.OTHER
 
 
 def test_a_pod_with_a_delegates_labels_is_never_a_proxy():
-    assert role(pod(LABELS, schedulerName="mcs", tolerations=list(OURS)), KEYS) is Role.DELEGATE
+    assert classify_pod(pod(LABELS, schedulerName="mcs", tolerations=list(PROXY_TOLERATIONS)), KEYS) is PodRole.DELEGATE
 
 
 def test_other_pods_on_a_virtual_node_are_foreign():
     here = frozenset({"mcs-c2"})
 
-    assert role(pod(nodeName="mcs-c2"), KEYS, virtual_nodes=here) is Role.FOREIGN
-    assert role(pod(nodeName="mcs-real"), KEYS, virtual_nodes=here) is Role.OTHER
-    assert role(pod(), KEYS, virtual_nodes=here) is Role.OTHER
+    assert classify_pod(pod(nodeName="mcs-c2"), KEYS, virtual_nodes=here) is PodRole.FOREIGN
+    assert classify_pod(pod(nodeName="mcs-real"), KEYS, virtual_nodes=here) is PodRole.OTHER
+    assert classify_pod(pod(), KEYS, virtual_nodes=here) is PodRole.OTHER
 
 
 def test_a_daemon_sets_pod_belongs_to_the_node_in_its_affinity():
     unbound = daemon_pod("mcs-c2")
 
-    assert node_of(unbound) == "mcs-c2"
-    assert node_of(daemon_pod("mcs-c2", nodeName="n1")) == "n1"
-    assert node_of(daemon_pod("mcs-c2", owner="ReplicaSet")) == ""
+    assert find_node_name(unbound) == "mcs-c2"
+    assert find_node_name(daemon_pod("mcs-c2", nodeName="n1")) == "n1"
+    assert find_node_name(daemon_pod("mcs-c2", owner="ReplicaSet")) == ""
     # The pod can be observed before its virtual node.
-    assert role(unbound, KEYS) is Role.FOREIGN
-    assert role(daemon_pod("n1", nodeName="n1"), KEYS) is Role.OTHER
+    assert classify_pod(unbound, KEYS) is PodRole.FOREIGN
+    assert classify_pod(daemon_pod("n1", nodeName="n1"), KEYS) is PodRole.OTHER
 
 
 @pytest.mark.parametrize(
@@ -84,14 +84,14 @@ def test_a_daemon_sets_pod_belongs_to_the_node_in_its_affinity():
     ],
 )
 def test_a_daemon_set_pod_without_a_node_in_its_affinity_has_no_node(affinity):
-    assert node_of(daemon_pod("mcs-c2", affinity=affinity)) == ""
+    assert find_node_name(daemon_pod("mcs-c2", affinity=affinity)) == ""
 
 
 def test_virtual_nodes_are_recognised_by_their_provider_label():
     label = {"virtual-kubelet.io/provider": "mcs"}
 
-    assert is_virtual(msgspec.convert({"metadata": {"labels": label}}, Node))
-    assert not is_virtual(
+    assert is_virtual_node(msgspec.convert({"metadata": {"labels": label}}, Node))
+    assert not is_virtual_node(
         msgspec.convert({"metadata": {"labels": {"virtual-kubelet.io/provider": "azure"}}}, Node)
     )
-    assert not is_virtual(Node())
+    assert not is_virtual_node(Node())

@@ -6,11 +6,11 @@ from mcs.errors import BadManifest
 from mcs.kubernetes.pods.proxy import (
     PLACEHOLDER_CLAIM,
     build_proxy_spec,
-    is_proxy,
+    is_proxy_spec,
     restore_user_spec,
     tolerates_virtual_nodes,
 )
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 
 GPU = {"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}
 CLAIM = {"name": "v", "persistentVolumeClaim": {"claimName": "data"}}
@@ -35,7 +35,7 @@ def test_a_proxy_differs_in_scheduler_and_tolerations_only():
 
     made, aside = build_proxy_spec(spec)
 
-    assert made == {**spec, "schedulerName": "mcs", "tolerations": list(OURS)}
+    assert made == {**spec, "schedulerName": "mcs", "tolerations": list(PROXY_TOLERATIONS)}
     assert aside == {}
     assert there_and_back(spec) == spec
 
@@ -120,8 +120,8 @@ def test_a_proxy_needs_both_the_mcs_scheduler_name_and_the_proxy_toleration():
     made, _ = build_proxy_spec({})
 
     assert tolerates_virtual_nodes(made)
-    assert is_proxy(made)
+    assert is_proxy_spec(made)
     assert tolerates_virtual_nodes({**made, "schedulerName": "other"})
-    assert not is_proxy({**made, "schedulerName": "other"})
-    assert not is_proxy({**made, "tolerations": []})
+    assert not is_proxy_spec({**made, "schedulerName": "other"})
+    assert not is_proxy_spec({**made, "tolerations": []})
     assert not tolerates_virtual_nodes({})

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Pod, PodSpec
-from mcs.kubernetes.pods.resource_requests import compute_bound_requests, effective_requests
+from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
 from mcs.quantities import MAX_AMOUNT
 
 MI = 1024 * 1024
@@ -129,12 +129,12 @@ CASES = {
 def test_requests_equal_those_of_kube_scheduler(case):
     given_spec, expected = CASES[case]
 
-    assert effective_requests(given_spec) == expected
+    assert compute_pod_requests(given_spec) == expected
 
 
 def test_an_invalid_amount_raises():
     with pytest.raises(BadQuantity):
-        effective_requests(spec(containers=[container("much")]))
+        compute_pod_requests(spec(containers=[container("much")]))
 
 
 CPU = st.integers(0, 4000)
@@ -155,7 +155,7 @@ def test_a_pod_requests_the_maximum_over_its_phases(apps, inits, overhead):
         moments.append(cpu + sidecars)
         sidecars += cpu if always else 0
     moments.append(sum(apps) + sidecars)
-    assert effective_requests(built).get("cpu", 0) == max(moments) + overhead
+    assert compute_pod_requests(built).get("cpu", 0) == max(moments) + overhead
 
 
 def bound(statuses, *, asked="1", conditions=(), **more):
@@ -205,4 +205,4 @@ def test_requests_beyond_64_bits_are_capped():
     asked = {"name": "c", "resources": {"requests": {"memory": "8Ei"}}}
     spec = msgspec.convert({"containers": [asked, asked, asked]}, PodSpec)
 
-    assert effective_requests(spec) == {"memory": MAX_AMOUNT}
+    assert compute_pod_requests(spec) == {"memory": MAX_AMOUNT}

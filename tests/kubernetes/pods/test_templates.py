@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from mcs.errors import BadManifest, BadQuantity
-from mcs.kubernetes.pods.templates import MAX_PODS, pod_templates
+from mcs.kubernetes.pods.templates import MAX_PODS, find_pod_templates
 from mcs.names import Keys
 
 KEYS = Keys()
@@ -67,7 +67,7 @@ spec:
 
 def found(text, namespace="default"):
     """Return the name, pod count and namespace of each template."""
-    templates = pod_templates(list(yaml.safe_load_all(text)), namespace)
+    templates = find_pod_templates(list(yaml.safe_load_all(text)), namespace)
     return [(each.name, each.pods, each.metadata["namespace"]) for each in templates]
 
 
@@ -136,8 +136,8 @@ def test_a_pod_has_the_requests_that_the_api_server_would_fill_in():
     spec = (
         "{containers: [{name: m, resources: {limits: {cpu: 2, memory: 1Gi}, requests: {cpu: 1}}}]}"
     )
-    (template,) = pod_templates([yaml.safe_load(f"{{apiVersion: v1, kind: Pod, spec: {spec}}}")])
-    pod = template.proxy(KEYS, number=0, source="a", created="")
+    (template,) = find_pod_templates([yaml.safe_load(f"{{apiVersion: v1, kind: Pod, spec: {spec}}}")])
+    pod = template.observe_proxy(KEYS, number=0, source="a", created="")
     assert pod.requests == {"cpu": 1000, "memory": 2**30}
 
 
@@ -151,9 +151,9 @@ def test_a_pod_has_the_requests_that_the_api_server_would_fill_in():
 )
 def test_an_invalid_pod_template_is_refused(spec, error):
     document = yaml.safe_load(f"{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {spec}}}")
-    (template,) = pod_templates([document])
+    (template,) = find_pod_templates([document])
     with pytest.raises(error):
-        template.proxy(KEYS, number=0, source="a", created="")
+        template.observe_proxy(KEYS, number=0, source="a", created="")
 
 
 def _deployment(name, **spec):
@@ -164,14 +164,14 @@ def _deployment(name, **spec):
 
 def test_a_long_name_is_refused_before_it_is_copied_for_each_pod():
     with pytest.raises(BadManifest, match="more than 1,000 characters"):
-        pod_templates([_deployment("x" * 100_000)])
+        find_pod_templates([_deployment("x" * 100_000)])
 
 
 def test_the_pods_of_a_template_share_its_parts():
-    (template,) = pod_templates([_deployment("web", nodeSelector={"disk": "ssd"})])
+    (template,) = find_pod_templates([_deployment("web", nodeSelector={"disk": "ssd"})])
     where = {"source": "c1", "created": "2026-01-01T00:00:00Z"}
 
-    first, second = template.proxies(Keys(), numbers=[4, 5], **where)
+    first, second = template.observe_proxies(Keys(), numbers=[4, 5], **where)
 
-    assert second == template.proxy(Keys(), number=5, **where)
+    assert second == template.observe_proxy(Keys(), number=5, **where)
     assert second.constraints is first.constraints

@@ -3,8 +3,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from mcs.kubernetes.pods.tolerations import (
-    NOT_READY,
-    OURS,
+    NOT_READY_TAINT,
+    PROXY_TOLERATIONS,
     UNREACHABLE_TAINT,
     is_default_toleration,
     select_set_aside,
@@ -13,16 +13,16 @@ from mcs.kubernetes.pods.tolerations import (
 )
 
 BLANKET = {"operator": "Exists"}
-PATIENT = {"key": NOT_READY, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
+PATIENT = {"key": NOT_READY_TAINT, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
 DEFAULTS = [
     {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}
-    for key in (NOT_READY, UNREACHABLE_TAINT)
+    for key in (NOT_READY_TAINT, UNREACHABLE_TAINT)
 ]
 
 
 def kept(*stated):
     made = to_proxy_tolerations(stated)
-    assert made[-2:] == list(OURS)
+    assert made[-2:] == list(PROXY_TOLERATIONS)
     return made[:-2]
 
 
@@ -51,7 +51,7 @@ def test_a_time_limit_for_unreachable_nodes_is_dropped():
 def test_tolerations_without_a_time_limit_are_kept(effect):
     for key in ("gpu", "", UNREACHABLE_TAINT):
         stated = {"key": key, "operator": "Exists", "effect": effect}
-        assert kept(stated) == ([] if stated in OURS else [stated])
+        assert kept(stated) == ([] if stated in PROXY_TOLERATIONS else [stated])
     assert kept(BLANKET) == [BLANKET]
 
 
@@ -72,7 +72,7 @@ ALL_FOR_10_S = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds"
 toleration = st.fixed_dictionaries(
     {},
     optional={
-        "key": st.sampled_from(["", NOT_READY, UNREACHABLE_TAINT, "gpu"]),
+        "key": st.sampled_from(["", NOT_READY_TAINT, UNREACHABLE_TAINT, "gpu"]),
         "operator": st.sampled_from(["Exists", "Equal"]),
         "effect": st.sampled_from(["", "NoExecute", "NoSchedule"]),
         "tolerationSeconds": st.sampled_from([0, 10, 300]),
@@ -95,7 +95,7 @@ def without_key(item):
 
 
 @given(st.lists(toleration, max_size=5))
-@example([ALL_FOR_10_S, {**ALL_FOR_10_S, "key": NOT_READY}])
+@example([ALL_FOR_10_S, {**ALL_FOR_10_S, "key": NOT_READY_TAINT}])
 def test_the_user_tolerations_can_be_restored_from_the_proxy_tolerations(stated):
     found = to_user_tolerations(to_proxy_tolerations(stated), select_set_aside(stated))
 

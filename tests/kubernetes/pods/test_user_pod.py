@@ -5,7 +5,7 @@ import pytest
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.user_pod import user_pod
+from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 
 MAIN = {"name": "main", "resources": {"requests": {"memory": "1Mi", "cpu": "123m"}}}
@@ -30,7 +30,7 @@ def users(*, written=None, annotations=None, **spec):
     if written is not None:
         fields = [{"fieldsV1": {"f:spec": written}}, {"fieldsV1": {"f:status": {}}}]
         pod["metadata"]["managedFields"] = fields
-    found = user_pod(as_read(admitted(pod)), KEYS)
+    found = reconstruct_user_pod(as_read(admitted(pod)), KEYS)
     assert found.pod.metadata.name == "a"
     return json.loads(found.text)
 
@@ -100,6 +100,6 @@ def test_an_unreadable_proxy_is_an_error():
     del lost["metadata"]["annotations"][KEYS.set_aside]
 
     with pytest.raises(BadManifest):
-        user_pod(as_read(lost), KEYS)
+        reconstruct_user_pod(as_read(lost), KEYS)
     with pytest.raises(BadManifest):
-        user_pod(msgspec.convert({}, Pod), KEYS)
+        reconstruct_user_pod(msgspec.convert({}, Pod), KEYS)

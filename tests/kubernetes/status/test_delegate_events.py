@@ -3,7 +3,7 @@ import pytest
 
 from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.kinds import CoreEvent
-from mcs.kubernetes.status.delegate_events import MAX_MESSAGE_LENGTH, reported, start_problem
+from mcs.kubernetes.status.delegate_events import MAX_MESSAGE_LENGTH, sanitize_event, describe_event_problem
 
 
 def event(message="m", **fields):
@@ -14,10 +14,10 @@ def test_an_event_keeps_its_reason_message_count_and_component():
     legacy = event(type="Normal", count=3, source={"component": "kubelet", "host": "n1"})
     newer = event(type="Warning", series={"count": 7}, reportingComponent="default-scheduler")
 
-    assert reported(legacy) == KubernetesEvent(
+    assert sanitize_event(legacy) == KubernetesEvent(
         reason="Pulled", message="m", count=3, component="kubelet"
     )
-    assert reported(newer) == KubernetesEvent(
+    assert sanitize_event(newer) == KubernetesEvent(
         reason="Pulled", message="m", warning=True, count=7, component="default-scheduler"
     )
 
@@ -44,19 +44,19 @@ def test_an_event_keeps_its_reason_message_count_and_component():
     ],
 )
 def test_the_output_of_probes_and_hooks_is_not_reported(message, shown):
-    assert reported(event(message)).message == shown
+    assert sanitize_event(event(message)).message == shown
 
 
 def test_oversized_and_invalid_event_fields_are_limited():
-    strange = reported(event("x" * 5000, reason="R" * 500, count=-5))
+    strange = sanitize_event(event("x" * 5000, reason="R" * 500, count=-5))
 
     assert (len(strange.message), len(strange.reason), strange.count) == (MAX_MESSAGE_LENGTH, 64, 1)
-    assert reported(CoreEvent()) == KubernetesEvent(reason="", component="")
+    assert sanitize_event(CoreEvent()) == KubernetesEvent(reason="", component="")
 
 
 def test_only_warnings_about_mounts_sandboxes_and_devices_keep_a_pod_from_starting():
     mount = KubernetesEvent(reason="FailedMount", message="no x", warning=True)
 
-    assert start_problem(mount) == "FailedMount: no x"
-    assert start_problem(KubernetesEvent(reason="DNSConfigForming", warning=True)) == ""
-    assert start_problem(KubernetesEvent(reason="FailedMount")) == ""
+    assert describe_event_problem(mount) == "FailedMount: no x"
+    assert describe_event_problem(KubernetesEvent(reason="DNSConfigForming", warning=True)) == ""
+    assert describe_event_problem(KubernetesEvent(reason="FailedMount")) == ""

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.kubernetes.status.delegate_start import MAX_PROBLEM_LENGTH, has_started, start_problem
+from mcs.kubernetes.status.delegate_start import MAX_PROBLEM_LENGTH, has_started, describe_start_problem
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 
 AT = "2026-01-01T00:00:00Z"
@@ -68,7 +68,7 @@ def test_a_container_that_crashed_has_started():
     ],
 )
 def test_any_waiting_reason_except_container_creation_is_a_start_problem(seen, problem):
-    assert start_problem(seen) == problem
+    assert describe_start_problem(seen) == problem
 
 
 def test_a_pod_without_a_node_has_the_message_of_the_scheduler():
@@ -76,8 +76,8 @@ def test_a_pod_without_a_node_has_the_message_of_the_scheduler():
 
     seen = status(conditions=[condition | {"message": "0/3 nodes are available"}])
 
-    assert start_problem(seen) == "0/3 nodes are available"
+    assert describe_start_problem(seen) == "0/3 nodes are available"
 
 
 def test_a_long_problem_is_shortened():
-    assert len(start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH
+    assert len(describe_start_problem(status(config_error("x" * 1000)))) == MAX_PROBLEM_LENGTH

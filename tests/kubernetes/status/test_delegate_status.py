@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.delegate_status import encode_status, read, shown
+from mcs.kubernetes.status.delegate_status import encode_status, decode_status, extract_status
 
 STATUS = {
     "phase": "Running",
@@ -46,7 +46,7 @@ def as_read(status):
 
 
 def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
-    found = json.loads(bytes(encode_status(shown(as_read(STATUS)))))
+    found = json.loads(bytes(encode_status(extract_status(as_read(STATUS)))))
 
     assert found == {
         **STATUS,
@@ -55,14 +55,14 @@ def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
 
 
 def test_fields_valid_in_one_cluster_only_are_not_in_the_event():
-    assert encode_status(shown(as_read(STATUS | FOREIGN))) == encode_status(shown(as_read(STATUS)))
+    assert encode_status(extract_status(as_read(STATUS | FOREIGN))) == encode_status(extract_status(as_read(STATUS)))
 
 
 def test_resource_allocations_of_containers_are_not_in_the_event():
     extra = {"allocatedResources": {"cpu": "1"}, "resources": {}, "volumeMounts": []}
     status = {"containerStatuses": [{"name": "c", **extra}]}
 
-    assert json.loads(bytes(encode_status(shown(as_read(status))))) == {
+    assert json.loads(bytes(encode_status(extract_status(as_read(status))))) == {
         "containerStatuses": [{"name": "c"}]
     }
 
@@ -70,14 +70,14 @@ def test_resource_allocations_of_containers_are_not_in_the_event():
 def test_a_status_is_decoded():
     pod = as_read(STATUS)
 
-    assert read(encode_status(shown(pod))) == shown(pod)
-    assert read(msgspec.Raw(b"{}")) == shown(Pod())
+    assert decode_status(encode_status(extract_status(pod))) == extract_status(pod)
+    assert decode_status(msgspec.Raw(b"{}")) == extract_status(Pod())
 
 
 def test_an_invalid_status_raises():
     with pytest.raises(msgspec.DecodeError):
-        read(msgspec.Raw(b'{"phase": 1}'))
+        decode_status(msgspec.Raw(b'{"phase": 1}'))
 
 
 def test_pod_ip_is_used_if_pod_ips_is_missing():
-    assert [item.ip for item in shown(as_read({"podIP": "10.0.0.9"})).pod_ips] == ["10.0.0.9"]
+    assert [item.ip for item in extract_status(as_read({"podIP": "10.0.0.9"})).pod_ips] == ["10.0.0.9"]

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.observations import delegate_observed
+from mcs.kubernetes.observations import observe_delegate
 from mcs.kubernetes.status import proxy_status
 from mcs.names import Keys
 from mcs.ports import Patch
@@ -44,7 +44,7 @@ def delegate(phase="Running", *, annotations=None, **status):
         "metadata": {"labels": DELEGATE, "annotations": annotations or {}},
         "status": {"phase": phase, **status},
     }
-    return delegate_observed(as_pod(pod), "u-0.1", KEYS)
+    return observe_delegate(as_pod(pod), "u-0.1", KEYS)
 
 
 def container(name="c", **state):
@@ -58,12 +58,12 @@ def condition(type, status, *, reason=None, time=EARLIER):
 
 def show(document, seen, **options):
     """Return the proxy with the mirror patch applied, and assert that no second patch is needed."""
-    patch = proxy_status.shown(as_pod(document), seen, KEYS, at=AT, **options)
+    patch = proxy_status.build_mirror_patch(as_pod(document), seen, KEYS, at=AT, **options)
     if patch is None:
         return document
     assert patch["metadata"]["uid"] == "u-1"
     after = patched(document, patch, Patch.STRATEGIC)
-    assert proxy_status.shown(as_pod(after), seen, KEYS, at="later", **options) is None
+    assert proxy_status.build_mirror_patch(as_pod(after), seen, KEYS, at="later", **options) is None
     return after
 
 
@@ -304,11 +304,11 @@ def test_an_ended_ephemeral_container_stays_ended():
 
 
 def release(document, **options):
-    patch = proxy_status.released(as_pod(document), KEYS, at=AT, **options)
+    patch = proxy_status.build_release_patch(as_pod(document), KEYS, at=AT, **options)
     if patch is None:
         return document
     after = patched(document, patch, Patch.STRATEGIC)
-    assert proxy_status.released(as_pod(after), KEYS, at="later", **options) is None
+    assert proxy_status.build_release_patch(as_pod(after), KEYS, at="later", **options) is None
     assert after["metadata"]["finalizers"] == ["other/one"]
     return after
 
@@ -365,13 +365,13 @@ def test_a_release_keeps_an_existing_terminal_phase(phase):
 def test_a_released_proxy_needs_no_patch():
     document = proxy(status={"phase": "Failed"}, finalizers=False)
 
-    assert proxy_status.released(as_pod(document), KEYS, at=AT) is None
+    assert proxy_status.build_release_patch(as_pod(document), KEYS, at=AT) is None
 
 
 def test_a_failed_proxy_keeps_its_finalizer_until_its_delegate_is_gone():
     document = proxy()
 
-    patch = proxy_status.finished(
+    patch = proxy_status.build_finish_patch(
         as_pod(document), Phase.FAILED, reason="NodeMismatch", message="m", at=AT
     )
 
@@ -379,7 +379,7 @@ def test_a_failed_proxy_keeps_its_finalizer_until_its_delegate_is_gone():
     assert after["metadata"]["finalizers"] == ["other/one", KEYS.finalizer]
     assert (after["status"]["phase"], after["status"]["reason"]) == ("Failed", "NodeMismatch")
     assert (
-        proxy_status.finished(
+        proxy_status.build_finish_patch(
             as_pod(after), Phase.FAILED, reason="NodeMismatch", message="m", at=AT
         )
         is None
@@ -415,5 +415,5 @@ def test_feedback_converges_and_phases_never_go_back(before, after, bound, reach
     assert new is old if old.ended else new in {old, after["phase"]}
     assert not (old is Phase.RUNNING and new is Phase.PENDING)
     assert bound or new in {old, Phase.PENDING} or new.ended
-    again = proxy_status.released(as_pod(made), KEYS, at=AT, delegate=delegate(**after))
+    again = proxy_status.build_release_patch(as_pod(made), KEYS, at=AT, delegate=delegate(**after))
     assert Phase(patched(made, again, Patch.STRATEGIC)["status"]["phase"]).ended

@@ -9,9 +9,9 @@ from mcs.kubernetes.status.rollout import (
     ReplicatedWorkload,
     WorkloadSpec,
     WorkloadStatus,
-    current_pods,
-    missing,
-    trouble,
+    select_updated_pods,
+    describe_pending_rollout,
+    find_pod_problem,
 )
 
 
@@ -38,26 +38,26 @@ def pod(version="v1", created="2026-01-01T00:00:00Z", waiting=None, **status):
 def test_a_workload_is_ready_when_all_its_pods_are_of_the_newest_version_and_ready():
     ready = {"replicas": 2, "updated_replicas": 2, "ready_replicas": 2}
 
-    assert missing(workload(**ready)) == ""
-    assert missing(workload(**ready | {"ready_replicas": 1})) == "1 of 2 pods are ready"
-    assert missing(workload(**ready | {"replicas": 3})) == "2 of 2 pods are ready"
-    assert missing(workload(**ready | {"updated_replicas": 1})) == "1 of 2 pods are ready"
-    assert missing(workload(2, **ready)) == "0 of 2 pods are ready"
+    assert describe_pending_rollout(workload(**ready)) == ""
+    assert describe_pending_rollout(workload(**ready | {"ready_replicas": 1})) == "1 of 2 pods are ready"
+    assert describe_pending_rollout(workload(**ready | {"replicas": 3})) == "2 of 2 pods are ready"
+    assert describe_pending_rollout(workload(**ready | {"updated_replicas": 1})) == "1 of 2 pods are ready"
+    assert describe_pending_rollout(workload(2, **ready)) == "0 of 2 pods are ready"
 
 
 def test_a_replica_failure_is_reported_with_its_message():
     refused = Condition(type="ReplicaFailure", status="True", message="exceeded quota")
 
-    assert missing(workload(conditions=(refused,))) == "exceeded quota"
+    assert describe_pending_rollout(workload(conditions=(refused,))) == "exceeded quota"
 
 
 def test_only_pods_of_the_newest_version_count():
     pods = [pod("old"), pod("new", "2026-01-02T00:00:00Z"), pod("new", "2026-01-02T00:00:01Z")]
 
-    assert current_pods(workload(updated_replicas=2), pods) == pods[1:]
+    assert select_updated_pods(workload(updated_replicas=2), pods) == pods[1:]
     # The pods of the newest revision have not been created yet.
-    assert current_pods(workload(updated_replicas=0), pods) == []
-    assert current_pods(workload(2, updated_replicas=2), pods) == []
+    assert select_updated_pods(workload(updated_replicas=0), pods) == []
+    assert select_updated_pods(workload(2, updated_replicas=2), pods) == []
 
 
 @pytest.mark.parametrize(
@@ -69,15 +69,15 @@ def test_only_pods_of_the_newest_version_count():
     ],
 )
 def test_a_waiting_container_has_the_kubelets_reason(reason, image, crashes):
-    assert trouble(pod(waiting=(reason, "it says why"))) == ("it says why", image, crashes)
+    assert find_pod_problem(pod(waiting=(reason, "it says why"))) == ("it says why", image, crashes)
 
 
 def test_a_pod_without_a_node_has_the_schedulers_reason():
     condition = Condition(type="PodScheduled", status="False", message="0/1 nodes are available")
 
-    assert trouble(pod(conditions=(condition,))) == ("0/1 nodes are available", False, False)
+    assert find_pod_problem(pod(conditions=(condition,))) == ("0/1 nodes are available", False, False)
 
 
 def test_a_starting_pod_has_no_problem():
-    assert trouble(pod()) is None
-    assert trouble(pod(waiting=("ContainerCreating",))) is None
+    assert find_pod_problem(pod()) is None
+    assert find_pod_problem(pod(waiting=("ContainerCreating",))) is None

@@ -1,7 +1,7 @@
 import msgspec
 
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.status.status_patch import diff_conditions, patch_of
+from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
 
 POD = msgspec.convert(
     {
@@ -13,12 +13,12 @@ POD = msgspec.convert(
 
 
 def test_an_empty_patch_is_none():
-    assert patch_of(POD) is None
-    assert patch_of(POD, annotations={}, changes={}) is None
+    assert build_status_patch(POD) is None
+    assert build_status_patch(POD, annotations={}, changes={}) is None
 
 
 def test_a_patch_has_the_pods_uid_as_precondition():
-    assert patch_of(POD, annotations={"a": "b"}, changes={"phase": "Failed"}, let_go="f") == {
+    assert build_status_patch(POD, annotations={"a": "b"}, changes={"phase": "Failed"}, let_go="f") == {
         "metadata": {
             "uid": "u-1",
             "annotations": {"a": "b"},

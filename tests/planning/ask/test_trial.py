@@ -9,11 +9,11 @@ import yaml
 from mcs.errors import BadSettings
 from mcs.events.decisions import Incomplete, Policy
 from mcs.events.observations import NodeObserved, NodePoolObserved, ObjectObserved
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_LABEL
-from mcs.kubernetes.pods.templates import pod_templates
+from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.pods.templates import find_pod_templates
 from mcs.names import Keys
-from mcs.planning.ask.trial import Answer, create_accounts, source_of, try_pods
-from mcs.planning.ask.trial_view import answer_data
+from mcs.planning.ask.trial import DryRunResult, create_service_accounts, resolve_source_cluster, dry_run_pods
+from mcs.planning.ask.trial_view import convert_dry_run_to_json
 from mcs.planning.engine import create_state
 from mcs.planning.workload import ClusterDefinition
 from mcs.quantities import parse_all
@@ -49,12 +49,12 @@ def job(pods=1, annotations=None, **requests):
     template = {"metadata": {"annotations": annotations or {}}, "spec": {"containers": [main]}}
     spec = {"parallelism": pods, "template": template}
     made = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": spec}
-    return pod_templates([made], "default")
+    return find_pod_templates([made], "default")
 
 
-def ask(state, templates, source="a") -> Answer:
+def ask(state, templates, source="a") -> DryRunResult:
     """Dry-run a single pod template, and return its result."""
-    (answer,) = try_pods(state, templates, source, KEYS)
+    (answer,) = dry_run_pods(state, templates, source, KEYS)
     return answer
 
 
@@ -68,8 +68,8 @@ def test_pods_that_fit_would_start_and_each_reserves_capacity():
 def test_a_pod_that_does_not_fit_gets_a_suggestion_of_requests_that_fit():
     state = federation(a=[node("n", cpu=8, gpu=2)], b=[node("n", cpu=8, gpu=4)])
     answer = ask(state, job(1, cpu=1, gpu=8))
-    assert (answer.waiting, answer.ever) == (1, False)
-    assert answer.smaller == {"cpu": 1000, "nvidia.com/gpu": 4}
+    assert (answer.waiting, answer.could_ever_run) == (1, False)
+    assert answer.suggested_requests == {"cpu": 1000, "nvidia.com/gpu": 4}
     again = ask(state, job(1, cpu=1, gpu=4))
     assert again.starts == {"b": 1}
 
@@ -77,8 +77,8 @@ def test_a_pod_that_does_not_fit_gets_a_suggestion_of_requests_that_fit():
 def test_suggested_requests_let_all_pods_of_the_template_start():
     state = federation(a=[node("n", cpu=64, gpu=8)])
     answer = ask(state, job(4, cpu=1, gpu=8))
-    assert (dict(answer.starts), answer.waiting, answer.ever) == ({"a": 1}, 3, True)
-    assert answer.smaller == {"cpu": 1000, "nvidia.com/gpu": 2}
+    assert (dict(answer.starts), answer.waiting, answer.could_ever_run) == ({"a": 1}, 3, True)
+    assert answer.suggested_requests == {"cpu": 1000, "nvidia.com/gpu": 2}
 
 
 def test_a_pinned_pod_is_considered_only_for_its_cluster():
@@ -86,7 +86,7 @@ def test_a_pinned_pod_is_considered_only_for_its_cluster():
     pinned = {KEYS.elect: "", KEYS.clustername: "a"}
     answer = ask(state, job(1, pinned, cpu=2))
     assert answer.waiting
-    assert not answer.ever
+    assert not answer.could_ever_run
     texts = {row.cluster: row.verdict for row in answer.verdicts}
     assert texts["b"].reason == "pinned-elsewhere"
 
@@ -96,13 +96,13 @@ def test_a_pod_group_starts_completely_or_not_at_all():
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2)])
     answer = ask(state, job(3, group, cpu=1))
     assert (answer.starts, answer.waiting) == ({}, 3)
-    assert answer.smaller == {"cpu": 600}
+    assert answer.suggested_requests == {"cpu": 600}
 
 
 def test_no_smaller_requests_are_suggested_for_an_incomplete_group():
     group = {KEYS.elect: "", KEYS.group: "g", KEYS.group_size: "3"}
     answer = ask(federation(a=[node("n", cpu=9)]), job(2, group, cpu=3))
-    assert (answer.waiting, answer.group, answer.smaller) == (2, Incomplete(size=3), None)
+    assert (answer.waiting, answer.group, answer.suggested_requests) == (2, Incomplete(size=3), None)
 
 
 def test_members_beyond_the_size_of_a_group_start_too():
@@ -121,7 +121,7 @@ def test_a_high_priority_pod_would_start_by_preempting_others():
     answer = ask(state, [template])
 
     assert (answer.starts, answer.preempts, answer.waiting) == ({"a": 2, "b": 1}, {"a": 2}, 0)
-    (data,) = answer_data([answer], "a", KEYS)
+    (data,) = convert_dry_run_to_json([answer], "a", KEYS)
     assert data["preempts"] == {"a": 2}
     assert data["text"].startswith(
         "would start now: 2 in a, 1 in b; would preempt lower-priority pods: 2 in a\n"
@@ -141,9 +141,9 @@ def test_a_dry_run_places_thousands_of_pods():
 
 def test_an_unknown_source_cluster_is_rejected():
     state = federation(a=[node("n", cpu=1)])
-    assert source_of(state, "") == "a"
+    assert resolve_source_cluster(state, "") == "a"
     with pytest.raises(BadSettings, match="'x' is not a source cluster: use one of a"):
-        source_of(state, "x")
+        resolve_source_cluster(state, "x")
 
 
 def test_a_pod_that_needs_a_new_node_counts_as_waiting():
@@ -151,7 +151,7 @@ def test_a_pod_that_needs_a_new_node_counts_as_waiting():
 
     answer = ask(state, job(2, cpu=3))
 
-    assert (answer.starts, answer.grows, answer.waiting) == ({}, {("a", "big"): 2}, 2)
+    assert (answer.starts, answer.scale_ups, answer.waiting) == ({}, {("a", "big"): 2}, 2)
     assert not answer.verdicts
 
 
@@ -159,7 +159,7 @@ def test_templates_with_the_same_name_produce_different_pods():
     state = federation(a=[node("n", cpu=3)])
     first, second = (job(2, cpu=1)[0]._replace(metadata={"namespace": "default"}) for _ in "ab")
 
-    answers = try_pods(state, [first, second], "a", KEYS)
+    answers = dry_run_pods(state, [first, second], "a", KEYS)
 
     assert [answer.starts for answer in answers] == [{"a": 2}, {"a": 1}]
 
@@ -168,22 +168,22 @@ def test_a_pod_that_fits_a_delayed_or_exhausted_node_pool_could_run_later():
     joined = [ClusterDefinition(name="a", nodes=(POOL,))]
     later = create_state(joined, Policy(grow_after_s=60))
     answer = ask(later, job(1, cpu=3))
-    assert (answer.waiting, answer.grows, answer.ever) == (1, {}, True)
+    assert (answer.waiting, answer.scale_ups, answer.could_ever_run) == (1, {}, True)
 
     answer = ask(federation(a=[POOL]), job(5, cpu=3))
-    assert (answer.waiting, answer.grows, answer.ever) == (5, {("a", "big"): 2}, True)
-    assert not ask(federation(a=[POOL]), job(1, cpu=9)).ever
+    assert (answer.waiting, answer.scale_ups, answer.could_ever_run) == (5, {("a", "big"): 2}, True)
+    assert not ask(federation(a=[POOL]), job(1, cpu=9)).could_ever_run
 
 
 def test_pods_can_use_a_service_account_from_the_same_manifests():
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "build"}}
     template = job(1, cpu=1)[0]
     template = template._replace(spec={**template.spec, "serviceAccountName": "build"})
-    assert not ask(federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)]), [template]).ever
+    assert not ask(federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)]), [template]).could_ever_run
 
     for documents in [account], [None, {"items": 3}, {"kind": "List", "items": ["", account]}]:
         state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=9)])
-        create_accounts(state, documents, "a", "default")
+        create_service_accounts(state, documents, "a", "default")
         assert ask(state, [template]).starts == {"a": 1}
 
 
@@ -202,7 +202,7 @@ def test_device_requests_come_from_claim_templates_in_the_same_manifests():
     pods = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "p"}, "spec": spec}
     state = federation(a=[node("n", cpu=2)], b=[node("n", cpu=2, **{name: 1})])
 
-    answer = ask(state, pod_templates([pods, claims], "default"))
+    answer = ask(state, find_pod_templates([pods, claims], "default"))
 
     assert answer.starts == {"b": 1}
 
@@ -212,7 +212,7 @@ def priced(policy=None):
     clusters = []
     for name, price in PRICES.items():
         machine = node("n", cpu=CORES[name])
-        machine.labels.update({CLUSTER_LABEL: name, "price": str(price)})
+        machine.labels.update({CLUSTER_NAME_LABEL: name, "price": str(price)})
         clusters.append(ClusterDefinition(name=name, nodes=(machine,)))
     return create_state(clusters, policy or Policy())
 

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read
+from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read_trace
 from mcs.planning.playback import simulate_workload
 
 NODES = """\
@@ -35,7 +35,7 @@ def files(tmp_path):
 
 
 def load(paths, **options):
-    return read(paths, **{"clusters": 2, "seed": 0, **options})
+    return read_trace(paths, **{"clusters": 2, "seed": 0, **options})
 
 
 def test_nodes_have_their_milli_gpus_and_the_model_as_a_label(files):

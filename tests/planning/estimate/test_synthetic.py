@@ -2,20 +2,20 @@
 
 import pytest
 
-from mcs.planning.estimate.synthetic import LOAD, MODELS, Size, generate
+from mcs.planning.estimate.synthetic import LOAD, MODELS, WorkloadSize, generate_workload
 
-SIZE = Size(clusters=3, nodes=4, pods=600)
+SIZE = WorkloadSize(clusters=3, nodes=4, pods=600)
 
 
 @pytest.mark.parametrize("model", MODELS)
 def test_a_seed_gives_the_same_workload_again(model):
-    assert generate(model, SIZE, 7) == generate(model, SIZE, 7)
-    assert generate(model, SIZE, 7) != generate(model, SIZE, 8)
+    assert generate_workload(model, SIZE, 7) == generate_workload(model, SIZE, 7)
+    assert generate_workload(model, SIZE, 7) != generate_workload(model, SIZE, 8)
 
 
 @pytest.mark.parametrize("model", MODELS)
 def test_a_workload_has_the_given_size(model):
-    workload = generate(model, SIZE, 1)
+    workload = generate_workload(model, SIZE, 1)
 
     assert [len(cluster.nodes) for cluster in workload.clusters] == [4, 4, 4]
     assert len({pod.name for pod in workload.pods}) == 600
@@ -26,7 +26,7 @@ def test_a_workload_has_the_given_size(model):
 
 @pytest.mark.parametrize("model", MODELS)
 def test_cpu_demand_matches_the_configured_load(model):
-    workload = generate(model, SIZE, 1)
+    workload = generate_workload(model, SIZE, 1)
 
     work = sum(pod.shape.requests["cpu"] * pod.duration_s for pod in workload.pods)
     assert work / workload.sum_capacity("cpu") / workload.arrival_span_s == pytest.approx(
@@ -36,21 +36,21 @@ def test_cpu_demand_matches_the_configured_load(model):
 
 @pytest.mark.parametrize("model", MODELS)
 def test_every_pod_fits_an_empty_node(model):
-    workload = generate(model, SIZE, 1)
+    workload = generate_workload(model, SIZE, 1)
     node = workload.clusters[0].nodes[0]
 
     assert all(pod.shape.fits(node.allocatable) for pod in workload.pods)
 
 
 def test_a_burst_arrives_at_once_in_one_cluster():
-    pods = generate("bursts", SIZE, 1).pods
+    pods = generate_workload("bursts", SIZE, 1).pods
 
     moments = {(pod.arrival_s, pod.source) for pod in pods}
     assert len(moments) < len(pods) / 5
 
 
 def test_diurnal_clusters_peak_at_different_times():
-    workload = generate("diurnal", Size(clusters=2, nodes=4, pods=4000), 1)
+    workload = generate_workload("diurnal", WorkloadSize(clusters=2, nodes=4, pods=4000), 1)
     day_s = workload.arrival_span_s / 3
 
     def by_day(source):
@@ -63,7 +63,7 @@ def test_diurnal_clusters_peak_at_different_times():
 
 
 def test_a_heavy_tail_has_few_pods_with_most_of_the_work():
-    workload = generate("heavy-tail", SIZE, 1)
+    workload = generate_workload("heavy-tail", SIZE, 1)
 
     work = sorted(
         (pod.shape.requests["cpu"] * pod.duration_s for pod in workload.pods), reverse=True

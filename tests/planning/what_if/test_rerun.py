@@ -17,15 +17,15 @@ from mcs.events.observations import (
 from mcs.log.moments import find, parse_moment
 from mcs.log.reader import Ends, fold
 from mcs.planning.estimate.measures import compute_metrics
-from mcs.planning.estimate.synthetic import MODELS, Size, generate
+from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
 from mcs.planning.playback import simulate_workload
-from mcs.planning.what_if.outcome import difference, figures
+from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.recording import Recording, faster, recording_of
-from mcs.planning.what_if.rerun import Change, rerun
+from mcs.planning.what_if.recording import Recording, speed_up_recording, create_recording
+from mcs.planning.what_if.rerun import WhatIfChange, simulate_recording
 from mcs.projections.state import State
 from tests.log_builder import World, delegate, deleted, node, proxy
-from tests.planning.histories import LaggingWorld, Working, busy
+from tests.planning.histories import LaggingWorld, RunningPodsWorld, generate_busy_log
 from tests.random_histories import RandomWorld
 from tests.stored_log import StoredLog
 
@@ -46,11 +46,11 @@ async def record(world, at="") -> Recording:
 
 @pytest.mark.parametrize("at", ["", "dec:70"])
 async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
-    recording = await record(busy(2, pods=100), at)
-    again = rerun(recording, Change())
-    assert len(again.stays) > 40
-    assert figures(again).waits.max_s > 20
-    assert sorted(again.stays, key=str) == sorted(recording.outcome.stays, key=str)
+    recording = await record(generate_busy_log(2, pods=100), at)
+    again = simulate_recording(recording, WhatIfChange())
+    assert len(again.runs) > 40
+    assert compute_statistics(again).waits.max_s > 20
+    assert sorted(again.runs, key=str) == sorted(recording.outcome.runs, key=str)
     assert again.waiting.keys() == recording.outcome.waiting.keys()
 
 
@@ -60,9 +60,9 @@ async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
 @pytest.mark.e2e
 async def test_the_recorded_outcome_is_reproduced_despite_lags_and_other_bindings(seed, at):
     recording = await record(LaggingWorld(seed, pods=120), at)
-    again = rerun(recording, Change())
-    assert len(again.stays) > 60
-    assert sorted(again.stays, key=str) == sorted(recording.outcome.stays, key=str)
+    again = simulate_recording(recording, WhatIfChange())
+    assert len(again.runs) > 60
+    assert sorted(again.runs, key=str) == sorted(recording.outcome.runs, key=str)
 
 
 async def test_node_usage_follows_the_binding_and_not_the_reservation():
@@ -74,12 +74,12 @@ async def test_node_usage_follows_the_binding_and_not_the_reservation():
     world.delegates("c1", "c1", *running)
     recording = await record(world)
     assert {each.node for each in booked} == {"n1", "n2"}
-    assert figures(recording.outcome).clusters["c1"].unused == 1
-    assert figures(rerun(recording, Change())).clusters["c1"].unused == 1
+    assert compute_statistics(recording.outcome).clusters["c1"].unused == 1
+    assert compute_statistics(simulate_recording(recording, WhatIfChange())).clusters["c1"].unused == 1
 
 
 async def test_simulated_pods_wait_during_a_recorded_scheduler_outage():
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1"))
     world.lasts["u1"] = 10
     world.proxies("c1", proxy("u1"))
@@ -87,8 +87,8 @@ async def test_simulated_pods_wait_during_a_recorded_scheduler_outage():
     world.settle()
     world.wait(20)
     recording = await record(world)
-    for change in (Change(), Change(added={"c1": 1})):
-        assert figures(rerun(recording, change)).waits.max_s == 30
+    for change in (WhatIfChange(), WhatIfChange(added={"c1": 1})):
+        assert compute_statistics(simulate_recording(recording, change)).waits.max_s == 30
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -96,13 +96,13 @@ async def test_simulating_a_random_log_is_deterministic(seed):
     world = RandomWorld(seed).run(200)
     for at in ("", f"dec:{len(world.decisions) // 2}"):
         recording = await record(world, at)
-        for change in (Change(), Change(policy="binpack", without=("c1",))):
-            first, second = (msgspec.json.encode(rerun(recording, change)) for _ in range(2))
+        for change in (WhatIfChange(), WhatIfChange(policy="binpack", without=("c1",))):
+            first, second = (msgspec.json.encode(simulate_recording(recording, change)) for _ in range(2))
             assert first == second
 
 
 async def test_pods_move_to_other_clusters_when_a_cluster_loses_its_nodes():
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=4000))
     world.join("c2", node("n2", cpu=1000))
     world.submit("c1", ("early", 60, 500))
@@ -111,43 +111,43 @@ async def test_pods_move_to_other_clusters_when_a_cluster_loses_its_nodes():
     world.wait(100)
     recording = await record(world, "dec:3")
 
-    without = rerun(recording, Change(without=("c1",)))
-    assert {stay.uid: stay.target for stay in without.stays} == {"early": "c2", "late": "c2"}
+    without = simulate_recording(recording, WhatIfChange(without=("c1",)))
+    assert {stay.uid: stay.target for stay in without.runs} == {"early": "c2", "late": "c2"}
     assert without.waiting.keys() == {"large"}
-    assert difference(recording.outcome, without).moved == [("c1", "c2", 2)]
+    assert compare_outcomes(recording.outcome, without).moved == [("c1", "c2", 2)]
 
-    more = rerun(recording, Change(without=("c1",), added={"c2": 1}))
-    assert figures(more).clusters["c2"].nodes == 2
+    more = simulate_recording(recording, WhatIfChange(without=("c1",), added={"c2": 1}))
+    assert compute_statistics(more).clusters["c2"].nodes == 2
     # The added node is a copy of the existing node, so it is also too small.
     assert more.waiting.keys() == {"large"}
 
 
 async def test_a_pod_that_never_ran_gets_the_duration_of_other_pods():
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("short", 10, 1000))
     world.wait(20)
     world.submit("c1", ("long", 10_000, 1000))
     world.submit("c1", ("next", 99, 1000), ("then", 99, 1000))
     world.wait(30)
-    more = rerun(await record(world), Change(added={"c1": 1}))
-    begun = {stay.uid: stay.begin_ms // 1000 for stay in more.stays}
+    more = simulate_recording(await record(world), WhatIfChange(added={"c1": 1}))
+    begun = {stay.uid: stay.begin_ms // 1000 for stay in more.runs}
     assert begun == {"short": 0, "long": 20, "next": 20, "then": 30}
 
 
 async def test_added_nodes_count_only_from_when_their_cluster_joined():
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.wait(1000)
     world.join("c2", node("n2", cpu=1000))
     world.submit("c2", ("first", 100, 1000), ("second", 100, 1000))
     world.wait(100)
-    more = rerun(await record(world), Change(without=("c1",), added={"c2": 1}))
-    assert figures(more).used["cpu"] == pytest.approx(1, abs=0.01)
+    more = simulate_recording(await record(world), WhatIfChange(without=("c1",), added={"c2": 1}))
+    assert compute_statistics(more).used["cpu"] == pytest.approx(1, abs=0.01)
 
 
 async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000))
     world.submit("c1", ("web", 10_000, 1000))
     world.submit("c1", ("waits", 5, 1000), ("given-up", 5, 1000))
@@ -158,8 +158,8 @@ async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
     world.proxies("c1", *(ProxyDeleting(**each, grace_s=0) for each in named))
     world.proxies("c1", *(ProxyGone(**each) for each in named))
     recording = await record(world)
-    again = rerun(recording, Change())
-    (web, waits) = again.stays
+    again = simulate_recording(recording, WhatIfChange())
+    (web, waits) = again.runs
     assert (web.uid, web.end_ms // 1000) == ("web", 30)
     assert (waits.uid, waits.begin_ms // 1000) == ("waits", 30)
     assert not again.waiting
@@ -167,7 +167,7 @@ async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
 
 @pytest.mark.parametrize(("lost", "ends_s"), [(False, 90), (True, 60)])
 async def test_the_recorded_termination_time_applies_unless_the_cluster_was_lost(lost, ends_s):
-    world = Working(Policy(lost_after_s=40 if lost else 1000))
+    world = RunningPodsWorld(Policy(lost_after_s=40 if lost else 1000))
     world.join("c1", node("n1", cpu=1000))
     world.join("c2", node("n2", cpu=2000))
     world.submit("c1", ("web", 10_000, 1000))
@@ -180,7 +180,7 @@ async def test_the_recorded_termination_time_applies_unless_the_cluster_was_lost
     gone = DelegateGone(placement="web.1", namespace="default", name="d", end=End.DELETED)
     world.delegates("c2", "c1", gone)
     world.wait(10)
-    (stay,) = rerun(await record(world), Change(without=("c2",))).stays
+    (stay,) = simulate_recording(await record(world), WhatIfChange(without=("c2",))).runs
     assert (stay.target, stay.end_ms // 1000) == ("c1", ends_s)
 
 
@@ -189,7 +189,7 @@ async def test_a_preempted_pod_restarts_with_its_full_duration():
         ObjectObserved(kind="PriorityClass", name=name, value=value)
         for name, value in (("urgent", "1000"), ("batch", "-10"))
     ]
-    world = Working()
+    world = RunningPodsWorld()
     world.join("c1", node("n1", cpu=1000), *classes)
     for uid, lasts_s in (("batch", 30), ("urgent", 20)):
         world.lasts[uid] = lasts_s
@@ -198,14 +198,14 @@ async def test_a_preempted_pod_restarts_with_its_full_duration():
         world.settle()
         world.wait(10)
     world.wait(90)
-    again = rerun(await record(world), Change())
-    seconds = [(s.uid, s.begin_ms // 1000, s.end_ms // 1000) for s in again.stays]
+    again = simulate_recording(await record(world), WhatIfChange())
+    seconds = [(s.uid, s.begin_ms // 1000, s.end_ms // 1000) for s in again.runs]
     assert seconds == [("batch", 0, 10), ("urgent", 10, 30), ("batch", 30, 60)]
-    assert (figures(again).ran, figures(again).waits.max_s) == (2, 0)
+    assert (compute_statistics(again).ran, compute_statistics(again).waits.max_s) == (2, 0)
 
 
 async def test_autoscaled_nodes_appear_at_their_recorded_time():
-    world = Working()
+    world = RunningPodsWorld()
     pool = NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 4000, "pods": 9})
     world.join("c1", node("n1", cpu=100), pool)
     world.proxies("c1")
@@ -213,17 +213,17 @@ async def test_autoscaled_nodes_appear_at_their_recorded_time():
     world.wait(60)
     world.capacity("c1", node("new", cpu=4000))
     world.wait(1)
-    (stay,) = rerun(await record(world), Change()).stays
+    (stay,) = simulate_recording(await record(world), WhatIfChange()).runs
     assert (stay.node, stay.begin_ms // 1000) == ("new", 60)
 
 
 @pytest.mark.parametrize("policy", ["most-replicas", "binpack"])
 @pytest.mark.parametrize("model", MODELS)
 def test_what_if_and_estimate_report_the_same_waits(model, policy):
-    workload = generate(model, Size(clusters=2, nodes=1, pods=80), 1).faster(3)
+    workload = generate_workload(model, WorkloadSize(clusters=2, nodes=1, pods=80), 1).speed_up(3)
 
     estimated = compute_metrics(simulate_workload(workload, policy))
-    simulated = figures(rerun(recording_of(workload), Change(policy=policy)))
+    simulated = compute_statistics(simulate_recording(create_recording(workload), WhatIfChange(policy=policy)))
 
     assert estimated.waits.max_s > 0
     assert simulated.waits == estimated.waits
@@ -231,14 +231,14 @@ def test_what_if_and_estimate_report_the_same_waits(model, policy):
 
 
 def test_what_if_and_estimate_start_each_pod_at_the_same_time_and_node():
-    workload = generate("bursts", Size(clusters=3, nodes=2, pods=200), 1).faster(2)
+    workload = generate_workload("bursts", WorkloadSize(clusters=3, nodes=2, pods=200), 1).speed_up(2)
     estimate = simulate_workload(workload, Policy().score)
-    outcome = rerun(recording_of(workload), Change())
-    starts = {stay.uid: (stay.target, stay.node, stay.begin_ms) for stay in outcome.stays}
+    outcome = simulate_recording(create_recording(workload), WhatIfChange())
+    starts = {stay.uid: (stay.target, stay.node, stay.begin_ms) for stay in outcome.runs}
     assert starts == {
         run.pod.name: (run.target, run.node, run.begin_s * 1000) for run in estimate.runs
     }
     assert (
-        figures(rerun(faster(recording_of(workload), 4), Change())).waits.mean_s
-        > figures(outcome).waits.mean_s
+        compute_statistics(simulate_recording(speed_up_recording(create_recording(workload), 4), WhatIfChange())).waits.mean_s
+        > compute_statistics(outcome).waits.mean_s
     )

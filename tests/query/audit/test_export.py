@@ -15,7 +15,7 @@ from mcs.projections.state import State
 from mcs.query.audit.export import export
 from mcs.query.audit.verify import verify
 from mcs.testing.snapshots import MemorySnapshots
-from tests.adapters.archive.exports import DEC, OBS, broker, export_of, fill, read_all, stored
+from tests.adapters.archive.exports import DEC, OBS, create_broker, export_to_folder, fill, read_all, get_stored_messages
 from tests.log_builder import World, node, proxy
 from tests.stored_log import StoredLog
 
@@ -26,22 +26,22 @@ async def refused(made, folder):
     """The error of a refused export; checks that the folder is unchanged."""
     before = {path.name: path.read_bytes() for path in folder.iterdir()}
     with pytest.raises(LogLost) as error:
-        await export_of(made, folder)
+        await export_to_folder(made, folder)
     assert {path.name: path.read_bytes() for path in folder.iterdir()} == before
     assert str(folder) in str(error.value)
     return str(error.value)
 
 
 async def test_an_export_into_the_folder_of_another_log_is_rejected(tmp_path):
-    await export_of(broker(3, 3), tmp_path)
+    await export_to_folder(create_broker(3, 3), tmp_path)
 
-    why = await refused(broker(9, 9, identity="other"), tmp_path)
+    why = await refused(create_broker(9, 9, identity="other"), tmp_path)
     assert "another log" in why and "test-observations" in why and "other-observations" in why
 
 
 async def test_an_export_of_a_log_that_lost_its_end_is_rejected(tmp_path):
-    made = broker(9, 9)
-    await export_of(made, tmp_path)
+    made = create_broker(9, 9)
+    await export_to_folder(made, tmp_path)
     made.lose_tail(OBS, 7)
 
     why = await refused(made, tmp_path)
@@ -49,8 +49,8 @@ async def test_an_export_of_a_log_that_lost_its_end_is_rejected(tmp_path):
 
 
 async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_path):
-    made = broker(9, 9)
-    await export_of(made, tmp_path)
+    made = create_broker(9, 9)
+    await export_to_folder(made, tmp_path)
     made.lose_tail(DEC, 4)
     made.store([("mcs.dec.c1.c1", b"another history") for _ in range(6)])
 
@@ -60,8 +60,8 @@ async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_p
 
 
 async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp_path):
-    made = broker(9)
-    await export_of(made, tmp_path)
+    made = create_broker(9)
+    await export_to_folder(made, tmp_path)
     fill(made, 5)
     made.trim(OBS, 12)
 
@@ -69,21 +69,21 @@ async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp
 
 
 async def test_a_trim_of_exported_messages_is_no_loss(tmp_path):
-    made = broker(9, 1)
-    await export_of(made, tmp_path)
-    whole = stored(made)[OBS]
+    made = create_broker(9, 1)
+    await export_to_folder(made, tmp_path)
+    whole = get_stored_messages(made)[OBS]
     made.trim(OBS, 8)
     fill(made, 2)
-    await export_of(made, tmp_path)
-    assert (await read_all(tmp_path))[OBS] == whole + stored(made)[OBS][-2:]
+    await export_to_folder(made, tmp_path)
+    assert (await read_all(tmp_path))[OBS] == whole + get_stored_messages(made)[OBS][-2:]
 
     made.trim(OBS, 12)
-    await export_of(made, tmp_path)
+    await export_to_folder(made, tmp_path)
     assert len((await read_all(tmp_path))[OBS]) == 11
 
 
 async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
-    made = broker(9, 2)
+    made = create_broker(9, 2)
     log = made.connect()
     with open_archive(tmp_path, SystemClock(), segment_messages=3) as archive:
 
@@ -97,12 +97,12 @@ async def test_an_outage_keeps_the_messages_copied_so_far(tmp_path):
         with pytest.raises(Unavailable):
             await export(log, archive, cut)
     assert len((await read_all(tmp_path))[OBS]) == 9
-    await export_of(made, tmp_path)
-    assert await read_all(tmp_path) == stored(made)
+    await export_to_folder(made, tmp_path)
+    assert await read_all(tmp_path) == get_stored_messages(made)
 
 
 async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path):
-    made = broker(2500, 3)
+    made = create_broker(2500, 3)
     reports = []
     log = made.connect()
     with open_archive(tmp_path, SystemClock()) as archive:
@@ -121,13 +121,13 @@ async def test_progress_and_the_number_of_copied_messages_are_reported(tmp_path)
 
 
 async def test_messages_stored_during_an_export_are_left_to_the_next_one(tmp_path):
-    made = broker(5, 3)
+    made = create_broker(5, 3)
     log = made.connect()
     with open_archive(tmp_path, SystemClock()) as archive:
         await export(log, archive, lambda _: fill(made, 3, 3))
         assert [archive.archived(stream).info.last for stream in (OBS, DEC)] == [5, 3]
-    await export_of(made, tmp_path)
-    assert await read_all(tmp_path) == stored(made)
+    await export_to_folder(made, tmp_path)
+    assert await read_all(tmp_path) == get_stored_messages(made)
 
 
 class Growing(StoredLog):
@@ -161,12 +161,12 @@ async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
     world.join("c1", node("n1", cpu=300))
     world.proxies("c1", proxy("u1"), proxy("u2"))
     world.cycle()
-    made = broker()
+    made = create_broker()
     for _, subject, _, data in world.observations:
         made.store([(subject, data)])
     for _, subject, data, _ in world.decisions:
         made.store([(subject, data)])
-    await export_of(made, tmp_path)
+    await export_to_folder(made, tmp_path)
     live, read = State(), State()
     log = made.connect()
     await fold(log, live, await Ends.of(log))
@@ -183,7 +183,7 @@ class Killed(BaseException):
 
 @pytest.mark.parametrize("problem", [Unavailable("no answer"), BadSnapshot("none"), Killed()])
 async def test_a_second_run_adds_the_base_that_the_first_one_did_not_get(tmp_path, caplog, problem):
-    made = broker(9, 9)
+    made = create_broker(9, 9)
     made.trim(DEC, 5)
     bucket = {"base-000000000004": b"the state there"}
 
@@ -202,5 +202,5 @@ async def test_a_second_run_adds_the_base_that_the_first_one_did_not_get(tmp_pat
 
     log = open_folder(tmp_path)
     assert await log.snapshots.load("base-000000000004") == b"the state there"
-    assert log.manifest.missing == 0
+    assert log.manifest.missing_messages == 0
     assert len((await read_all(tmp_path))[DEC]) == 5

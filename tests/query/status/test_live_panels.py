@@ -8,7 +8,7 @@ from rich.console import Console
 from mcs.query.status.live_panels import draw
 from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.nodes import NodeGroup
-from mcs.text.phrases import phrase
+from mcs.text.phrases import build_text
 
 
 def scene(clusters=2, nodes=3, pairs=5, **more):
@@ -24,11 +24,11 @@ def scene(clusters=2, nodes=3, pairs=5, **more):
     ]
     each = Pair(proxy="p", shows="Running", target="c1", node="n1", delegate="Running")
     return Scene(
-        title=phrase("the title"),
-        heading=phrase("the heading"),
+        title=build_text("the title"),
+        heading=build_text("the heading"),
         places=tuple(places),
         pairs=tuple([each] * pairs),
-        tail=tuple(phrase(f"event {number}") for number in range(100)),
+        tail=tuple(build_text(f"event {number}") for number in range(100)),
         tail_title="events: 100",
         **more,
     )

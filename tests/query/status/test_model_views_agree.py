@@ -35,7 +35,7 @@ def test_a_delegate_that_the_kubelet_refused_does_not_count_as_running():
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.FAILED, started=False))
 
-    assert world.state.ledger.placements["u1.1"].holds
+    assert world.state.ledger.placements["u1.1"].holds_capacity
     assert build_status(world.state, now_s=0).running == ()
     assert build_web_view(world.state, 0).clusters[0].pods == {}
 

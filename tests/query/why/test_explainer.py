@@ -20,7 +20,7 @@ from mcs.query.why.explanation import ExplanationBuilder, explain
 from mcs.query.why.why_json import why_data
 from mcs.testing.fork import InlineFork
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 from tests.log_builder import World, node, proxy
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog
@@ -31,7 +31,7 @@ async def explain_from_whole_log(log, moment, key, at):
     formatter, sources, lines = LogFormatter(), FactSources(), []
     async with aclosing(chronicle(log, moment.ends)) as messages:
         async for stored in messages:
-            lines += formatter.lines(stored)
+            lines += formatter.format_message(stored)
     by_message = {}
     for line in lines:
         sources.note(line)
@@ -101,5 +101,5 @@ async def test_an_explanation_names_the_preempted_pod():
     moment = await find(log, parse_moment("", 0.0), await Ends.of(log), 1_800_000_000)
     for name in ("pod-batch", "pod-report"):
         (pod,) = await PodExplainer(log, cache, moment).explain(PodKey("default", name))
-        words = [plain(line.words) for line in pod.explanation.lines]
+        words = [to_plain_text(line.words) for line in pod.explanation.lines]
         assert any(each.endswith("preempting default/pod-batch") for each in words)

@@ -13,12 +13,12 @@ from mcs.projections.state import State
 from mcs.query.cache.fact_sources import FactSources, Position, facts_of
 from mcs.query.why.explanation import ExplanationBuilder, explain, standing
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import plain
+from mcs.text.phrases import to_plain_text
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 
 def stands(world, uid="u1"):
-    return plain(standing(world.state, uid))
+    return to_plain_text(standing(world.state, uid))
 
 
 def test_a_pod_that_cannot_be_created_stands_with_the_reason():
@@ -40,9 +40,9 @@ def world_with(*proxies, cpu=1000):
 def lines_of(world, formatter):
     """Every line of a log, observations first."""
     for message in world.observations:
-        yield from formatter.lines(Stored(*message))
+        yield from formatter.format_message(Stored(*message))
     for sequence, subject, data, _ in world.decisions:
-        yield from formatter.lines(Stored(sequence, subject, 0, data))
+        yield from formatter.format_message(Stored(sequence, subject, 0, data))
 
 
 def explanation_of(world, uid):
@@ -89,7 +89,7 @@ def test_the_verdicts_are_those_at_the_time_of_the_decision():
     found = explanation_of(world, "u2")
 
     assert [(row.cluster, row.score) for row in found.moment.verdicts] == [("c1", 1)]
-    assert "placed default/pod-u2" in plain(found.moment.line.words)
+    assert "placed default/pod-u2" in to_plain_text(found.moment.line.words)
     assert found.moment.position == Position(1, 6)
     assert found.now.verdicts == ()
 
@@ -112,7 +112,7 @@ def test_an_explanation_has_only_lines_about_its_pod():
     world = world_with(proxy("u1"), proxy("u2"))
     world.cycle()
 
-    texts = [plain(line.words) for line in explanation_of(world, "u1").lines]
+    texts = [to_plain_text(line.words) for line in explanation_of(world, "u1").lines]
 
     assert len(texts) == 2
     assert all("pod-u1" in text for text in texts)
@@ -190,5 +190,5 @@ def test_the_stories_of_both_pods_say_who_makes_room():
     world.cycle()
 
     for uid in ("batch", "report"):
-        lines = [plain(line.words) for line in explanation_of(world, uid).lines]
+        lines = [to_plain_text(line.words) for line in explanation_of(world, uid).lines]
         assert said.replace("ml/", "default/pod-") in lines

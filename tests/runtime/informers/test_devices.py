@@ -5,7 +5,7 @@ import pytest
 from mcs.errors import Forbidden, NotFound
 from mcs.events.observations import DelegateObserved, NodeObserved, PodObserved, PodsObserved
 from mcs.kubernetes.objects.devices import DEVICE_CLASSES, RESOURCE_CLAIMS, RESOURCE_SLICES
-from mcs.runtime.informers.devices import ABSENT_S, PAUSE_S
+from mcs.runtime.informers.devices import API_PROBE_INTERVAL_S, RECOUNT_INTERVAL_S
 from tests.agent.observer.test_observer import TO_C1, Target, placed
 
 GPU = "deviceclass.resource.kubernetes.io/gpu"
@@ -51,7 +51,7 @@ async def test_devices_allocated_to_a_pod_are_not_free():
         second = await target.pod("second", nodeName="n1")
         await target.settled()
         await allocate(target.cluster, second, "b")
-        await target.clock.advance(PAUSE_S)
+        await target.clock.advance(RECOUNT_INTERVAL_S)
         await target.settled()
 
         assert target.observer.summarize_capacity().free[GPU] == 0
@@ -70,7 +70,7 @@ async def test_a_device_removed_by_its_driver_counts_as_neither_capacity_nor_usa
     async with target.running():
         change = {"spec": {"devices": [{"name": "b"}]}}
         await target.cluster.patch(RESOURCE_SLICES, "n1-d", change)
-        await target.clock.advance(PAUSE_S)
+        await target.clock.advance(RECOUNT_INTERVAL_S)
         await target.settled()
 
         assert target.observer.summarize_capacity().free[GPU] == 1
@@ -85,7 +85,7 @@ async def test_a_delegate_uses_its_requested_devices_until_its_claim_is_read():
         pod = await target.delegate("delegate", "u1", nodeName="n1")
         await target.settled()
         await allocate(target.cluster, pod, "a", "b")
-        await target.clock.advance(PAUSE_S)
+        await target.clock.advance(RECOUNT_INTERVAL_S)
         await target.settled()
 
     seen = [event.requests[GPU] for event in target.published(TO_C1, DelegateObserved)]
@@ -97,10 +97,10 @@ async def test_a_driver_installed_after_startup_is_detected():
     await target.node("n1")
     async with target.running():
         await publish_devices(target.cluster, "a")
-        await target.clock.advance(PAUSE_S)
+        await target.clock.advance(RECOUNT_INTERVAL_S)
         await target.settled()
         await target.cluster.delete(RESOURCE_SLICES, "n1-d")
-        await target.clock.advance(PAUSE_S)
+        await target.clock.advance(RECOUNT_INTERVAL_S)
         await target.settled()
 
     seen = [event.allocatable.get(GPU) for event in target.published("capacity", NodeObserved)]
@@ -121,7 +121,7 @@ async def test_the_observer_runs_without_the_dra_api_or_permission_to_read_it(re
     async with target.running():
         assert target.pods.devices is None
         refused = False
-        await target.clock.advance(ABSENT_S + PAUSE_S)
+        await target.clock.advance(API_PROBE_INTERVAL_S + RECOUNT_INTERVAL_S)
         await target.settled()
 
     before, after = target.published("capacity", NodeObserved)

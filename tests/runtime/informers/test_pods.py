@@ -7,8 +7,8 @@ import msgspec
 
 from mcs.events.observations import PodObserved
 from mcs.kubernetes.kinds import PODS, Container
-from mcs.kubernetes.pods.ownership import Role
-from mcs.kubernetes.pods.tolerations import OURS
+from mcs.kubernetes.pods.ownership import PodRole
+from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodInformer
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -27,7 +27,7 @@ def pod_manifest(name, *, labels=None, annotations=None, **spec):
 
 
 def proxy_manifest(name):
-    return pod_manifest(name, schedulerName="mcs", tolerations=list(OURS))
+    return pod_manifest(name, schedulerName="mcs", tolerations=list(PROXY_TOLERATIONS))
 
 
 def delegate_manifest(name, *, attempt="1", **spec):
@@ -139,9 +139,9 @@ async def test_handlers_get_the_pod_before_and_after_each_change():
         await bench.delete("a")
         await eventually(lambda: bench.changes and bench.changes[-1][2] is None)
 
-    assert bench.changes[0] == (Role.PROXY, None, "a")
-    assert bench.changes[1] == (Role.PROXY, "a", "a")
-    assert bench.changes[-1] == (Role.PROXY, "a", None)
+    assert bench.changes[0] == (PodRole.PROXY, None, "a")
+    assert bench.changes[1] == (PodRole.PROXY, "a", "a")
+    assert bench.changes[-1] == (PodRole.PROXY, "a", None)
 
 
 async def test_handlers_get_a_deleted_pods_last_state_first():
@@ -163,11 +163,11 @@ async def test_a_relist_calls_handlers_for_every_pod_and_every_deletion():
     async with bench.running() as pods:
         bench.changes.clear()
         pods.replace([pods.transform(p) for p in pods.proxies.values()])
-        assert bench.changes == [(Role.PROXY, "a", "a"), (Role.PROXY, "b", "b")]
+        assert bench.changes == [(PodRole.PROXY, "a", "a"), (PodRole.PROXY, "b", "b")]
 
         bench.changes.clear()
         pods.replace([pods.transform(p) for p in pods.proxies.values() if p.metadata.name == "b"])
-        assert bench.changes == [(Role.PROXY, "a", None), (Role.PROXY, "b", "b")]
+        assert bench.changes == [(PodRole.PROXY, "a", None), (PodRole.PROXY, "b", "b")]
         assert len(pods.proxies) == 1
 
 
@@ -182,7 +182,7 @@ async def test_a_pod_recreated_with_the_same_name_is_treated_as_a_new_pod():
         await eventually(lambda: second.metadata.uid in pods.proxies)
 
         assert first.metadata.uid not in pods.proxies
-    assert (Role.PROXY, "a", None) in bench.changes
+    assert (PodRole.PROXY, "a", None) in bench.changes
 
 
 async def test_a_pod_that_changes_its_role_moves_to_the_other_table():
@@ -194,7 +194,7 @@ async def test_a_pod_that_changes_its_role_moves_to_the_other_table():
         await eventually(lambda: "proxy.1" in pods.delegates)
 
         assert pods.others == {}
-    assert bench.changes == [(Role.DELEGATE, None, "a")]
+    assert bench.changes == [(PodRole.DELEGATE, None, "a")]
     assert bench.used[-1][1] is None
 
 
@@ -240,7 +240,7 @@ async def test_a_deleted_pod_has_a_deletion_timestamp_even_if_no_watch_showed_on
     assert last[-1].metadata.deletion_timestamp is not None
 
 
-async def test_a_pod_that_a_handler_cannot_take_delays_no_other_i8(caplog):
+async def test_a_handler_error_for_one_pod_does_not_delay_other_pods_i8(caplog):
     bench = Bench()
 
     def choke(event):
@@ -255,7 +255,7 @@ async def test_a_pod_that_a_handler_cannot_take_delays_no_other_i8(caplog):
         assert len(pods.proxies) == 3
         await bench.cluster.create(PODS, proxy_manifest("odd-2"), namespace="default")
         await bench.cluster.create(PODS, proxy_manifest("later"), namespace="default")
-        await eventually(lambda: (Role.PROXY, None, "later") in bench.changes)
+        await eventually(lambda: (PodRole.PROXY, None, "later") in bench.changes)
 
     assert COUNTERS == {("objects_skipped", "pods"): 2}
     assert "Pod default/odd-2 is skipped" in caplog.text

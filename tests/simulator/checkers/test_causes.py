@@ -21,13 +21,13 @@ from mcs.events.observations import (
     Verb,
 )
 from tests.log_builder import delegate, deleted, node, proxy
-from tests.simulator.checkers.watched import Watched
+from tests.simulator.checkers.watched import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"uid": "u1", "source": "c1", "namespace": "default", "name": "pod-u1"}
 
 
-class PlacedWorld(Watched):
+class PlacedWorld(CheckedWorld):
     """A log with one proxy that has been placed once."""
 
     def __init__(self):

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.kubernetes.kinds import PODS, SECRETS
 from mcs.testing.api_server.registry import Request
-from tests.simulator.checkers.watched import AGENT, KEYS, Watched
+from tests.simulator.checkers.watched import AGENT, KEYS, CheckedWorld
 
 
 async def create_secret(world, cluster, name, data, **annotations):
@@ -23,7 +23,7 @@ async def create_delegate(world):
 
 @pytest.mark.parametrize(("data", "wrong"), [("1", False), ("2", True), (None, True)])
 async def test_i2_delegate_requires_an_identical_copy_of_its_secret(data, wrong):
-    world = Watched("c1", "c2")
+    world = CheckedWorld("c1", "c2")
     await create_secret(world, "c1", "original", "1")
     if data:
         await create_secret(world, "c2", "copy", data, **{KEYS.copy_of: "original"})
@@ -34,7 +34,7 @@ async def test_i2_delegate_requires_an_identical_copy_of_its_secret(data, wrong)
 
 
 async def test_i7_deleting_an_original_secret_or_a_used_copy_is_a_violation():
-    world = Watched("c1", "c2")
+    world = CheckedWorld("c1", "c2")
     await create_secret(world, "c1", "original", "1")
     await create_secret(world, "c2", "own", "1")
     await create_secret(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
@@ -48,7 +48,7 @@ async def test_i7_deleting_an_original_secret_or_a_used_copy_is_a_violation():
 
 
 async def test_secret_copies_that_no_delegate_uses_are_listed():
-    world = Watched("c1", "c2")
+    world = CheckedWorld("c1", "c2")
     await create_secret(world, "c2", "own", "1")
     await create_secret(world, "c2", "copy", "1", **{KEYS.copy_of: "original"})
     assert world.checkers.copies.list_unused() == ["the copy c2/copy"]

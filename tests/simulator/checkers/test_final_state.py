@@ -7,9 +7,9 @@ from mcs.events.decisions import Cause, PodPlaced, ProxyReleased
 from mcs.events.observations import DelegateRejected, Phase, ResyncStarted
 from mcs.kubernetes.kinds import NODES, PODS
 from simulator.checkers import Violation
-from simulator.checkers.free_capacity import asked
+from simulator.checkers.free_capacity import compute_effective_requests
 from tests.log_builder import delegate, node
-from tests.simulator.checkers.watched import KEYS, Watched, container
+from tests.simulator.checkers.watched import KEYS, CheckedWorld, container
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
@@ -20,7 +20,7 @@ def codes(code):
     return {"containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": code}}}]}
 
 
-class Ends(Watched):
+class Ends(CheckedWorld):
     def ends(self, *, of="I2"):
         """What the last question brings to light."""
         return [text for text in self.found(end=True) if text.startswith(of)]
@@ -33,7 +33,7 @@ class Ends(Watched):
 async def federation(cpu="1", **proxy):
     """A cluster that has joined, with one node and one proxy."""
     world = Ends("c1")
-    await world.furnish(cpu)
+    await world.add_node_to_cluster(cpu)
     uid = await world.proxy(**proxy)
     world.join("c1", node(cpu=int(float(cpu) * 1000)))
     return world, uid
@@ -69,9 +69,9 @@ async def test_a_proxy_that_ended_as_its_delegate_did():
 
 async def test_an_end_is_awaited_until_it_is_reported():
     world, uid = await placed()
-    assert world.checkers.logged.awaits(uid)
+    assert world.checkers.logged.has_open_placement(uid)
     world, uid = await ended()
-    assert not world.checkers.logged.awaits(uid)
+    assert not world.checkers.logged.has_open_placement(uid)
 
 
 async def test_i2_another_phase_than_the_delegates():
@@ -285,5 +285,5 @@ def test_effective_requests():
         "overhead": {"cpu": "50m"},
     }
 
-    assert asked(spec) == {"cpu": 950}
-    assert asked({**spec, "initContainers": [side, container("500m")]}) == {"cpu": 650}
+    assert compute_effective_requests(spec) == {"cpu": 950}
+    assert compute_effective_requests({**spec, "initContainers": [side, container("500m")]}) == {"cpu": 650}

@@ -7,7 +7,7 @@ from mcs.events.constraints import Group
 from mcs.events.decisions import ClusterRemoved, PodPlaced
 from mcs.events.observations import DelegateRejected, ResyncStarted
 from tests.log_builder import deleted, node, proxy
-from tests.simulator.checkers.watched import Watched
+from tests.simulator.checkers.watched import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 
@@ -16,7 +16,7 @@ def member(uid, *, size=2, spread=False, **fields):
     return proxy(uid, group=Group(name="train", size=size, spread=spread), **fields)
 
 
-class GangWorld(Watched):
+class GangWorld(CheckedWorld):
     """A log with two clusters and the given members of a gang."""
 
     def __init__(self, *members):

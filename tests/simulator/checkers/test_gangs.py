@@ -16,7 +16,7 @@ async def group(*names, cpu="600m", where=ONE_CLUSTER, clusters=("c1",), **field
     """Create clusters with one CPU each, and the named members of a gang of size two."""
     world = Ends(*clusters)
     for cluster in clusters:
-        await world.furnish(cluster=cluster)
+        await world.add_node_to_cluster(cluster=cluster)
         world.join(cluster, node(cpu=1000))
     await join(world, *names, cpu=cpu, where=where, **fields)
     return world

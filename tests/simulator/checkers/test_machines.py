@@ -2,8 +2,8 @@
 
 import pytest
 
-from mcs.agent.observer.new_nodes import NewNodes
-from simulator.campaign import silenced
+from mcs.agent.observer.new_nodes import NewNodeBuffer
+from simulator.campaign import suppress_logging
 from simulator.plan import Burst, ClusterPlan, Plan
 from simulator.runner import run
 from tests.defects.defect import Defect, Edit
@@ -13,7 +13,7 @@ from tests.defects.of_autoscaling import HAS_NO_PATIENCE
 TAKES_NEW_NODES = Defect(
     "a new node is published before the pod that waited for it is bound",
     ("I11",),
-    (Edit(NewNodes.holds, "if not self._is_awaited(after)", "if True"),),
+    (Edit(NewNodeBuffer.hold_if_awaited, "if not self._is_awaited(after)", "if True"),),
 )
 
 
@@ -42,8 +42,8 @@ TWO_TARGETS = plan("c2", "c3", workload=[burst("ours", "c1", 5)])
 
 
 @pytest.mark.parametrize("plan", [NODE_FOR_ANOTHER_POD, TWO_TARGETS])
-def test_no_machine_is_bought_twice_i11(plan):
-    with silenced():
+def test_no_node_is_provisioned_twice_for_one_pod_i11(plan):
+    with suppress_logging():
         assert run(plan).failure == ""
 
 
@@ -51,5 +51,5 @@ def test_no_machine_is_bought_twice_i11(plan):
     ("defect", "plan"), [(TAKES_NEW_NODES, NODE_FOR_ANOTHER_POD), (HAS_NO_PATIENCE, TWO_TARGETS)]
 )
 def test_redundant_scale_up_is_detected(defect, plan):
-    with silenced(), defect.switched_on():
+    with suppress_logging(), defect.switched_on():
         assert run(plan).invariant == "I11"

@@ -8,7 +8,7 @@ from mcs.events import subjects
 from mcs.kubernetes.kinds import EVENTS, SECRETS
 from mcs.ports import Stream
 from simulator.checkers.permissions import includes_subject
-from tests.simulator.checkers.watched import Watched
+from tests.simulator.checkers.watched import CheckedWorld
 
 SECRET = "hunter2-hunter2"
 
@@ -42,7 +42,7 @@ def test_wildcard_pattern_includes_only_narrower_subjects(pattern, subject, insi
     ],
 )
 def test_i9_reading_a_forbidden_subject_is_a_violation(process, subject):
-    world = Watched()
+    world = CheckedWorld()
     world.checkers.read(process, subject)
 
     (text,) = world.found()
@@ -63,14 +63,14 @@ def test_i9_reading_a_forbidden_subject_is_a_violation(process, subject):
     ],
 )
 def test_reading_a_permitted_subject_is_allowed(process, subject):
-    world = Watched()
+    world = CheckedWorld()
     world.checkers.read(process, subject)
 
     assert world.found() == []
 
 
 def test_i9_source_only_agent_reading_target_decisions_is_a_violation():
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1", roles=("source",))
     world.checkers.read("agent-c1-1", "mcs.dec.c1.*")
 
@@ -78,7 +78,7 @@ def test_i9_source_only_agent_reading_target_decisions_is_a_violation():
 
 
 def test_i9_writing_to_the_subject_of_another_cluster_is_a_violation():
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1")
     at = world.broker.streams[Stream.OBSERVATIONS].last
     message = (world.observations[-1][1], world.observations[-1][3])
@@ -91,7 +91,7 @@ def test_i9_writing_to_the_subject_of_another_cluster_is_a_violation():
 
 
 async def test_i10_secret_in_a_message_log_record_object_or_error_is_a_violation():
-    world = Watched("c1", secrets={SECRET: SECRETS.path()})
+    world = CheckedWorld("c1", secrets={SECRET: SECRETS.path()})
     cluster = world.clusters["c1"]
     await cluster.create(
         SECRETS,

@@ -9,10 +9,10 @@ from mcs.events.decisions import PodPlaced, SchedulerClaimed, SchedulerHeartbeat
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import DelegateGone, End, NodeObserved, Phase, ResyncStarted, Verb
 from mcs.ports import Stream
-from mcs.projections.membership import Admission, Membership
+from mcs.projections.membership import FrameAdmission, Membership
 from simulator.checkers import Violation
 from tests.log_builder import delegate, deleted, node, pod, proxy
-from tests.simulator.checkers.watched import Watched
+from tests.simulator.checkers.watched import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 
@@ -29,7 +29,7 @@ def again(event, attempt, **fields):
 
 
 def test_a_correct_log_violates_nothing():
-    world = Watched()
+    world = CheckedWorld()
     event = placed(world)
     world.observe("c1", DELEGATES, ResyncStarted(), delegate(event.placement, node="n1"))
     world.observe("c1", DELEGATES, delegate(event.placement, phase=Phase.SUCCEEDED))
@@ -43,7 +43,7 @@ def test_a_correct_log_violates_nothing():
 
 
 def test_i1_two_live_placements():
-    world = Watched()
+    world = CheckedWorld()
     event = placed(world)
     world.decide(again(event, 2))
 
@@ -54,7 +54,7 @@ def test_i1_two_live_placements():
 
 
 def test_i1_a_placement_decided_twice():
-    world = Watched()
+    world = CheckedWorld()
     event = placed(world)
     world.observe("c1", DELEGATES, ResyncStarted(), delegate(event.placement, node="n1"))
     gone = DelegateGone(
@@ -68,7 +68,7 @@ def test_i1_a_placement_decided_twice():
 
 
 def test_i3_a_cycle_decided_in_another_state():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     world.state.backlog.proxies["u1"].attempts += 1
     world.state.backlog.refresh("u1")
@@ -78,7 +78,7 @@ def test_i3_a_cycle_decided_in_another_state():
 
 
 def test_i4_a_broken_chain_ends_the_replay():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], previous="0" * 32)
@@ -89,7 +89,7 @@ def test_i4_a_broken_chain_ends_the_replay():
 
 
 def test_i3_other_observations_than_the_decision_had():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], observations_digest="0" * 32)
@@ -99,7 +99,7 @@ def test_i3_other_observations_than_the_decision_had():
 
 
 def test_i4_a_cycle_that_does_not_follow_from_its_state():
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))
     world.mark()
 
@@ -107,7 +107,7 @@ def test_i4_a_cycle_that_does_not_follow_from_its_state():
 
 
 def test_i4_a_missing_frame_of_a_cycle():
-    world = Watched()
+    world = CheckedWorld()
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], index=1, count=2)
     world.broker.store([(cycle.messages[0][0], codec.encode(frame))])
@@ -116,7 +116,7 @@ def test_i4_a_missing_frame_of_a_cycle():
 
 
 def test_i4_a_claim_of_a_term_that_is_not_the_next():
-    world = Watched()
+    world = CheckedWorld()
     cycle = frame_cycle(world.state, 7, (SchedulerClaimed(term=7, id="x"),))
     world.broker.store(cycle.messages)
 
@@ -124,7 +124,7 @@ def test_i4_a_claim_of_a_term_that_is_not_the_next():
 
 
 def test_i4_a_decision_of_an_old_term():
-    world = Watched()
+    world = CheckedWorld()
     world.decide(SchedulerClaimed(term=2, id="x"))
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
     world.broker.store(cycle.messages)
@@ -133,7 +133,7 @@ def test_i4_a_decision_of_an_old_term():
 
 
 def test_i5_a_booking_where_nothing_is_free():
-    world = Watched()
+    world = CheckedWorld()
     event = placed(world)
     world.observe("c1", subjects.PROXY, proxy("u2"))
     world.decide(msgspec.structs.replace(again(event, 1), uid="u2", placement="u2.1"))
@@ -146,7 +146,7 @@ def test_i5_a_booking_where_nothing_is_free():
 
 
 def test_a_release_frees_bookings_but_not_running_delegates():
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy("u1"), proxy("u2")))
     world.cycle()
     world.delegates("c1", "c1", delegate("u2.1", node="n1"))
@@ -159,12 +159,12 @@ def test_a_release_frees_bookings_but_not_running_delegates():
 
     plain = world.checkers.journal.checker.plain
     assert list(plain.charges) == ["u2.1"]
-    assert plain.used(("c1", "n1")) == world.state.inventory.used("c1", "n1")
+    assert plain.used(("c1", "n1")) == world.state.inventory.get_used("c1", "n1")
 
 
 @pytest.mark.parametrize(("where", "why"), [("elsewhere", "never observed"), ("n2", "cordoned")])
 def test_i5_a_booking_on_a_node_that_takes_no_pods(where, why):
-    world = Watched()
+    world = CheckedWorld()
     event = placed(world)
     world.observe("c1", subjects.CAPACITY, node("n2", cordoned=True))
     world.decide(again(event, 2, node=where))
@@ -173,13 +173,13 @@ def test_i5_a_booking_on_a_node_that_takes_no_pods(where, why):
 
 
 def test_i6_a_frame_that_is_folded_twice(monkeypatch):
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     honest = Membership.admit
 
     def trusting(self, frame, sequence, digest, elapsed_ms):
         verdict = honest(self, frame, sequence, digest, elapsed_ms)
-        return Admission.ACCEPTED if verdict is Admission.OLD else verdict
+        return FrameAdmission.ACCEPTED if verdict is FrameAdmission.OLD else verdict
 
     monkeypatch.setattr(Membership, "admit", trusting)
     _, subject, _, data = world.observations[-1]
@@ -190,7 +190,7 @@ def test_i6_a_frame_that_is_folded_twice(monkeypatch):
 
 
 def test_i6_an_acknowledged_message_is_missing():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     last = world.broker.streams[Stream.OBSERVATIONS].last
     tell = world.checkers.acknowledged
@@ -203,7 +203,7 @@ def test_i6_an_acknowledged_message_is_missing():
 
 
 def test_i6_a_stored_message_has_changed():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     stored = world.broker.streams[Stream.OBSERVATIONS].messages
     stored[1] = msgspec.structs.replace(stored[1], data=b"{}")
@@ -212,7 +212,7 @@ def test_i6_a_stored_message_has_changed():
 
 
 def test_an_injected_loss_is_no_violation():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     assert world.found() == []
     world.broker.lose_tail(Stream.OBSERVATIONS, 2)
@@ -223,7 +223,7 @@ def test_an_injected_loss_is_no_violation():
 
 
 def test_a_trim_loses_nothing():
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
     world.broker.trim(Stream.OBSERVATIONS, 3)
 
@@ -231,7 +231,7 @@ def test_a_trim_loses_nothing():
 
 
 def test_i9_a_frame_of_another_cluster_that_counts(monkeypatch):
-    world = Watched()
+    world = CheckedWorld()
     placed(world)
 
     def credulous(subject, data):

@@ -11,12 +11,12 @@ from mcs.projections.state import State
 from simulator.checkers.checkers import CHECKS_PER_DIGEST_CHECK
 from simulator.checkers.state_diff import copy_state, find_differences, find_digest_defects
 from tests.log_builder import delegate, node, pod, proxy
-from tests.simulator.checkers.watched import Watched
+from tests.simulator.checkers.watched import CheckedWorld
 
 
 def populated_world():
     """Build a log whose state has an entry in every table."""
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1", node(), pod("other", "n1", 100), proxies=(proxy(), proxy("u2", cpu=9000)))
     world.cycle()
     channel = subjects.delegate_channel("c1")
@@ -78,7 +78,7 @@ def test_scheduler_state_behind_the_replay_is_not_compared():
 
 def test_i3_digest_that_omits_a_proxy_field_is_detected(monkeypatch):
     def forgetful(self):
-        return self._digest.settle(
+        return self._digest.compute(
             lambda uid: (p := self.proxies.get(uid)) and msgspec.structs.replace(p, attempts=0)
         )
 
@@ -149,7 +149,7 @@ def test_i3_wrong_or_corrupt_snapshot_is_a_violation():
 
 def test_i3_serialization_that_loses_a_table_is_a_violation(monkeypatch):
     monkeypatch.setattr(Backlog, "restore", lambda *_: None)
-    world = Watched()
+    world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))
     world.cycle()
     for _ in range(8):

@@ -15,10 +15,10 @@ from mcs.events.decisions import (
 )
 from mcs.events.observations import Phase, ResyncStarted
 from mcs.kubernetes.kinds import NODES, PODS, SECRETS
-from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, virtual_node
+from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, format_virtual_node_name
 from mcs.testing.api_server.registry import Request
 from tests.log_builder import delegate
-from tests.simulator.checkers.watched import AGENT, Watched
+from tests.simulator.checkers.watched import AGENT, CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
@@ -56,7 +56,7 @@ def evicted(uid):
     return ProxyEvicted(uid=uid, placement=f"{uid}.1", reason=Cause.DELEGATE_DELETED, **PLACE)
 
 
-class WritesWorld(Watched):
+class WritesWorld(CheckedWorld):
     """A world that ignores violations by cycles, because these tests append arbitrary decisions."""
 
     def write_violations(self):
@@ -66,7 +66,7 @@ class WritesWorld(Watched):
 async def running():
     """Create a placed proxy whose delegate is bound to a node."""
     world = WritesWorld("c1", "c2")
-    await world.furnish()
+    await world.add_node_to_cluster()
     uid = await world.proxy()
     world.decide(placed(uid))
     await world.delegate(uid)
@@ -75,7 +75,7 @@ async def running():
 
 async def create_virtual_node(world, target="c2"):
     labels = {VIRTUAL_NODE_TAINT: PROVIDER}
-    manifest = {"metadata": {"name": virtual_node(target), "labels": labels}}
+    manifest = {"metadata": {"name": format_virtual_node_name(target), "labels": labels}}
     await world.clusters["c1"].create(NODES, manifest)
 
 
@@ -124,7 +124,7 @@ async def test_i1_two_delegates_that_could_both_run_are_a_violation(deleting):
     if deleting:
         await world.clusters["c1"].delete(PODS, "d", namespace="default", grace_s=30)
     world.decide(placed(uid, 2, target="c2"))
-    await world.furnish(cluster="c2")
+    await world.add_node_to_cluster(cluster="c2")
     await world.delegate(uid, attempt=2, cluster="c2", node="")
 
     (text,) = world.write_violations()

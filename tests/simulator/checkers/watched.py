@@ -31,7 +31,7 @@ class ManualClock:
         return self.now_ns / 1e9
 
 
-class Watched(World):
+class CheckedWorld(World):
     """A log builder that writes to an in-memory broker, with clusters and checkers attached."""
 
     def __init__(self, *clusters, **options):
@@ -86,7 +86,7 @@ class Watched(World):
 
     # -- clusters ------------------------------------------------------------------------------
 
-    async def furnish(self, cpu="1", cluster="c1"):
+    async def add_node_to_cluster(self, cpu="1", cluster="c1"):
         """Add a node named `n1` to a cluster."""
         await add_node(
             self.clusters[cluster],

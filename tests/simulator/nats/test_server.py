@@ -58,7 +58,7 @@ class ServerFixture:
     def __init__(self, **options):
         self.broker = MemoryBroker(VirtualClock())
         self.server = MemoryNats(self.broker)
-        self.client = self.server.client(**options)
+        self.client = self.server.create_client(**options)
 
     @property
     def first(self):

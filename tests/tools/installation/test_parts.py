@@ -92,7 +92,7 @@ def test_mcs_kubernetes_selects_another_kubernetes_version(cache, builds, tmp_pa
     assert parts.locate("kubernetes")["kubelet"].is_relative_to(cache)
 
     monkeypatch.setenv("MCS_KUBERNETES", "1.33")
-    assert parts.kubernetes_minor() == (1, 33)
+    assert parts.get_kubernetes_minor() == (1, 33)
     assert parts.locate("kubernetes")["kubelet"] == tmp_path / "assets" / "kubelet"
 
 

@@ -6,7 +6,7 @@ from typing import Final
 import yaml
 
 from mcs import __version__
-from tools.packaging.chart.templates import templates
+from tools.packaging.chart.templates import generate_templates
 from tools.packaging.chart.values import values_schema, values_yaml
 
 CHART: Final = Path(__file__).parents[3] / "deploy" / "helm" / "mcs"
@@ -28,7 +28,7 @@ def files() -> dict[str, str]:
         "Chart.yaml": yaml.safe_dump(about, sort_keys=False),
         "values.yaml": values_yaml(),
         "values.schema.json": values_schema(),
-        **{f"templates/{name}": text for name, text in templates().items()},
+        **{f"templates/{name}": text for name, text in generate_templates().items()},
     }
 
 

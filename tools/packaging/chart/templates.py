@@ -6,15 +6,15 @@ from typing import Any, Final
 import yaml
 
 from mcs.deployment.manifests import (
-    SCHEDULER,
-    UI,
-    agent_manifests,
-    scheduler_objects,
+    SCHEDULER_APP,
+    UI_APP,
+    render_agent_manifests,
+    build_scheduler_objects,
     to_yaml,
-    ui_objects,
+    build_ui_objects,
 )
-from mcs.deployment.rbac import CERT_CONTROLLER, ROLES
-from mcs.deployment.rights import AGENT
+from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
+from mcs.deployment.rights import AGENT_APP
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.json_data import Json
 from mcs.settings import SOURCE, TARGET
@@ -38,13 +38,13 @@ _FILE_BY_KIND: Final = {
 """The template file of each kind that has its own. Other kinds go into their process's file."""
 
 
-def templates() -> dict[str, str]:
+def generate_templates() -> dict[str, str]:
     """Return the text of each Helm template, by file name."""
     files: dict[tuple[str, str], list[TemplateDocument]] = {}
     processes = {
         "agent": _render_agent(),
-        "scheduler": _render_nats_client("scheduler", scheduler_objects),
-        "ui": _render_nats_client("ui", ui_objects),
+        "scheduler": _render_nats_client("scheduler", build_scheduler_objects),
+        "ui": _render_nats_client("ui", build_ui_objects),
     }
     for process, documents in processes.items():
         for document in documents:
@@ -69,13 +69,13 @@ def _render_agent() -> Iterator[TemplateDocument]:
 
     def objects(
         *,
-        roles: tuple[str, ...] = ROLES,
+        roles: tuple[str, ...] = SOURCE_AND_TARGET,
         own: bool = True,
         limited: bool = True,
         refuse_while_away: bool = False,
         **settings: Any,
     ) -> list[Any]:
-        manifests = agent_manifests(
+        manifests = render_agent_manifests(
             _build_settings("agent", **settings),
             cluster=cluster,
             roles=roles,
@@ -170,10 +170,10 @@ def _load_objects(manifests: str, placeholders: dict[str, str]) -> list[Any]:
             continue
         pod = item["spec"]["template"]["spec"]
         pod[placeholders["pod"]] = None
-        if item["metadata"]["name"] in {AGENT, SCHEDULER, UI}:
+        if item["metadata"]["name"] in {AGENT_APP, SCHEDULER_APP, UI_APP}:
             (container,) = pod["containers"]
             # The web UI always has one replica.
-            if item["metadata"]["name"] != UI:
+            if item["metadata"]["name"] != UI_APP:
                 item["spec"]["replicas"] = placeholders["replicas"]
             container["resources"] = placeholders["resources"]
             container["env"].append(placeholders["options"])

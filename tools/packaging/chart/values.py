@@ -14,9 +14,9 @@ import yaml
 from mcs.commands import agent, manifests, scheduler, ui
 from mcs.commands.cli_support.option_types import Text
 from mcs.commands.cli_support.options import nats_options
-from mcs.deployment.manifests import agent_objects, scheduler_objects, ui_objects
-from mcs.deployment.nats_server import secret_name
-from mcs.deployment.rbac import ROLES
+from mcs.deployment.manifests import build_agent_objects, build_scheduler_objects, build_ui_objects
+from mcs.deployment.nats_server import get_default_secret_name
+from mcs.deployment.rbac import SOURCE_AND_TARGET
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.names import MAX_CLUSTER_NAME
 
@@ -80,8 +80,8 @@ def values() -> list[Value]:
     roles = Value(
         "roles",
         "source: pods are created here; target: pods run here.",
-        list(ROLES),
-        {"type": "array", "items": {"enum": list(ROLES)}, "minItems": 1, "uniqueItems": True},
+        list(SOURCE_AND_TARGET),
+        {"type": "array", "items": {"enum": list(SOURCE_AND_TARGET)}, "minItems": 1, "uniqueItems": True},
     )
     own = ("cluster", "foreign-certificate", "refuse-while-away", "api-server")
     return [
@@ -117,7 +117,7 @@ def _process(name: str, own: list[Value]) -> Value:
     parts = (
         _switch("enabled", "")._replace(default=name == "agent"),
         *own,
-        secret._replace(default=secret_name(name), help="Secret that `mcs nats` wrote; '': none."),
+        secret._replace(default=get_default_secret_name(name), help="Secret that `mcs nats` wrote; '': none."),
         *([replicas] if name != "ui" else []),
         Value("resources", "", container["resources"], {"type": "object"}),
         Value("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),
@@ -129,9 +129,9 @@ def _container(process: str) -> Any:
     """As `mcs manifests` prints it."""
     settings = DeploymentSettings(image="", namespace="", nats="-", nats_secret="-", domain="-")
     objects: list[Any] = [
-        *agent_objects(settings, cluster=""),
-        *scheduler_objects(settings),
-        *ui_objects(settings),
+        *build_agent_objects(settings, cluster=""),
+        *build_scheduler_objects(settings),
+        *build_ui_objects(settings),
     ]
     containers = [
         container

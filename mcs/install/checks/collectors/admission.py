@@ -8,14 +8,14 @@ import binascii
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, cast
 
-from mcs.deployment.rights import SECRET
-from mcs.deployment.workloads import RESTRICTED_CONTAINER, RESTRICTED_POD
+from mcs.deployment.rights import WEBHOOK_SECRET
+from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
 from mcs.install.checks.cluster_facts import Refusal, Webhook
-from mcs.kubernetes.admission.registration import WEBHOOK, drift
+from mcs.kubernetes.admission.registration import WEBHOOK, build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
-from mcs.kubernetes.objects.gateway_slices import SERVICE, SLICES
+from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL, ENDPOINT_SLICES
 from mcs.kubernetes.pods.ownership import is_proxy
 from mcs.names import NO_CLUSTER, Keys
 from mcs.ports import Cluster
@@ -50,7 +50,7 @@ async def webhook(
     days_left: Callable[[bytes], float],
 ) -> Webhook:
     """How the webhooks are registered. ``wanted``: the objects of `mcs manifests agent`;
-    ``days_left``: until a certificate (PEM) expires.
+    ``get_days_until_expiry``: until a certificate (PEM) expires.
     """
     hooks = _hooks(registered)
     clients = [cast(Json, each.get("clientConfig") or {}) for each in hooks]
@@ -61,7 +61,7 @@ async def webhook(
     bundles = [_decoded(each.get("caBundle")) for each in clients]
     authority = data.get(CA, b"")
     return Webhook(
-        differs=drift(_rules(wanted), registered) is not None,
+        differs=build_drift_patch(_rules(wanted), registered) is not None,
         trusted=all(bundle and authority in bundle for bundle in bundles),
         days=days_left(data[CERTIFICATE]) if data.get(CERTIFICATE) else None,
         service=service.get("name", ""),
@@ -86,7 +86,7 @@ def _rules(wanted: Sequence[Json]) -> Json:
 async def _certificate(cluster: Cluster, namespace: str) -> dict[str, bytes]:
     """The Secret that agents serve with; empty if we may not read it."""
     try:
-        secret = await cluster.get(SECRETS, SECRET, namespace=namespace)
+        secret = await cluster.get(SECRETS, WEBHOOK_SECRET, namespace=namespace)
     except (NotFound, Forbidden):
         return {}
     return {key: _decoded(value) for key, value in (secret.data or {}).items()}
@@ -95,8 +95,8 @@ async def _certificate(cluster: Cluster, namespace: str) -> dict[str, bytes]:
 async def _endpoints(cluster: Cluster, service: dict[str, str]) -> int:
     if not service:
         return 0
-    label = f"{SERVICE}={service['name']}"
-    slices = await cluster.list(SLICES, namespace=service["namespace"], labels=label)
+    label = f"{SERVICE_NAME_LABEL}={service['name']}"
+    slices = await cluster.list(ENDPOINT_SLICES, namespace=service["namespace"], labels=label)
     endpoints = [each for item in slices.items for each in item.endpoints or ()]
     return sum(each.conditions.ready is not False for each in endpoints)
 
@@ -163,7 +163,7 @@ def _pod(size: tuple[str, str] | None, annotations: Mapping[str, str]) -> Json:
         "name": "main",
         "image": "registry.k8s.io/pause:3.10",
         "resources": {"requests": requests, "limits": requests},
-        "securityContext": RESTRICTED_CONTAINER | RESTRICTED_POD,
+        "securityContext": RESTRICTED_CONTAINER_CONTEXT | RESTRICTED_POD_CONTEXT,
     }
     return {
         "metadata": {"generateName": "mcs-check-", "annotations": dict(annotations)},

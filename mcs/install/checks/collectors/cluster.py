@@ -9,16 +9,16 @@ from typing import Any, Final
 
 import msgspec
 
-from mcs.deployment.manifests import agent_objects
-from mcs.deployment.rbac import ROLES
-from mcs.deployment.results import result_objects
+from mcs.deployment.manifests import build_agent_objects
+from mcs.deployment.rbac import SOURCE_AND_TARGET
+from mcs.deployment.results import build_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors import admission, installation
 from mcs.install.checks.collectors.preflight import identify
 from mcs.install.checks.collectors.virtual_nodes import virtual_nodes
-from mcs.kubernetes.admission.registration import registered_home
+from mcs.kubernetes.admission.registration import find_fallback_cluster
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, Kind, Unread
 from mcs.names import DEFAULT_DOMAIN, NAMESPACE_ENABLED, NAMESPACE_LABEL, Keys
@@ -44,15 +44,15 @@ async def read_cluster(
             ahead_s=identity.ahead_s,
             domain=admission.domain_of(registered),
         )
-        home = registered_home(registered or {})
-        wanted = agent_objects(
+        home = find_fallback_cluster(registered or {})
+        wanted = build_agent_objects(
             DeploymentSettings(
                 image="", namespace=known.namespace, nats="", domain=known.domain or DEFAULT_DOMAIN
             ),
             cluster=known.name if known.member else home,
             own_certificate=False,
             refuse_while_away=not home,
-            roles=known.member.roles if known.member else ROLES,
+            roles=known.member.roles if known.member else SOURCE_AND_TARGET,
         )
         parts = await asyncio.gather(
             _installation(cluster, known, wanted, clock.now() + identity.ahead_s),
@@ -120,7 +120,7 @@ async def _admission(
 async def _placement(cluster: Cluster, known: ClusterFacts) -> dict[str, Any]:
     nodes, missing = await asyncio.gather(
         virtual_nodes(cluster, Keys(known.domain or DEFAULT_DOMAIN)),
-        installation.differences(cluster, result_objects([])),
+        installation.differences(cluster, build_result_objects([])),
     )
     # Argo Workflows itself has other definitions.
     lacking = tuple(f"{each.kind} {each.name}" for each in missing if each.missing)

@@ -6,15 +6,15 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, cast
 
-from mcs.deployment.kinds import kind_of
+from mcs.deployment.kinds import derive_kind
 from mcs.errors import NotFound
 from mcs.install.checks.cluster_facts import InstalledWorkload, ObjectDifference
-from mcs.kubernetes.admission.registration import drift
+from mcs.kubernetes.admission.registration import build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.kubernetes.status import rollout
-from mcs.kubernetes.status.delegate_start import has_started, start_problem
-from mcs.kubernetes.status.delegate_status import shown
+from mcs.kubernetes.status.delegate_start import has_started, describe_start_problem
+from mcs.kubernetes.status.delegate_status import extract_status
 from mcs.ports import Cluster
 from mcs.settings import LeaseSettings
 
@@ -33,12 +33,12 @@ async def differences(cluster: Cluster, wanted: Sequence[Json]) -> tuple[ObjectD
 async def _difference(cluster: Cluster, wanted: Json) -> ObjectDifference | None:
     metadata = cast(dict[str, str], wanted["metadata"])
     name, namespace = metadata["name"], metadata.get("namespace", "")
-    kind = kind_of(wanted)
+    kind = derive_kind(wanted)
     try:
         actual = await cluster.read(kind, name, namespace=namespace)
     except NotFound:
         return ObjectDifference(kind.name, name, missing=True)
-    return ObjectDifference(kind.name, name) if drift(wanted, actual) else None
+    return ObjectDifference(kind.name, name) if build_drift_patch(wanted, actual) else None
 
 
 async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWorkload, ...], str]:
@@ -49,10 +49,10 @@ async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWo
     )
     problems: dict[str, str] = {}
     for pod in pods.items:
-        status = shown(pod)
+        status = extract_status(pod)
         process = (pod.metadata.labels or {}).get("app.kubernetes.io/name", "")
         if not has_started(status, deleting=pod.metadata.deletion_timestamp is not None):
-            problems[process] = start_problem(status) or problems.get(process, "")
+            problems[process] = describe_start_problem(status) or problems.get(process, "")
     found = tuple(
         InstalledWorkload(
             name=each.metadata.name,
@@ -62,7 +62,7 @@ async def workloads(cluster: Cluster, namespace: str) -> tuple[tuple[InstalledWo
         )
         for each in deployments.items
     )
-    names = (rollout.environment(each).get("MCS_CLUSTER") for each in deployments.items)
+    names = (rollout.get_environment(each).get("MCS_CLUSTER") for each in deployments.items)
     return found, next(filter(None, names), "")
 
 

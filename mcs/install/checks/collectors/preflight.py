@@ -7,8 +7,8 @@ import datetime as dt
 from collections.abc import Sequence
 from typing import Final, NamedTuple, cast
 
-from mcs.agent.webhook.identity import REVIEWS
-from mcs.deployment.kinds import kind_of
+from mcs.agent.webhook.identity import SELF_SUBJECT_REVIEWS
+from mcs.deployment.kinds import derive_kind
 from mcs.errors import ClusterError, Forbidden, NotFound
 from mcs.install.checks.check import CheckResult, run_checks
 from mcs.install.checks.preflight import PREFLIGHT, PreflightFacts
@@ -75,7 +75,7 @@ async def preflight(
 async def identify(cluster: Cluster, clock: Clock) -> Identity:
     """Ask the API server who we are, and read its clock from the answer. Raises ClusterError."""
     before_s = clock.now()
-    review = await cluster.create(REVIEWS, {"apiVersion": REVIEWS.api, "kind": REVIEWS.name})
+    review = await cluster.create(SELF_SUBJECT_REVIEWS, {"apiVersion": SELF_SUBJECT_REVIEWS.api, "kind": SELF_SUBJECT_REVIEWS.name})
     here_s = (before_s + clock.now()) / 2
     at = review.metadata.creation_timestamp
     # Kubernetes cuts off the fraction of a second: half a second on average.
@@ -87,7 +87,7 @@ async def _denied(cluster: Cluster, objects: Sequence[Json]) -> tuple[str, ...]:
     """What we may not do of what applying the objects takes."""
     needed: dict[tuple[str, str, str, str], None] = {}
     for manifest in objects:
-        kind = kind_of(manifest)
+        kind = derive_kind(manifest)
         namespace = str(cast(Json, manifest["metadata"]).get("namespace", ""))
         # A role with rights that its creator lacks takes `escalate`, its binding `bind`.
         verbs = ("create", "patch", *(("escalate", "bind") if kind.name in _ROLES else ()))

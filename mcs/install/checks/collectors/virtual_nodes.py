@@ -8,7 +8,7 @@ from typing import Final
 from mcs.errors import ClusterError, Unavailable
 from mcs.install.checks.cluster_facts import VirtualNode
 from mcs.kubernetes.kinds import NODES, Node
-from mcs.kubernetes.nodes.virtual_nodes import OURS
+from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS
 from mcs.names import Keys
 from mcs.ports import Cluster, HttpRequest
 
@@ -18,7 +18,7 @@ _SHOWN: Final = 300  # bytes of an error
 
 async def virtual_nodes(cluster: Cluster, keys: Keys) -> dict[str, VirtualNode]:
     """The virtual nodes, by target. Raises ClusterError."""
-    ours = ",".join(f"{key}={value}" for key, value in OURS.items())
+    ours = ",".join(f"{key}={value}" for key, value in VIRTUAL_NODE_LABELS.items())
     nodes = (await cluster.list(NODES, labels=ours)).items
     targets = [(node.metadata.labels or {}).get(keys.target, "") for node in nodes]
     found = await asyncio.gather(*(_virtual_node(cluster, node) for node in nodes))

@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
-from mcs.deployment.manifests import agent_objects
+from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.install.checks.collectors.cluster import read_cluster
-from mcs.install.checks.collectors.preflight import REVIEWS
+from mcs.install.checks.collectors.preflight import SELF_SUBJECT_REVIEWS
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.log_builder import World, node
@@ -24,8 +24,8 @@ class Cluster(MemoryCluster):
     """It also says who asks."""
 
     async def create(self, kind, manifest, **options):
-        if kind is REVIEWS:
-            return msgspec.convert({"metadata": {"name": "r"}}, REVIEWS.type)
+        if kind is SELF_SUBJECT_REVIEWS:
+            return msgspec.convert({"metadata": {"name": "r"}}, SELF_SUBJECT_REVIEWS.type)
         return await super().create(kind, manifest, **options)
 
 
@@ -43,7 +43,7 @@ async def test_a_registration_differs_only_if_no_option_explains_it(name, option
     world = World()
     world.join("c1", node())
     cluster = Cluster("c1", StillClock())
-    made = agent_objects(SETTINGS, **{"cluster": "c1"} | options)
+    made = build_agent_objects(SETTINGS, **{"cluster": "c1"} | options)
     (hooks,) = (each for each in made if each["kind"] == WEBHOOKS.name)
     await cluster.create(WEBHOOKS, hooks)
 

@@ -4,14 +4,14 @@ import pytest
 
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
-from mcs.deployment.manifests import agent_objects
+from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.install.checks.check import Level
 from mcs.install.checks.collectors.preflight import preflight
 from tests.adapters.kubernetes.api_servers import FakeServer
 
 SETTINGS = DeploymentSettings(image="r/mcs:1", namespace="mcs-system", nats="", nats_secret="")
-OBJECTS = agent_objects(SETTINGS, cluster="c1")
+OBJECTS = build_agent_objects(SETTINGS, cluster="c1")
 DELETED = {
     "apiVersion": "v1",
     "kind": "Namespace",
