@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from bench.machine import describe_machine
-from bench.report import BenchmarkResult, print_results, print_progress
+from bench.report import BenchmarkResult, print_progress, print_results
 from bench.saved_runs import SavedRun, save_run
 
 _FOLDER = Path(__file__).parent

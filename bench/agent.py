@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from bench.clusters import AdminClient
+from bench.kubernetes_client import AdminClient
 from bench.large_cluster import EtcdClient, LargeCluster
 from bench.report import Report, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import JetStream

@@ -22,9 +22,15 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from bench.cycles import InMemoryScheduler, TimedCycle
-from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, make_uid, build_proxy_observed
+from bench.observation_writer import (
+    ObservationWriter,
+    build_proxy_observed,
+    make_cluster_names,
+    make_uid,
+    split_into_chunks,
+)
 from bench.report import Report, parse_arguments
-from bench.shapes import PodShape, build_node_observed, make_node_name, generate_shapes
+from bench.shapes import PodShape, build_node_observed, generate_shapes, make_node_name
 from mcs.events import subjects
 from mcs.events.constraints import Constraints, Requirement, Term
 from mcs.events.observations import NodeObserved, PodGone, PodObserved, ProxyObserved

@@ -14,8 +14,16 @@ from functools import partial
 
 import msgspec
 
-from bench.clusters import TARGET_BY_KIND, AdminClient, PodKind, PodTimestamps, PodWatch, build_pod, run_concurrently
 from bench.costs import ProcessUsage, RequestCounts, UsageMeter, read_write_counts, sum_counts
+from bench.kubernetes_client import (
+    TARGET_BY_KIND,
+    AdminClient,
+    PodKind,
+    PodTimestamps,
+    PodWatch,
+    build_pod,
+    run_concurrently,
+)
 from bench.report import Report, median, print_progress
 from bench.stages import PlacementTrace, report_stages
 from tools.federation import Federation
@@ -104,7 +112,9 @@ async def measure_bursts(bench: KubernetesBenchmark) -> None:
                 staged = kind == "elsewhere" and number == 0
                 result = await _run_burst(bench, size, kind, staged=staged)
                 rounds[kind].append(result)
-                print_progress(f"{size} {kind}: Running {result.up_s:.2f} s, gone {result.down_s:.2f} s")
+                print_progress(
+                    f"{size} {kind}: Running {result.up_s:.2f} s, gone {result.down_s:.2f} s"
+                )
         plain = rounds.pop("plain")
         for kind, elected in rounds.items():
             _report_bursts(bench.report, f"{size} {kind}", size, elected, plain)
@@ -131,7 +141,9 @@ async def measure_container_bursts(bench: KubernetesBenchmark) -> None:
     )
 
 
-async def _run_burst(bench: KubernetesBenchmark, size: int, kind: PodKind, *, staged: bool) -> BurstResult:
+async def _run_burst(
+    bench: KubernetesBenchmark, size: int, kind: PodKind, *, staged: bool
+) -> BurstResult:
     names = bench.names(size)
     answered: dict[str, tuple[float, float]] = {}
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from bench.clusters import AdminClient
+from bench.kubernetes_client import AdminClient
 from tools.federation import Federation
 from tools.process.processes import Process
 from tools.servers.nats import NatsServer

@@ -30,10 +30,10 @@ import msgspec
 import numpy as np
 
 from bench.cycles import InMemoryScheduler, TimedCycle
-from bench.observation_writer import ObservationWriter, make_cluster_names, build_proxy_observed
-from bench.report import Report, parse_arguments, median, print_progress
+from bench.observation_writer import ObservationWriter, build_proxy_observed, make_cluster_names
+from bench.report import Report, median, parse_arguments, print_progress
 from bench.sampling_profiler import SamplingProfiler
-from bench.shapes import PodShape, make_cluster_labels, build_node_observed, generate_shapes
+from bench.shapes import PodShape, build_node_observed, generate_shapes, make_cluster_labels
 from mcs.events import subjects
 from mcs.events.decisions import Policy
 
@@ -121,7 +121,10 @@ class GeneratedFederation:
         for index, name in enumerate(self.names):
             self.feed.join(name)
             labels = make_cluster_labels(index, name) if case.kind == "rules" else {}
-            nodes = (build_node_observed(number, labels=labels) for number in range(self.nodes_per_cluster))
+            nodes = (
+                build_node_observed(number, labels=labels)
+                for number in range(self.nodes_per_cluster)
+            )
             self.feed.resync(name, subjects.CAPACITY, nodes)
         self.core.settle()
 
@@ -147,7 +150,10 @@ class GeneratedFederation:
             self.feed.observe(next(names), subjects.CAPACITY, *changed)
 
     def _submit_shapes(self, pod_shapes: list[PodShape]) -> None:
-        events = [build_proxy_observed(self._serial + number, shape) for number, shape in enumerate(pod_shapes)]
+        events = [
+            build_proxy_observed(self._serial + number, shape)
+            for number, shape in enumerate(pod_shapes)
+        ]
         self._serial += len(pod_shapes)
         self.feed.observe(next(self._sources), subjects.PROXY, *events)
 
@@ -306,7 +312,9 @@ def main() -> None:
             took = time.process_time() - began
             print_progress(f"{case.name}: {took:.1f} s")
             if took > patience:
-                print_progress(f"skipping the rest of this curve: the case took over {patience:g} s")
+                print_progress(
+                    f"skipping the rest of this curve: the case took over {patience:g} s"
+                )
                 break
     if "rules".startswith(options.only):
         report_rules(report, pods, 3000 if options.short else 50_000)

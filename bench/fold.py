@@ -16,9 +16,9 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from bench import cases
-from bench.cases import FoldCase
-from bench.report import Report, parse_arguments, median, print_progress
+from bench import fold_cases
+from bench.fold_cases import FoldCase
+from bench.report import Report, median, parse_arguments, print_progress
 from bench.sampling_profiler import SamplingProfiler
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.ports import Stored
@@ -78,20 +78,22 @@ def measure(report: Report, case: FoldCase, rounds: int) -> None:
 
 def main() -> None:
     """Measure all cases."""
-    options = parse_arguments(__doc__, clusters=20, nodes=1000, pods=400_000, events=1_000_000, rounds=3)
+    options = parse_arguments(
+        __doc__, clusters=20, nodes=1000, pods=400_000, events=1_000_000, rounds=3
+    )
     if options.short:
         options.clusters, options.nodes, options.pods = 10, 200, 40_000
         options.events, options.rounds = 60_000, 1
     size = (options.clusters, options.nodes)
     makers: list[Callable[[], FoldCase]] = [
-        lambda: cases.build_node_resync(*size),
-        lambda: cases.build_pod_resync(*size, options.pods, columns=False),
-        lambda: cases.build_pod_resync(*size, options.pods, columns=True),
-        lambda: cases.build_steady_changes(*size, options.events),
-        lambda: cases.build_pod_lifecycles(
+        lambda: fold_cases.build_node_resync(*size),
+        lambda: fold_cases.build_pod_resync(*size, options.pods, columns=False),
+        lambda: fold_cases.build_pod_resync(*size, options.pods, columns=True),
+        lambda: fold_cases.build_steady_changes(*size, options.events),
+        lambda: fold_cases.build_pod_lifecycles(
             options.clusters, min(50, options.nodes), options.events // 4
         ),
-        lambda: cases.build_mixed_case(options.events),
+        lambda: fold_cases.build_mixed_case(options.events),
     ]
     report = Report("fold")
     for make in makers:

@@ -16,9 +16,23 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
-from bench.bursts import NAMESPACE, PODS_PATH, PAUSE_S, KubernetesBenchmark, measure_bursts, measure_container_bursts, collect_delegates
-from bench.clusters import TARGET_BY_KIND, OPEN_NAMESPACE_LABELS, AdminClient, PodKind, build_pod
+from bench.bursts import (
+    NAMESPACE,
+    PAUSE_S,
+    PODS_PATH,
+    KubernetesBenchmark,
+    collect_delegates,
+    measure_bursts,
+    measure_container_bursts,
+)
 from bench.costs import read_webhook_totals
+from bench.kubernetes_client import (
+    OPEN_NAMESPACE_LABELS,
+    TARGET_BY_KIND,
+    AdminClient,
+    PodKind,
+    build_pod,
+)
 from bench.report import Report, parse_arguments, percentile
 from bench.stages import PlacementTrace, report_stages
 from mcs.demo.scenarios import fastest_s, scenarios
@@ -136,14 +150,18 @@ async def _containers(report: Report, *, short: bool) -> None:
 
 
 @asynccontextmanager
-async def _prepared(federation: Federation, report: Report, *, short: bool) -> AsyncIterator[KubernetesBenchmark]:
+async def _prepared(
+    federation: Federation, report: Report, *, short: bool
+) -> AsyncIterator[KubernetesBenchmark]:
     """Start the clusters, with an open namespace each."""
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(federation)
         bench = KubernetesBenchmark(federation, report, short=short)
         for name, plane in federation.planes.items():
             opened = {"apiVersion": "v1", "kind": "Namespace"}
-            await plane.apply({**opened, "metadata": {"name": NAMESPACE, "labels": OPEN_NAMESPACE_LABELS}})
+            await plane.apply(
+                {**opened, "metadata": {"name": NAMESPACE, "labels": OPEN_NAMESPACE_LABELS}}
+            )
             await plane.api.wait(
                 f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/default", lambda _: True
             )

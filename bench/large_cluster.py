@@ -19,7 +19,7 @@ from uuid import UUID
 import aiohttp
 import msgspec
 
-from bench.clusters import AdminClient
+from bench.kubernetes_client import AdminClient
 from tools.cluster.api import Object
 from tools.cluster.controlplane import ControlPlane
 

@@ -16,8 +16,13 @@ from typing import Final
 
 import msgspec
 
-from bench.cases import build_delegate_observed, write_delegate_events
-from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, build_proxy_observed
+from bench.fold_cases import build_delegate_observed, write_delegate_events
+from bench.observation_writer import (
+    ObservationWriter,
+    build_proxy_observed,
+    make_cluster_names,
+    split_into_chunks,
+)
 from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream
 from mcs.events import subjects
@@ -109,7 +114,9 @@ class LoadGenerator:
         """Yield frames that submit `pods` pods, `size` per frame, cycling through the sources."""
         for number, batch in enumerate(split_into_chunks(range(pods), size)):
             events = [
-                build_proxy_observed(self.submitted + offset, self._shapes[(self.submitted + offset) % 32])
+                build_proxy_observed(
+                    self.submitted + offset, self._shapes[(self.submitted + offset) % 32]
+                )
                 for offset in range(len(batch))
             ]
             self.submitted += len(batch)
@@ -128,7 +135,10 @@ class LoadGenerator:
             task.add_done_callback(sending.discard)
         await asyncio.gather(*sending)
         await self.wait_until_placed()
-        return {build_proxy_observed(number, self._shapes[0]).uid for number in range(first, self.submitted)}
+        return {
+            build_proxy_observed(number, self._shapes[0]).uid
+            for number in range(first, self.submitted)
+        }
 
     async def submit_burst(self, pods: int) -> float:
         """Submit pods as fast as possible, and return the placements per second in server time."""

@@ -140,7 +140,9 @@ def build_pod_observed(serial: int, node: str) -> PodObserved:
     )
 
 
-def build_proxy_observed(serial: int, shape: PodShape, *, namespace: str = "default") -> ProxyObserved:
+def build_proxy_observed(
+    serial: int, shape: PodShape, *, namespace: str = "default"
+) -> ProxyObserved:
     """Return the observation of a pending proxy. Its creation time increases with `serial`."""
     name = f"step-{serial}"
     minute, second = divmod(serial // 1000 % 3600, 60)

@@ -28,9 +28,9 @@ from typing import Any, Final, TypeVar
 
 import aiohttp
 
-from bench.observation_writer import ObservationWriter, make_cluster_names, build_proxy_observed
+from bench.observation_writer import ObservationWriter, build_proxy_observed, make_cluster_names
 from bench.recorded import Recording, recorded
-from bench.report import Report, parse_arguments, median, percentile, print_progress
+from bench.report import Report, median, parse_arguments, percentile, print_progress
 from bench.shapes import build_node_observed, generate_shapes
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
@@ -203,7 +203,9 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
         print_progress(case)
         for name in make_cluster_names(clusters):
             feed.join(name)
-            feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(nodes)))
+            feed.resync(
+                name, subjects.CAPACITY, (build_node_observed(number) for number in range(nodes))
+            )
             await store(log, written)
             written.clear()
         reader = await log.read(Stream.OBSERVATIONS, after=feed.sequence)

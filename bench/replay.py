@@ -19,11 +19,11 @@ from collections.abc import Callable
 import msgspec
 
 from bench.recorded import Recording, recorded
-from bench.report import Report, parse_arguments, median, print_progress
+from bench.report import Report, median, parse_arguments, print_progress
 from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.log.reader import Ends, fold
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.rerun import WhatIfChange, simulate_recording
+from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
 from mcs.ports import Stream
 from mcs.projections.state import State
 from mcs.query.audit.verify import verify

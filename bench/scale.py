@@ -28,11 +28,17 @@ from typing import IO, Final
 
 import msgspec
 
-from bench.cases import to_columnar_events
 from bench.cycles import InMemoryScheduler
-from bench.observation_writer import ObservationWriter, split_into_chunks, make_cluster_names, build_pod_observed, build_proxy_observed
+from bench.fold_cases import to_columnar_events
+from bench.observation_writer import (
+    ObservationWriter,
+    build_pod_observed,
+    build_proxy_observed,
+    make_cluster_names,
+    split_into_chunks,
+)
 from bench.report import Report, parse_arguments, percentile, print_progress
-from bench.shapes import PodShape, build_node_observed, make_node_name, generate_shapes
+from bench.shapes import PodShape, build_node_observed, generate_shapes, make_node_name
 from mcs.adapters.process.clock import SystemClock
 from mcs.adapters.process.fork import ProcessFork
 from mcs.events import subjects
@@ -94,7 +100,9 @@ def write(pipe: IO[bytes], sizes: Sizes) -> None:
         feed.join(name)
     each = sizes.pods // sizes.clusters
     for place, name in enumerate(names):
-        feed.resync(name, subjects.CAPACITY, (build_node_observed(number) for number in range(sizes.nodes)))
+        feed.resync(
+            name, subjects.CAPACITY, (build_node_observed(number) for number in range(sizes.nodes))
+        )
         found = (
             build_pod_observed(place * each + number, make_node_name(number % sizes.nodes))
             for number in range(each)
@@ -127,7 +135,10 @@ def _changes(feed: ObservationWriter, names: list[str], sizes: Sizes, each: int)
         for number in range(0, count, 5):
             name = next(turn)
             place = names.index(name)
-            changed = [build_node_observed((number + at) % sizes.nodes, generation=generation) for at in range(5)]
+            changed = [
+                build_node_observed((number + at) % sizes.nodes, generation=generation)
+                for at in range(5)
+            ]
             serial += 1
             pod = build_pod_observed(serial, make_node_name(serial % sizes.nodes))
             left = PodGone(uid=build_pod_observed(gone[place], "").uid)

@@ -20,7 +20,7 @@ from mcs.events.constraints import (
     Toleration,
 )
 from mcs.events.observations import NodeObserved
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 
 GIB: Final = 1 << 30
 ZONES: Final = 10
@@ -120,7 +120,9 @@ _AFFORDABLE: Final = Term(labels=(Requirement(key="price", operator="Lt", values
 
 
 def _build_preferences(number: int) -> Iterator[Preference]:
-    favorite = Requirement(key=CLUSTER_NAME_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",))
+    favorite = Requirement(
+        key=CLUSTER_NAME_LABEL, operator="In", values=(f"c{1 + number % 10:04d}",)
+    )
     yield Preference(weight=80, term=Term(labels=(favorite,)))
     fast = Requirement(key="pool", operator="In", values=("fast",))
     yield Preference(weight=20, term=Term(labels=(fast,)))

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bench.clusters import PodTimestamps
+from bench.kubernetes_client import PodTimestamps
 from bench.report import Report, median, percentile
 from mcs.adapters.nats.event_log import JetStream
 from mcs.events import codec

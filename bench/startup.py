@@ -20,7 +20,7 @@ from typing import TypeVar
 
 from bench.recorded import _CLUSTERS, Recording, _Federation, _Writer, recorded
 from bench.replay import decode
-from bench.report import Report, parse_arguments, median, print_progress
+from bench.report import Report, median, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
 from mcs.adapters.nats.streams import apply_streams

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple, Self
 
-from bench.report import Report, parse_arguments, median, percentile
+from bench.report import Report, median, parse_arguments, percentile
 from mcs.events import codec
 from mcs.events.decisions import PodPlaced, SchedulerClaimed
 from mcs.ports import Stream
@@ -123,7 +123,9 @@ async def main() -> None:
         for plane in federation.planes.values():
             await plane.add_nodes(2)
         await federation.add_scheduler()
-        takeovers = [await measure_takeover(federation, f"round-{number}") for number in range(rounds)]
+        takeovers = [
+            await measure_takeover(federation, f"round-{number}") for number in range(rounds)
+        ]
     report, floor = Report("takeover"), SchedulerSettings().silence_s
     for what, values in (
         ("kill -9 to the claim", [takeover.claimed_s for takeover in takeovers]),

@@ -32,7 +32,7 @@ from mcs.errors import (
     Uncertain,
 )
 from mcs.query.errors import NotInLog
-from mcs.text.phrases import replace_control_characters
+from mcs.text.styled_text import replace_control_characters
 
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 

@@ -13,7 +13,7 @@ import msgspec
 
 from mcs.events.decisions import Policy
 from mcs.events.observations import NodePoolObserved
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.names import DEFAULT_DOMAIN
 
 SOURCE: Final = "source"

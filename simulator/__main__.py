@@ -14,7 +14,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 
 from mcs.commands.cli_support.options import epilog
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
 from simulator.campaign import SeedBlock, run_seeds, suppress_logging
 from simulator.plan_generator import generate_plan
 from simulator.runner import RunResult, run

@@ -91,7 +91,9 @@ class SimulatedCluster:
         even in
         its source cluster.
         """
-        local_cluster = self.name if "target" in self.plan.roles and schema >= SCHEMA_WITH_LOCAL_PODS else ""
+        local_cluster = (
+            self.name if "target" in self.plan.roles and schema >= SCHEMA_WITH_LOCAL_PODS else ""
+        )
         self.api.mutators[:] = [_prioritize, admission(self._keys, home=local_cluster)]
 
     async def set_up(self) -> None:

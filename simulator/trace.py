@@ -6,7 +6,16 @@ from collections.abc import Iterator
 
 from mcs.testing.virtual_time import EPOCH_S
 from mcs.text.log_lines import LogFormatter, format_log_columns
-from mcs.text.phrases import StyledText, bad, cluster, good, build_text, to_plain_text, quiet, wait
+from mcs.text.styled_text import (
+    StyledText,
+    bad,
+    build_text,
+    cluster,
+    good,
+    quiet,
+    to_plain_text,
+    wait,
+)
 from simulator.runner import RunResult
 from simulator.world import TraceNote
 
@@ -71,7 +80,9 @@ def _format_log(result: RunResult) -> Iterator[tuple[float, StyledText]]:
             if line.quiet:
                 continue
             _, position, clusters, text = format_log_columns(line)
-            formatted = build_text(_pad(clusters, _ACTOR_WIDTH), _pad(position, _POSITION_WIDTH), text)
+            formatted = build_text(
+                _pad(clusters, _ACTOR_WIDTH), _pad(position, _POSITION_WIDTH), text
+            )
             yield stored.time_ns / 1e9 - EPOCH_S, formatted
 
 
@@ -83,7 +94,9 @@ def _format_notes(result: RunResult) -> Iterator[tuple[float, StyledText]]:
 def _format_note(note: TraceNote) -> StyledText:
     if not note.process:
         return build_text(wait(f"—— {note.text.strip()}"))
-    return build_text(_pad(build_text(quiet(note.process)), _ACTOR_WIDTH), " " * _POSITION_WIDTH, note.text)
+    return build_text(
+        _pad(build_text(quiet(note.process)), _ACTOR_WIDTH), " " * _POSITION_WIDTH, note.text
+    )
 
 
 def _pad(text: StyledText, width: int) -> StyledText:

@@ -13,7 +13,7 @@ from typing import Any, Final, assert_never
 from mcs.errors import ClusterError, NotFound, Unreachable
 from mcs.events.observations import Verb
 from mcs.kubernetes.kinds import NAMESPACES, NODES, PODS, Pod
-from mcs.kubernetes.pods.ownership import is_gated
+from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.pod_groups import ONE_CLUSTER, SPREAD
 from mcs.names import GATE as MCS_GATE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL

@@ -32,12 +32,12 @@ from mcs.testing.virtual_time import VirtualClock
 from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.checkers import Checkers
-from simulator.checkers.machines import GROW_WITHIN_S
+from simulator.checkers.scale_ups import GROW_WITHIN_S
 from simulator.clusters import NAMESPACE, POD_MARKER, SECRET, SimulatedCluster
-from simulator.earlier_agents import create_older_controllers
 from simulator.faulty_cluster import connect_faulty_cluster
 from simulator.faulty_log import FaultyLog, FaultySnapshots, SkewedClock
 from simulator.nats.server import MemoryNats
+from simulator.older_agents import create_older_controllers
 from simulator.plan import Plan, Upgrade, list_process_names
 from simulator.process_instance import Network, ProcessInstance
 from simulator.process_log import ProcessLog, ProcessObserver

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 from mcs.events.forecasts import Forecast
 from mcs.planning.estimate.alibaba_trace import read_trace
+from mcs.planning.estimate.autoscaler import AutoscalerSettings
 from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
+from mcs.planning.estimate.workload_simulation import WorkloadSimulation
 from mcs.planning.forecast import forecast
-from mcs.planning.growth import AutoscalerSettings
-from mcs.planning.playback import WorkloadSimulation
 from mcs.planning.workload import create_random
 
 LOADS = {"steady": 1.3, "bursts": 1.4, "diurnal": 1.3, "heavy-tail": 1.5}

@@ -159,7 +159,9 @@ class RandomWorld(World):
 
     def leave_delegate_unscheduled(self):
         """Leave a delegate unscheduled until its pod is placed elsewhere."""
-        known = [p for p in self.state.ledger.placements.values() if p.stage is PlacementStage.DECIDED]
+        known = [
+            p for p in self.state.ledger.placements.values() if p.stage is PlacementStage.DECIDED
+        ]
         known = [p for p in known if p.live and p.decided and p.target in self.epochs]
         if not known:
             return

@@ -3,7 +3,14 @@
 import pytest
 
 from mcs.errors import BadName
-from mcs.names import Keys, PodKey, parse_cluster_name, format_delegate_name, format_placement_id, split_placement
+from mcs.names import (
+    Keys,
+    PodKey,
+    format_delegate_name,
+    format_placement_id,
+    parse_cluster_name,
+    split_placement,
+)
 
 
 @pytest.mark.parametrize("name", ["c1", "a", "0-0", "a" * 59])
@@ -33,7 +40,9 @@ def test_a_delegates_name_says_where_it_comes_from():
 
 def test_long_and_distinct_names_end_in_a_hash_and_stay_within_the_limit():
     long = [format_delegate_name("c1", PodKey("default", "x" * 250 + end)) for end in ("a", "b")]
-    salted = [format_delegate_name("c1", PodKey("default", "web-0"), salt=uid) for uid in ("u1", "u2")]
+    salted = [
+        format_delegate_name("c1", PodKey("default", "web-0"), salt=uid) for uid in ("u1", "u2")
+    ]
 
     assert len(set(long)) == len(set(salted)) == 2
     assert {len(name) for name in long} == {253}

@@ -9,7 +9,7 @@ from mcs.events.frames import DecisionFrame, ObservationFrame
 from mcs.events.observations import DelegateObserved, Phase, ProxyObserved
 from mcs.ports import Stored
 from mcs.text.log_lines import LogFormatter, format_log_line
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 README = Path(__file__).parents[1] / "README.md"
 PLACE = re.compile(r"^(\d\d):(\d\d):(\d\d)\.(\d{3})  (?:obs|dec) (\d+) ", re.MULTILINE)
@@ -62,6 +62,8 @@ def test_the_excerpt_of_the_log_is_what_mcs_prints():
         hours, minutes, seconds, milliseconds = clock
         time_ns = ((hours * 60 + minutes) * 60 + seconds) * 10**9 + milliseconds * 10**6
         stored = Stored(sequence, subject, time_ns, codec.encode(frame))
-        printed += [to_plain_text(format_log_line(each)) for each in formatter.format_message(stored)]
+        printed += [
+            to_plain_text(format_log_line(each)) for each in formatter.format_message(stored)
+        ]
 
     assert printed == excerpt

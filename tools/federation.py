@@ -37,12 +37,12 @@ from tools.cluster.kubelet import NodeOptions
 from tools.cluster.machine import Machine
 from tools.polling import eventually
 from tools.process.free_ports import PortLease, reserve_port
+from tools.process.managed_resource import ManagedResource
 from tools.process.processes import Process
-from tools.process.started import ManagedResource
-from tools.servers.members import FederationCredentials
 from tools.servers.nats import NatsServer
 from tools.servers.nats_cluster import NatsCluster
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.nats_credentials import FederationCredentials
+from tools.servers.partitionable_link import PartitionableLink
 
 # Three new NATS servers may need this long to elect a leader.
 _ELECTION_TIMEOUT_S = 90.0
@@ -103,7 +103,9 @@ class Federation(ManagedResource):
         self.folder = Path(tempfile.mkdtemp(prefix="mcs-federation-"))
         self.planes = {name: ControlPlane(name, options, node) for name in clusters}
         machines = [plane.machine.host for plane in self.planes.values() if plane.machine]
-        self.members = FederationCredentials(self.folder / "members", clusters, ["127.0.0.1", *machines])
+        self.members = FederationCredentials(
+            self.folder / "members", clusters, ["127.0.0.1", *machines]
+        )
         nats = {**self.members.configuration(), **(nats or {})}
         if machines:
             # A machine has its own network namespace, so it cannot reach the host's loopback.
@@ -231,7 +233,9 @@ class Federation(ManagedResource):
                 await asyncio.sleep(time.monotonic() - began_s)
             return result
 
-        return await eventually(check, what=what, timeout_s=timeout_s, details=self.format_log_tails)
+        return await eventually(
+            check, what=what, timeout_s=timeout_s, details=self.format_log_tails
+        )
 
     def format_log_tails(self, names: Iterable[str] = ()) -> str:
         """Return the last log lines of the named mcs processes, or of all if none is named."""

@@ -21,7 +21,7 @@ from opentelemetry.trace import SpanContext, Status, StatusCode, TraceFlags
 
 import mcs
 from mcs.errors import Refused, Unavailable
-from mcs.text.spans import PodSpan
+from mcs.text.trace_spans import PodSpan
 
 _RETRYABLE_STATUSES: Final = {429, 502, 503, 504}
 """The HTTP status codes after which OTLP allows a client to resend spans.

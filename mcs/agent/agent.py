@@ -27,8 +27,8 @@ from mcs.agent.leader_election import LeaderElector
 from mcs.agent.membership import (
     Epoch,
     check_cluster_name,
-    fetch_cluster_uid,
     end_epoch_on_removal,
+    fetch_cluster_uid,
     join,
     leave,
     watch_for_newer_agent,

@@ -6,7 +6,7 @@ import logging
 from functools import partial
 
 from mcs.errors import ClusterError, Forbidden, NotFound, Unreachable
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_PROPERTY_KINDS, convert_properties_to_labels
+from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS, convert_properties_to_labels
 from mcs.ports import Clock, Cluster
 from mcs.runtime.retry import retry
 

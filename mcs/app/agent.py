@@ -26,7 +26,7 @@ from mcs.agent.agent import Agent
 from mcs.agent.cluster_properties import read_property_labels
 from mcs.agent.controllers import CONTROLLERS, grant_namespace_access
 from mcs.agent.leader_election import LeaderElector
-from mcs.agent.waiting import describe_wait_reasons
+from mcs.agent.wait_reasons import describe_wait_reasons
 from mcs.app.availability import SchedulerAvailability
 from mcs.app.log_source import LogSource, meter_certificate, wait_for_log
 from mcs.app.process import (

@@ -11,7 +11,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.app.process import ProcessSettings, serve_metrics
 from mcs.app.webhook import WebhookSettings, build_webhook_registration
-from mcs.deployment.rights import AGENT_APP
+from mcs.deployment.permissions import AGENT_APP
 from mcs.settings import AgentSettings
 
 

@@ -18,7 +18,7 @@ from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_
 from mcs.adapters.nats.event_log import JetStream, connect
 from mcs.adapters.nats.tls import read_certificate_expiry
 from mcs.adapters.process.clock import SystemClock
-from mcs.app.member_rights import check_permissions
+from mcs.app.member_permissions import check_permissions
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME
 from mcs.errors import NoStream, Unavailable
@@ -103,7 +103,9 @@ async def reached(url: str) -> AsyncGenerator[str, None]:
     if not url.startswith("kubernetes://"):
         yield url
         return
-    from mcs.adapters.kubernetes.port_forward import open_port_forward  # half a second, and few need it
+    from mcs.adapters.kubernetes.port_forward import (
+        open_port_forward,  # half a second, and few need it
+    )
 
     async with open_port_forward(url) as near:
         yield near
@@ -134,11 +136,15 @@ def reader_of(source: LogSource) -> str:
 
 def meter_certificate(source: LogSource, registry: CollectorRegistry) -> None:
     """Report when the certificate for NATS expires, if there is one. Raises BadSettings."""
-    from mcs.adapters.process.metrics import register_certificate_expiry_metric  # only processes have metrics
+    from mcs.adapters.process.metrics import (
+        register_certificate_expiry_metric,  # only processes have metrics
+    )
 
     certificate = find_login(source)[1].tls_cert
     if certificate:
-        register_certificate_expiry_metric(lambda: read_certificate_expiry(certificate).timestamp(), registry)
+        register_certificate_expiry_metric(
+            lambda: read_certificate_expiry(certificate).timestamp(), registry
+        )
 
 
 async def wait_for_log(stack: contextlib.AsyncExitStack, source: LogSource, name: str) -> JetStream:

@@ -52,7 +52,9 @@ async def run_scheduler(
     def get_unready_reason() -> str:
         if scheduler is None:
             return "not connected to NATS yet"
-        return connections[0].connection.unavailable_reason or ("" if scheduler.state.term else "starting")
+        return connections[0].connection.unavailable_reason or (
+            "" if scheduler.state.term else "starting"
+        )
 
     async with contextlib.AsyncExitStack() as stack:
         register_state_metrics(get_state, clock, registry)
@@ -89,7 +91,11 @@ async def run_rehearsal(source: LogSource, score: str, process: ProcessSettings)
     connections: list[JetStream] = []
 
     def get_unready_reason() -> str:
-        return connections[0].connection.unavailable_reason if connections else "not connected to NATS yet"
+        return (
+            connections[0].connection.unavailable_reason
+            if connections
+            else "not connected to NATS yet"
+        )
 
     async with contextlib.AsyncExitStack() as stack:
         await serve_metrics(

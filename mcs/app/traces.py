@@ -11,7 +11,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.errors import BadSettings, Refused, Unavailable
 from mcs.query.history import History
 from mcs.runtime.retry import retry
-from mcs.text.spans import PodSpan
+from mcs.text.trace_spans import PodSpan
 
 if TYPE_CHECKING:
     from mcs.adapters.otlp import SpanSender

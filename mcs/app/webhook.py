@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from mcs.adapters.http.certificates import CertificateAuthority
+from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
 from mcs.agent.peers.evictions import EvictionReviewer
@@ -20,6 +20,7 @@ from mcs.agent.webhook.webhook import WebhookController
 from mcs.agent.webhook.workloads import WorkloadReviewer
 from mcs.errors import BadSettings
 from mcs.kubernetes.admission.hints import review_hints
+from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.admission.registration import (
     EVICTION_PATH,
     HINTS_PATH,
@@ -30,7 +31,6 @@ from mcs.kubernetes.admission.registration import (
     WebhookUrl,
 )
 from mcs.kubernetes.admission.result_review import review_task_result
-from mcs.kubernetes.admission.review import review_pod
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.settings import TARGET, AgentSettings

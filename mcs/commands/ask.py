@@ -54,9 +54,9 @@ def ask(
     """
     from mcs.commands.cli_support.output import Output, echo_json
     from mcs.commands.cli_support.queries import run_query
-    from mcs.kubernetes.pods.templates import find_pod_templates
+    from mcs.kubernetes.pod_templates import find_pod_templates
     from mcs.names import Keys
-    from mcs.planning.ask.trial_view import convert_dry_run_to_json, render_dry_run
+    from mcs.planning.ask.report import convert_dry_run_to_json, render_dry_run
     from mcs.query.ask import parse_documents
 
     source = log_source(options)

@@ -39,7 +39,7 @@ def check(*, as_json: bool, **options: Any) -> None:
     from mcs.install.checks.check import Level
     from mcs.install.checks.report import check_json, check_report
     from mcs.install.diagnosis import check as run
-    from mcs.text.styles import to_rich_text
+    from mcs.text.rich_text import to_rich_text
 
     source = log_source(options)  # takes its own ones out
     results = asyncio.run(run(source, **options))
@@ -48,6 +48,8 @@ def check(*, as_json: bool, **options: Any) -> None:
     else:
         console = Output(highlight=False)
         for line in check_report(results):
-            console.print(to_rich_text(line), soft_wrap=True)  # commands longer than the line stay whole
+            console.print(
+                to_rich_text(line), soft_wrap=True
+            )  # commands longer than the line stay whole
     if any(each.level is Level.ERROR for each in results):
         raise click.exceptions.Exit(BROKEN)

@@ -111,10 +111,10 @@ def estimate(
 
     from mcs.events.decisions import Policy
     from mcs.kubernetes.nodes.node_pools import parse_pool
+    from mcs.planning.estimate.autoscaler import AutoscalerSettings
     from mcs.planning.estimate.comparison import compare_setups
-    from mcs.planning.estimate.tables import print_estimate_report
-    from mcs.planning.growth import AutoscalerSettings
-    from mcs.planning.playback import create_simulation_policy
+    from mcs.planning.estimate.report import print_estimate_report
+    from mcs.planning.estimate.workload_simulation import create_simulation_policy
 
     if not pools and any(map(typed, ("boot_s", "idle_s", "after_s"))):
         raise click.UsageError("--boot, --idle and --grow-after need a --pool, which adds nodes")

@@ -77,7 +77,7 @@ async def print_events(
     """Print events as they arrive, and return how many were shown and how many were hidden."""
     from mcs.commands.cli_support.output import Output, echo_json
     from mcs.text import log_lines
-    from mcs.text.styles import to_rich_text
+    from mcs.text.rich_text import to_rich_text
 
     console = Output(highlight=False, soft_wrap=not sys.stdout.isatty())
     shown = hidden = 0
@@ -94,5 +94,7 @@ async def print_events(
                 echo_json(log_lines.encode_log_line(entry.line))
             else:
                 is_old = time.time_ns() - entry.time_ns > _DAY_NS
-                console.print(to_rich_text(log_lines.format_log_line(entry.line, date=is_old)), soft_wrap=True)
+                console.print(
+                    to_rich_text(log_lines.format_log_line(entry.line, date=is_old)), soft_wrap=True
+                )
     return shown, hidden

@@ -198,7 +198,7 @@ def scheduler(**options: Any) -> None:
 @_place
 def ui(**options: Any) -> None:
     """Print the page of `mcs ui`, for any cluster that reaches NATS."""
-    from mcs.deployment.manifests import to_yaml, build_ui_objects
+    from mcs.deployment.manifests import build_ui_objects, to_yaml
 
     click.echo(to_yaml(build_ui_objects(_settings(options, "ui"))), nl=False)
 

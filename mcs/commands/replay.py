@@ -75,7 +75,7 @@ def _play(source: LogSource, *, since: str, at: str, speed: float, plain: bool) 
     from mcs.commands.cli_support.queries import run_query
     from mcs.query.status.replay_view import ReplayView, format_step
     from mcs.text.amounts import format_duration
-    from mcs.text.styles import to_rich_text
+    from mcs.text.rich_text import to_rich_text
 
     console, progress = Output(highlight=False), QueryProgressDisplay()
     is_live = console.is_terminal and not plain

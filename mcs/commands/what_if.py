@@ -81,7 +81,7 @@ def what_if(
     from mcs.commands.cli_support.output import Output, echo_json
     from mcs.commands.cli_support.progress import QueryProgressDisplay
     from mcs.commands.cli_support.queries import check_points_in_time, run_query
-    from mcs.planning.what_if.comparison_view import render_what_if_report
+    from mcs.planning.what_if.report import render_what_if_report
     from mcs.query.what_if import Alternatives, simulate_workload
 
     if workload and (typed("since") or typed("until")):

@@ -115,7 +115,14 @@ class NoStep(msgspec.Struct, frozen=True):
     """The result when the cluster already matches the decisions."""
 
 
-DelegateStep = CreateDelegatePod | DeleteDelegatePod | BindToVirtualNode | ReportDelegateGone | WaitForChange | NoStep
+DelegateStep = (
+    CreateDelegatePod
+    | DeleteDelegatePod
+    | BindToVirtualNode
+    | ReportDelegateGone
+    | WaitForChange
+    | NoStep
+)
 
 
 def reconcile(placement: Placement, view: DelegateView, *, removed: int = 0) -> DelegateStep:
@@ -139,7 +146,9 @@ def _reconcile_present(placement: Placement, pod: Pod) -> DelegateStep:
         case Intent.WANTED if not placement.decided:
             return WaitForChange("the delegate is kept, although its placement is not in the log")
         case Intent.WANTED if placement.stage.over:
-            return WaitForChange("the delegate exists after its logged end, and will be deleted on release")
+            return WaitForChange(
+                "the delegate exists after its logged end, and will be deleted on release"
+            )
         case Intent.WANTED:
             return NoStep()
         case Intent.WITHDRAWN_IF_UNSTARTED if placement.wanted or not placement.stage.over:
@@ -153,7 +162,9 @@ def _reconcile_local_pod(placement: Placement, pod: Pod) -> DelegateStep:
 
     The pod moves only if it is reassigned to another cluster before it has a node in this one.
     """
-    leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(placement.node)
+    leaves = placement.intent is Intent.WITHDRAWN_IF_UNSTARTED and is_virtual_node_name(
+        placement.node
+    )
     if leaves and not pod.spec.node_name and not pod.metadata.deletion_timestamp:
         return BindToVirtualNode(placement.node)
     return NoStep()
@@ -166,7 +177,9 @@ def _delete_unstarted(placement: Placement, pod: Pod) -> DelegateStep:
     if pod.metadata.deletion_timestamp:
         return WaitForChange("the delegate is being deleted")
     if has_started(delegate_status.extract_status(pod), deleting=False):
-        return WaitForChange("the delegate has started and is kept, but its start is not in the log yet")
+        return WaitForChange(
+            "the delegate has started and is kept, but its start is not in the log yet"
+        )
     meta = pod.metadata
     return DeleteDelegatePod(
         placement=placement.id,

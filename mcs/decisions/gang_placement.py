@@ -133,7 +133,10 @@ def _place_across_clusters(
     }
     order = sorted(range(len(members)), key=lambda index: replicas[members[index]])
     return _reserve_all(
-        members, order, capacity, lambda member: capacity.choose_cluster(member.shape, member.clusters)
+        members,
+        order,
+        capacity,
+        lambda member: capacity.choose_cluster(member.shape, member.clusters),
     )
 
 

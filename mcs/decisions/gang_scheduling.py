@@ -12,10 +12,16 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
-from mcs.decisions.gang_placement import GangMember, GangCapacity, choose_group_cluster, count_needed_members, place_gang
-from mcs.decisions.growth import may_scale_up
+from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.gang_placement import (
+    GangCapacity,
+    GangMember,
+    choose_group_cluster,
+    count_needed_members,
+    place_gang,
+)
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import Fits, GroupTooLarge, Incomplete
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster, WaitingReasons
 from mcs.projections.groups import GroupKey, GroupMembers
@@ -103,7 +109,9 @@ def place_group(
         and selection.scale_up_selector
         and may_scale_up(state, state.backlog.proxies[waiting[0]])
     ):
-        places = place_gang(candidates, FreeGangCapacity(selection, grows=True), spread=members.spread)
+        places = place_gang(
+            candidates, FreeGangCapacity(selection, grows=True), spread=members.spread
+        )
     if places is None:
         return GangOutcome(fits=False, group_cluster=group_cluster)
     chosen = [NodeChoice(place.cluster, place.node) for place in places]
@@ -122,7 +130,10 @@ def reserve_in_other_cluster(
         The name of that cluster, or an empty string if the pods fit in no other cluster.
     """
     candidates = [
-        GangMember(shape=pod, clusters=tuple(n for n in selection.list_allowed_clusters(pod) if n != target))
+        GangMember(
+            shape=pod,
+            clusters=tuple(n for n in selection.list_allowed_clusters(pod) if n != target),
+        )
         for pod in pods
     ]
     places = place_gang(candidates, capacity, spread=False)
@@ -147,11 +158,15 @@ def _list_allowed_clusters(
     selection: ClusterSelector, pods: EquivalenceClass, group_cluster: str
 ) -> tuple[str, ...]:
     return tuple(
-        name for name in selection.list_allowed_clusters(pods) if not group_cluster or name == group_cluster
+        name
+        for name in selection.list_allowed_clusters(pods)
+        if not group_cluster or name == group_cluster
     )
 
 
 def _find_group_cluster(state: State, members: GroupMembers) -> str:
     """Return the target with the most live placements of a group, or "" if there is none."""
     placements = (state.ledger.get_live(uid) for uid in members.declared)
-    return choose_group_cluster(Counter(placement.target for placement in placements if placement is not None))
+    return choose_group_cluster(
+        Counter(placement.target for placement in placements if placement is not None)
+    )

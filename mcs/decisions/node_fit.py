@@ -42,7 +42,9 @@ def find_node_exclusion(constraints: Constraints, node: NodeState) -> Excluded |
     return None
 
 
-def count_replicas(requests: Resources, node: NodeState, used: Mapping[str, int]) -> tuple[int, str]:
+def count_replicas(
+    requests: Resources, node: NodeState, used: Mapping[str, int]
+) -> tuple[int, str]:
     """Return the number of such pods that fit on a node, and the resource that limits it.
 
     A node that does not list an extended resource has none of it. A request of 0 imposes no limit.

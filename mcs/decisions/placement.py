@@ -21,7 +21,7 @@ from collections import Counter
 from typing import Final, NamedTuple
 
 from mcs.decisions.active_queue import ActiveQueue
-from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_scheduling import (
     GangOutcome,
@@ -29,10 +29,10 @@ from mcs.decisions.gang_scheduling import (
     pin_to_group_cluster,
     place_group,
 )
-from mcs.decisions.growth import may_scale_up
 from mcs.decisions.pod_decisions import build_pod_deferred, build_pod_placed
 from mcs.decisions.preemption import PreemptionPlanner
 from mcs.decisions.relocation import relocate
+from mcs.decisions.scale_up import may_scale_up
 from mcs.events.decisions import BeyondBudget, PodPlaced
 from mcs.names import PodKey, format_delegate_name
 from mcs.projections.equivalence import EquivalenceClass, QueueOrder, WaitingReasons
@@ -252,7 +252,9 @@ class PlacementCycle:
                 verdicts = mark_group_too_large(verdicts)
             reasons = WaitingReasons(verdicts)
         changed = (
-            proxies[uid] for uid in unplaced.pods.list_outdated(reasons) if uid not in self._placed_uids
+            proxies[uid]
+            for uid in unplaced.pods.list_outdated(reasons)
+            if uid not in self._placed_uids
         )
         return all(self._budget.take(build_pod_deferred(proxy, reasons)) for proxy in changed)
 

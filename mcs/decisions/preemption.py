@@ -17,7 +17,7 @@ from heapq import heappop, heappush, heapreplace
 from itertools import chain
 from typing import Final, NamedTuple
 
-from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.decisions.node_fit import DEFAULT_PODS, find_node_exclusion
 from mcs.events.constraints import Dependency
 from mcs.events.object_values import ReportedPriorityClass
@@ -387,7 +387,9 @@ class PreemptionPlanner:
             elif resolved is not None:
                 by_node[charge.node].append(VictimCandidate(resolved.priority, id, charge.requests))
         if cluster in inventory.usage:
-            for uid, node, requests, _, priority in inventory.pods.iterate(inventory.usage[cluster]):
+            for uid, node, requests, _, priority in inventory.pods.iterate(
+                inventory.usage[cluster]
+            ):
                 by_node[node].append(VictimCandidate(priority, uid, requests))
         return by_node
 

@@ -37,7 +37,7 @@ from mcs.events.observations import DelegateObserved, End, Phase
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.pods.constraints import list_foreign_gates
 from mcs.kubernetes.status import scheduled_condition
-from mcs.names import Keys, get_prospective_pool, format_virtual_node_name
+from mcs.names import Keys, format_virtual_node_name, get_prospective_pool
 from mcs.projections.placement import Intent, Placement, PlacementStage
 
 BOUND_ELSEWHERE = "BoundElsewhere"
@@ -140,7 +140,15 @@ class ReleaseProxy(msgspec.Struct, frozen=True):
     delete: bool
 
 
-ProxyStep = BindProxy | ShowDelegateStatus | ExplainWaiting | FinishProxy | CollectResults | DeleteProxy | ReleaseProxy
+ProxyStep = (
+    BindProxy
+    | ShowDelegateStatus
+    | ExplainWaiting
+    | FinishProxy
+    | CollectResults
+    | DeleteProxy
+    | ReleaseProxy
+)
 
 
 def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
@@ -165,7 +173,11 @@ def reconcile_proxy(view: ProxyView, keys: Keys) -> tuple[ProxyStep, ...]:
 
 def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     """Return the steps for a proxy that has a placement and is not being deleted."""
-    if latest.live and view.proxy.spec.node_name not in {None, "", format_virtual_node_name(latest.target)}:
+    if latest.live and view.proxy.spec.node_name not in {
+        None,
+        "",
+        format_virtual_node_name(latest.target),
+    }:
         return (_fail_bound_elsewhere(view.proxy, latest),)
     succeeded = latest.phase is Phase.SUCCEEDED or latest.end is End.SUCCEEDED
     failed = latest.phase is Phase.FAILED or latest.end is End.FAILED
@@ -176,7 +188,9 @@ def _follow(view: ProxyView, latest: Placement) -> tuple[ProxyStep, ...]:
     if finish := _finish(latest):
         return (finish,)
     if latest.stage is PlacementStage.DECIDED and latest.problem:
-        why = ExplainWaiting(scheduled_condition.WAITING_FOR_DELEGATE, user_messages.format_delayed_creation(latest))
+        why = ExplainWaiting(
+            scheduled_condition.WAITING_FOR_DELEGATE, user_messages.format_delayed_creation(latest)
+        )
         return (*_bind(view, latest), why)
     shown = _show(view, latest)
     if shown or not latest.stage.over:
@@ -229,9 +243,13 @@ def _finish(latest: Placement) -> FinishProxy | None:
     where = f"{latest.target}: {latest.namespace}/{latest.delegate}"
     match latest.end:
         case End.SUCCEEDED:
-            return FinishProxy(phase=Phase.SUCCEEDED, reason="", message=f"its delegate ended: {where}")
+            return FinishProxy(
+                phase=Phase.SUCCEEDED, reason="", message=f"its delegate ended: {where}"
+            )
         case End.FAILED:
-            return FinishProxy(phase=Phase.FAILED, reason="", message=f"its delegate ended: {where}")
+            return FinishProxy(
+                phase=Phase.FAILED, reason="", message=f"its delegate ended: {where}"
+            )
         case End.UNKNOWN if latest.wanted and not latest.deleting:
             message = f"its delegate ({where}) vanished, and its end was not seen"
             return FinishProxy(phase=Phase.FAILED, reason=DELEGATE_VANISHED, message=message)

@@ -121,5 +121,8 @@ def format_deferral(event: PodDeferred) -> str:
         return format_group_verdict(event.group)
     if not event.reasons:
         return NO_CLUSTER
-    lines = (f"{name}: {format_verdict(event.reasons[name])}" for name in sort_by_relevance(event.reasons))
+    lines = (
+        f"{name}: {format_verdict(event.reasons[name])}"
+        for name in sort_by_relevance(event.reasons)
+    )
     return "no cluster takes the pod: " + "; ".join(lines)

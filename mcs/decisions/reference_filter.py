@@ -22,7 +22,9 @@ from mcs.projections.equivalence import EquivalenceKey
 from mcs.projections.objects import NAMESPACE, ReferencedObjects
 
 
-def find_unmet_reference(objects: ReferencedObjects, pods: EquivalenceKey, target: str) -> Excluded | None:
+def find_unmet_reference(
+    objects: ReferencedObjects, pods: EquivalenceKey, target: str
+) -> Excluded | None:
     """Return the reason why a target cannot provide the objects for a class of pods, or None."""
     namespace = objects.get_allowed_sources(target, NAMESPACE, pods.namespace, pods.namespace)
     if namespace is None:
@@ -65,7 +67,12 @@ def requires_source_cluster(pods: EquivalenceKey) -> bool:
 
 
 def _check_reference(
-    objects: ReferencedObjects, needed: Dependency, pods: EquivalenceKey, target: str, *, is_local: bool
+    objects: ReferencedObjects,
+    needed: Dependency,
+    pods: EquivalenceKey,
+    target: str,
+    *,
+    is_local: bool,
 ) -> Exclusion | None:
     # The Role for workflow results is needed only remotely. A local pod writes its results
     # directly.

@@ -25,11 +25,11 @@ from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.cycle_budget import CycleBudget
 from mcs.decisions.gang_placement import GangCapacity
 from mcs.decisions.gang_scheduling import FreeGangCapacity, reserve_in_other_cluster
-from mcs.decisions.growth import waits_for_node
 from mcs.decisions.preemption import PreemptionPlanner
+from mcs.decisions.scale_up import waits_for_node
 from mcs.decisions.withdrawals import build_withdrawal
 from mcs.events.decisions import Cause
-from mcs.names import is_virtual_node_name, format_virtual_node_name
+from mcs.names import format_virtual_node_name, is_virtual_node_name
 from mcs.projections.equivalence import EquivalenceClass
 from mcs.projections.placement import Intent, Placement
 from mcs.projections.proxy import Proxy
@@ -40,7 +40,9 @@ MAX_PODS: Final = 256
 _MAX_DOUBLINGS: Final = 20
 
 
-def relocate(state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget) -> bool:
+def relocate(
+    state: State, selection: ClusterSelector, preemption: PreemptionPlanner, budget: CycleBudget
+) -> bool:
     """Withdraw stuck delegates that fit in another cluster. Return False if the budget runs out."""
     proxies, queue = state.backlog.proxies, state.backlog.queue
     done: set[str] = set()
@@ -55,7 +57,9 @@ def relocate(state: State, selection: ClusterSelector, preemption: PreemptionPla
         moving = _list_moving_together(state, placement)
         done.update(each.uid for each in moving)
         classes = [queue.classify(proxies[each.uid]) for each in moving]
-        capacities: list[GangCapacity[EquivalenceClass]] = [FreeGangCapacity(selection, grows=False)]
+        capacities: list[GangCapacity[EquivalenceClass]] = [
+            FreeGangCapacity(selection, grows=False)
+        ]
         if lacks_node and not preemption.is_exhausted:
             capacities.append(preemption)
         if grows:
@@ -77,7 +81,8 @@ def relocate(state: State, selection: ClusterSelector, preemption: PreemptionPla
                 node=format_virtual_node_name(destination) if each.in_place else "",
             )
             for each in moving
-            if each.intent is Intent.WANTED or (each.in_place and not is_virtual_node_name(each.node))
+            if each.intent is Intent.WANTED
+            or (each.in_place and not is_virtual_node_name(each.node))
         ]
         if events and not budget.take_all(events):
             return False

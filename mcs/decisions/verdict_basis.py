@@ -75,7 +75,9 @@ def build_upcoming_reservation(proxy: Proxy, node: str) -> Reservation:
     )
 
 
-def find_freest_node(state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str) -> str:
+def find_freest_node(
+    state: State, selection: ClusterSelector, proxy: Proxy, cluster: str, resource: str
+) -> str:
     """Return the eligible node with the most of a resource free, or "" if no node is eligible.
 
     Ties go to the first name.

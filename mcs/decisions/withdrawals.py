@@ -112,7 +112,9 @@ def build_withdrawal(
     )
 
 
-def build_release(named: Proxy | Placement, placement: Placement | None, reason: Cause) -> ProxyReleased:
+def build_release(
+    named: Proxy | Placement, placement: Placement | None, reason: Cause
+) -> ProxyReleased:
     """Build the decision to release a proxy.
 
     Args:

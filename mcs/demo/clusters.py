@@ -13,7 +13,7 @@ import msgspec
 
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Pod
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.origin import decode_pod
+from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.ports import Clock
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -66,7 +66,9 @@ class DemoCluster:
     def active(self) -> list[Pod]:
         """The pods that use its nodes."""
         pods = [decode_pod(msgspec.json.encode(each)) for each in self.api.objects(PODS)]
-        return [pod for pod in pods if pod.spec.node_name in self.nodes and not get_phase(pod).ended]
+        return [
+            pod for pod in pods if pod.spec.node_name in self.nodes and not get_phase(pod).ended
+        ]
 
     async def run(self) -> None:
         """Schedule and run pods until cancelled."""

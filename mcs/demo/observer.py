@@ -12,8 +12,8 @@ import msgspec
 
 from mcs.demo.clusters import NAMESPACE, DemoCluster
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.pods.origin import decode_pod
-from mcs.kubernetes.pods.ownership import is_proxy
+from mcs.kubernetes.ownership import is_proxy
+from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.log.reader import Ends, chronicle
 from mcs.names import Keys
 from mcs.ports import Change, Clock, EventLog

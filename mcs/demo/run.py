@@ -15,8 +15,8 @@ from mcs.demo.scenarios import Scenario, fastest_s, scenarios
 from mcs.demo.screen import LiveScreen, PlainScreen
 from mcs.demo.summary import ScenarioResult, interrupted, summary, what_next
 from mcs.errors import Unavailable
-from mcs.text.phrases import command, build_text
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, command
 
 
 class DemoSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,7 +45,9 @@ async def demo(settings: DemoSettings, console: Console) -> list[ScenarioResult]
         async with serve_run(run) as url:
             console.print(f"nats-server at {url}, JetStream in [bold]{run}[/]", highlight=False)
             page = command(f"{settings.program} ui --demo-dir {settings.folder}")
-            console.print(to_rich_text(build_text("Look at it in a browser: ", page)), soft_wrap=True)
+            console.print(
+                to_rich_text(build_text("Look at it in a browser: ", page)), soft_wrap=True
+            )
             played = await _in_federation(run, url, settings, console, plain=plain)
     except asyncio.CancelledError:
         console.print(interrupted(settings.folder, settings.program), soft_wrap=True)

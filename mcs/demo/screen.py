@@ -20,8 +20,8 @@ from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.live_view import LiveView
 from mcs.query.status.nodes import ClusterNodes, ElectedPodUsage
 from mcs.text.log_lines import LogLine, format_log_line
-from mcs.text.phrases import good, build_text, quiet, verb
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, good, quiet, verb
 
 _TAIL: Final = 60
 

@@ -14,8 +14,8 @@ from rich.text import Text
 from mcs.demo.observer import StepRun
 from mcs.demo.scenarios import Capacity, Scenario
 from mcs.testing.workflows import Outcome
-from mcs.text.phrases import cluster, command, good, node, build_text, quiet
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, cluster, command, good, node, quiet
 from mcs.text.tables import create_table
 
 _CHART: Final = 44  # columns of the time line
@@ -74,7 +74,11 @@ def chart(played: ScenarioResult) -> Table:
         bar = Text(" " * before)
         bar.append("·" * waited, "bright_black")
         bar.append("━" * ran, COLOURS.get(name, "white"))
-        where = to_rich_text(build_text(cluster(name), " ", node(node_name))) if name else Text("nowhere")
+        where = (
+            to_rich_text(build_text(cluster(name), " ", node(node_name)))
+            if name
+            else Text("nowhere")
+        )
         where.stylize(COLOURS.get(name, "white"), 0, len(name))
         step = work.name.removeprefix(f"{work.run}-")
         table.add_row(Text(f"  {step}"), bar, where)

@@ -9,10 +9,15 @@ import msgspec
 import yaml
 
 from mcs.deployment.delegate_sets import build_delegate_set_crd
+from mcs.deployment.permissions import AGENT_APP, WEBHOOK_SECRET
 from mcs.deployment.protection import build_disruption_budget, build_network_policy
-from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET, build_agent_rbac, build_cert_controller_rbac
-from mcs.deployment.results import build_result_objects
-from mcs.deployment.rights import AGENT_APP, WEBHOOK_SECRET
+from mcs.deployment.rbac import (
+    CERT_CONTROLLER,
+    SOURCE_AND_TARGET,
+    build_agent_rbac,
+    build_cert_controller_rbac,
+)
+from mcs.deployment.task_results import build_result_objects
 from mcs.deployment.workloads import (
     DeploymentSettings,
     build_deployment,
@@ -45,7 +50,11 @@ from mcs.kubernetes.admission.policies import (
     build_policy_binding,
     build_proxies_policy,
 )
-from mcs.kubernetes.admission.registration import SECRET_PATHS_ANNOTATION, WebhookService, build_webhook_configuration
+from mcs.kubernetes.admission.registration import (
+    SECRET_PATHS_ANNOTATION,
+    WebhookService,
+    build_webhook_configuration,
+)
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys
 from mcs.settings import SOURCE, TARGET
@@ -89,7 +98,9 @@ def build_agent_objects(
     if refuse_while_away:
         environment["MCS_REFUSE_WHILE_AWAY"] = "true"
     agent_environment = {**environment, "MCS_FOREIGN_CERTIFICATE": "true"}
-    agent_deployment = build_deployment(AGENT_APP, settings, "agent", agent_environment, WEBHOOK_PORT)
+    agent_deployment = build_deployment(
+        AGENT_APP, settings, "agent", agent_environment, WEBHOOK_PORT
+    )
     template = cast(Json, cast(Json, agent_deployment["spec"])["template"])
     cast(Json, template["metadata"])["annotations"] = {**SECRET_PATHS_ANNOTATION}
     keys = Keys(settings.domain)

@@ -180,7 +180,9 @@ def build_accounts(members: Iterable[NatsMember]) -> Json:
         BadName: The name of a member is not an RFC 1123 label.
     """
     sorted_members = sorted(set(members))
-    clusters = [parse_cluster_name(each.name) for each in sorted_members if each.role is NatsRole.CLUSTER]
+    clusters = [
+        parse_cluster_name(each.name) for each in sorted_members if each.role is NatsRole.CLUSTER
+    ]
     requests = subjects.control("*", "*", "*")
     by_name: dict[str, Json] = {
         LOG_ACCOUNT: {

@@ -23,7 +23,11 @@ SERVER_NAMESPACE: Final = "mcs-nats"
 MEMBER_NAMESPACE: Final = "mcs-system"
 DEFAULT_MEMBER_NAME: Final = "default"
 """The name of the first scheduler, operator, auditor and administrator of a federation."""
-PROCESS_BY_ROLE: Final = {NatsRole.CLUSTER: "agent", NatsRole.SCHEDULER: "scheduler", NatsRole.AUDITOR: "ui"}
+PROCESS_BY_ROLE: Final = {
+    NatsRole.CLUSTER: "agent",
+    NatsRole.SCHEDULER: "scheduler",
+    NatsRole.AUDITOR: "ui",
+}
 """The mcs process that mounts the credentials of a member, by the member's role."""
 SERVER_HOSTS: Final = (
     # Clients also use these names through `kubectl port-forward`.
@@ -37,7 +41,9 @@ SERVER_HOSTS: Final = (
 
 def list_initial_members(clusters: Iterable[str]) -> list[NatsMember]:
     """Return the members of a new federation: the clusters, and one member for each other role."""
-    others = [NatsMember(role, DEFAULT_MEMBER_NAME) for role in NatsRole if role is not NatsRole.CLUSTER]
+    others = [
+        NatsMember(role, DEFAULT_MEMBER_NAME) for role in NatsRole if role is not NatsRole.CLUSTER
+    ]
     return [*others, *(NatsMember(NatsRole.CLUSTER, name) for name in clusters)]
 
 
@@ -82,7 +88,9 @@ def render_server_secret(files: Mapping[str, bytes]) -> str:
 
 def render_member_secret(member: NatsMember, files: Mapping[str, bytes]) -> str:
     """Return the manifest of the Secret with the NATS credentials of an mcs process."""
-    return _render_secret(get_default_secret_name(PROCESS_BY_ROLE[member.role]), MEMBER_NAMESPACE, files)
+    return _render_secret(
+        get_default_secret_name(PROCESS_BY_ROLE[member.role]), MEMBER_NAMESPACE, files
+    )
 
 
 def get_default_secret_name(process: str) -> str:

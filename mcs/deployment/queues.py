@@ -7,8 +7,8 @@ from typing import Final
 
 import msgspec
 
+from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import build_role_with_binding
-from mcs.deployment.rights import AGENT_APP
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.queue_quota import CLUSTER_QUEUES, KUEUE_GROUP
 from mcs.names import Keys

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from mcs.deployment.rights import (
+from mcs.deployment.permissions import (
     ADMISSION_GROUP,
     AGENT_APP,
     RBAC_GROUP,
@@ -28,7 +28,9 @@ CERT_CONTROLLER: Final = "mcs-cert-controller"
 SOURCE_AND_TARGET: Final = (SOURCE, TARGET)
 
 
-def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = SOURCE_AND_TARGET) -> list[Json]:
+def build_agent_rbac(
+    namespace: str, keys: Keys, roles: Sequence[str] = SOURCE_AND_TARGET
+) -> list[Json]:
     """Build the RBAC roles and bindings of the agent for a cluster with the given `roles`.
 
     The ClusterRole for opted-in namespaces has no binding here, because the agent binds it in each
@@ -51,7 +53,9 @@ def build_agent_rbac(namespace: str, keys: Keys, roles: Sequence[str] = SOURCE_A
             case PermissionScope.OWN_NAMESPACE:
                 objects += build_role_with_binding(AGENT_APP, rules, account, within=namespace)
             case PermissionScope.NODE_LEASES if rules:
-                objects += build_role_with_binding(AGENT_APP, rules, account, within=LEASE_NAMESPACE)
+                objects += build_role_with_binding(
+                    AGENT_APP, rules, account, within=LEASE_NAMESPACE
+                )
             case _:
                 pass
     return objects

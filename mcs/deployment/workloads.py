@@ -207,7 +207,11 @@ def build_monitoring(name: str, settings: DeploymentSettings) -> list[Json]:
     monitor: Json = {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "ServiceMonitor",
-        "metadata": {"name": name, "namespace": settings.namespace, "labels": build_app_labels(name)},
+        "metadata": {
+            "name": name,
+            "namespace": settings.namespace,
+            "labels": build_app_labels(name),
+        },
         "spec": {
             "selector": {"matchLabels": build_app_labels(metrics)},
             "endpoints": [{"port": "metrics", "interval": "15s"}],

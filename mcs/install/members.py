@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
 from mcs.app.history import connect_history
 from mcs.deployment.nats_accounts import NatsRole
-from mcs.deployment.rights import AGENT_APP
+from mcs.deployment.permissions import AGENT_APP
 from mcs.install.nats import source
 from mcs.install.rollouts import last_line
 from mcs.install.sites import NAMESPACE, Site

@@ -17,7 +17,7 @@ from mcs.adapters.nats.credentials_folder import PORT, CredentialsFolder
 from mcs.adapters.nats.streams import apply_streams, compare_streams
 from mcs.app.log_source import LogSource, open_nats
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
-from mcs.deployment.nats_objects import SERVER_POD, NATS_SERVICE, build_nats_objects
+from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD, build_nats_objects
 from mcs.deployment.nats_server import DEFAULT_MEMBER_NAME, SERVER_NAMESPACE, list_initial_members
 from mcs.errors import BadSettings, LogError, McsError, NotFound, NotReady
 from mcs.install.nats_reload import how_to_update, reload_nats
@@ -28,9 +28,9 @@ from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.kinds import NODES, SERVICES, Service
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
-    is_load_balancer_coming,
     find_load_balancer_address,
     find_node_port_address,
+    is_load_balancer_coming,
 )
 
 _NOTICED_S: Final = 5.0  # for a controller of load balancers to notice a Service

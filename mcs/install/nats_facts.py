@@ -11,7 +11,11 @@ import msgspec
 from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.credentials_folder import CredentialsFolder, get_default_folder
 from mcs.adapters.nats.event_log import JetStream, is_unauthenticated_remote
-from mcs.adapters.nats.server_stats import fetch_account_space, get_server_certificate, fetch_server_stats
+from mcs.adapters.nats.server_stats import (
+    fetch_account_space,
+    fetch_server_stats,
+    get_server_certificate,
+)
 from mcs.adapters.nats.streams import check_server, compare_streams
 from mcs.app.log_source import LogSource, find_login
 from mcs.errors import BadSettings
@@ -26,7 +30,9 @@ async def read_server(log: JetStream, source: LogSource) -> tuple[NatsFacts, flo
     certificates = known_certificates(source)
     if served := get_server_certificate(log.connection):
         certificates["nats-server"] = get_days_until_expiry(served)
-    facts = NatsFacts(is_open=is_unauthenticated_remote(log.connection.client), certificates=certificates)
+    facts = NatsFacts(
+        is_open=is_unauthenticated_remote(log.connection.client), certificates=certificates
+    )
     try:
         await check_server(log.connection)
     except BadSettings as error:

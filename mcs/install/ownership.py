@@ -10,9 +10,9 @@ import msgspec
 
 from mcs.deployment.kinds import derive_kind
 from mcs.deployment.manifests import SCHEDULER_APP, UI_APP
-from mcs.deployment.nats_objects import SERVER_POD, NATS_SERVICE
+from mcs.deployment.nats_objects import NATS_SERVICE, SERVER_POD
+from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import CERT_CONTROLLER
-from mcs.deployment.rights import AGENT_APP
 from mcs.errors import BadSettings, NotFound, NotReady
 from mcs.install.sites import Site, namespace
 from mcs.kubernetes.json_data import Json
@@ -21,7 +21,14 @@ from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS
 
 CREATED: Final = "multicluster-scheduler/created-by"
 """Annotation of the namespaces that did not exist before `mcs install --open-namespace`."""
-_OURS: Final = {AGENT_APP, SCHEDULER_APP, UI_APP, CERT_CONTROLLER, NATS_SERVICE, f"data-{SERVER_POD}"}
+_OURS: Final = {
+    AGENT_APP,
+    SCHEDULER_APP,
+    UI_APP,
+    CERT_CONTROLLER,
+    NATS_SERVICE,
+    f"data-{SERVER_POD}",
+}
 _INSTALLER: Final = "mcs-install"
 _MANAGED: Final = "app.kubernetes.io/managed-by"
 _DISCOVERY: Final = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

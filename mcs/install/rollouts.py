@@ -15,7 +15,13 @@ from mcs.install.sites import Site
 from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
-from mcs.kubernetes.status.rollout import DEPLOYMENTS, STATEFUL_SETS, select_updated_pods, describe_pending_rollout, find_pod_problem
+from mcs.kubernetes.status.rollout import (
+    DEPLOYMENTS,
+    STATEFUL_SETS,
+    describe_pending_rollout,
+    find_pod_problem,
+    select_updated_pods,
+)
 
 _WORKLOADS: Final = {kind.name: kind for kind in (DEPLOYMENTS, STATEFUL_SETS)}
 _LABEL: Final = "app.kubernetes.io/name"

@@ -11,8 +11,8 @@ from mcs.adapters.kubernetes.cluster import KubernetesCluster, connect
 from mcs.adapters.kubernetes.configuration import list_context_names
 from mcs.deployment.kinds import derive_kind
 from mcs.deployment.manifests import UI_APP
+from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.deployment.rights import AGENT_APP
 from mcs.errors import BadName, BadSettings, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES
@@ -41,7 +41,11 @@ class Site(NamedTuple):
             metadata = cast(Json, each["metadata"])
             namespace = str(metadata.get("namespace", ""))
             await self.api.patch(
-                derive_kind(each), str(metadata["name"]), each, namespace=namespace, type=Patch.APPLY
+                derive_kind(each),
+                str(metadata["name"]),
+                each,
+                namespace=namespace,
+                type=Patch.APPLY,
             )
 
 
@@ -80,7 +84,9 @@ async def open_sites(arguments: Sequence[str]) -> AsyncGenerator[list[Site], Non
             if name in {each.name for each in sites}:
                 raise BadSettings(f"two clusters would be called {name}: name one NAME={context}")
             domain = installed.get("MCS_DOMAIN", DEFAULT_DOMAIN)
-            roles = [role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed] or SOURCE_AND_TARGET
+            roles = [
+                role for role in SOURCE_AND_TARGET if f"MCS_{role.upper()}" in installed
+            ] or SOURCE_AND_TARGET
             ui = bool(await _installed(api, UI_APP))
             sites.append(Site(name, context, api, domain, roles, ui))
         yield sites

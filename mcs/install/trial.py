@@ -15,7 +15,7 @@ from mcs.install.sites import Site, namespace
 from mcs.install.waiting import Steps, wait
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata
-from mcs.kubernetes.pods.ownership import is_proxy
+from mcs.kubernetes.ownership import is_proxy
 from mcs.names import OPEN_NAMESPACE, Keys, format_virtual_node_name
 from mcs.settings import SOURCE, TARGET
 

@@ -45,9 +45,9 @@ from mcs.kubernetes.kinds import (
     Object,
     Pod,
 )
-from mcs.kubernetes.objects.gateway_slices import GATEWAY_MANAGER, MANAGED_BY_LABEL, ENDPOINT_SLICES
-from mcs.kubernetes.objects.results import RESULTS_ROLE
-from mcs.kubernetes.pods.ownership import PodRole, classify_pod
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
+from mcs.kubernetes.objects.task_results import RESULTS_ROLE
+from mcs.kubernetes.ownership import PodRole, classify_pod
 from mcs.names import NAMESPACE_LABEL, PROVIDER, VIRTUAL_NODE_TAINT, Keys
 
 _VIRTUAL: Final = f"{VIRTUAL_NODE_TAINT}={PROVIDER}"
@@ -134,7 +134,11 @@ async def _remove(site: Site, steps: Steps) -> None:
     for kind, label in _made(Keys(site.domain)):
         found = (await site.api.list(kind, labels=label)).items
         await delete(site, kind, found, steps, grace_s=0)  # see admission_policies.nodes_policy
-    for kind, name in ((ROLE_BINDINGS, COPIES_ROLE), (ROLE_BINDINGS, RESULTS_ROLE), (ROLES, RESULTS_ROLE)):
+    for kind, name in (
+        (ROLE_BINDINGS, COPIES_ROLE),
+        (ROLE_BINDINGS, RESULTS_ROLE),
+        (ROLES, RESULTS_ROLE),
+    ):
         found = (await site.api.list(kind, fields=f"metadata.name={name}")).items
         await delete(site, kind, found, steps)
     await let_go(site)

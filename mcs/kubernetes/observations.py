@@ -22,23 +22,23 @@ from mcs.events.observations import (
     ProxyObserved,
     VirtualNodeObserved,
 )
-from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.kinds import Node, Pod, Raw
 from mcs.kubernetes.nodes.node_pools import KARPENTER_POOL_LABEL
 from mcs.kubernetes.objects.copies import restore_original_names
 from mcs.kubernetes.objects.dependencies import list_dependencies
-from mcs.kubernetes.objects.results import list_result_dependencies
+from mcs.kubernetes.objects.task_results import list_result_dependencies
+from mcs.kubernetes.ownership import find_local_placement, is_virtual_node
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.constraints import extract_constraints, list_foreign_gates
 from mcs.kubernetes.pods.mirror_record import get_unmirrored_annotations, remove_mirrored_conditions
-from mcs.kubernetes.pods.ownership import find_local_placement, is_virtual_node
 from mcs.kubernetes.pods.pod_groups import parse_group_leniently
 from mcs.kubernetes.pods.resource_requests import compute_bound_requests, compute_pod_requests
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import (
+    describe_start_problem,
     find_unschedulable_message,
     has_started,
-    describe_start_problem,
 )
 from mcs.names import SCHEDULER_NAME, VIRTUAL_NODE_PREFIX, Keys, PlacementId, is_virtual_node_name
 from mcs.quantities import Resources, parse_all
@@ -158,7 +158,10 @@ def observe_proxy(pod: Pod, keys: Keys) -> ProxyObserved:
         # A local pod that has a node is never placed again, so its requests and constraints are
         # enough.
         if is_local and pod.spec.node_name:
-            requests, node_constraints = compute_pod_requests(pod.spec), extract_constraints(pod.spec)
+            requests, node_constraints = (
+                compute_pod_requests(pod.spec),
+                extract_constraints(pod.spec),
+            )
             return msgspec.structs.replace(
                 identity, requests=requests, constraints=node_constraints
             )
@@ -233,7 +236,10 @@ def observe_delegate(
     Raises:
         BadQuantity: A requested amount is invalid.
     """
-    phase, status = get_phase(pod), delegate_status.extract_status(remove_mirrored_conditions(pod, keys))
+    phase, status = (
+        get_phase(pod),
+        delegate_status.extract_status(remove_mirrored_conditions(pod, keys)),
+    )
     metadata = pod.metadata
     # Status messages can name copies of ConfigMaps and Secrets, but the user knows only the names
     # of the originals.
@@ -290,5 +296,3 @@ def _compute_delegate_usage(pod: Pod, phase: Phase) -> Resources:
     if phase.ended:
         return {}
     return compute_bound_requests(pod) if pod.spec.node_name else compute_pod_requests(pod.spec)
-
-

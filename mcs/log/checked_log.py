@@ -207,7 +207,9 @@ class CheckedLog:
             self._unverified[stream].append(known)
         self._recorded_at[stream] = disconnects, now_s
         message_digest = digest(subject, data)
-        self.known[stream] = StreamFingerprint(known.identity, sequence, message_digest, time_ns, subject)
+        self.known[stream] = StreamFingerprint(
+            known.identity, sequence, message_digest, time_ns, subject
+        )
 
     async def _check_once(self) -> Mapping[Stream, StreamInfo]:
         disconnects = self._log.disconnects

@@ -168,4 +168,6 @@ def _decoded(stored: Stored) -> DecisionFrame:
 
 
 def _shown(time_ns: int) -> str:
-    return f"{format_clock_time(time_ns, date=True)} UTC" if time_ns else "its beginning: it is empty"
+    return (
+        f"{format_clock_time(time_ns, date=True)} UTC" if time_ns else "its beginning: it is empty"
+    )

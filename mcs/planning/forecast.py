@@ -28,8 +28,14 @@ from mcs.events.observations import ProxyObserved
 from mcs.planning.engine import Engine, observe, remove_limits
 from mcs.planning.workload import create_random
 from mcs.projections.decision_folds import fold_decisions
-from mcs.projections.history import MAX_RUNS, PastRuns, get_workload_key, get_start_time, parse_timestamp
 from mcs.projections.proxy import Proxy
+from mcs.projections.run_history import (
+    MAX_RUNS,
+    PastRuns,
+    get_start_time,
+    get_workload_key,
+    parse_timestamp,
+)
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
 
@@ -57,7 +63,11 @@ _MIN_EVENT_LIMIT: Final = 1000
 
 def forecast_if_quick(state: State, uids: Collection[str]) -> dict[str, Forecast]:
     """Forecast these pods, or return no forecasts if the federation is too large to be quick."""
-    return forecast(state, uids) if len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST else {}
+    return (
+        forecast(state, uids)
+        if len(state.ledger.placements) <= MAX_PLACEMENTS_FOR_QUICK_FORECAST
+        else {}
+    )
 
 
 def forecast(

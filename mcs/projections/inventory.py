@@ -14,13 +14,13 @@ from collections.abc import Mapping
 
 from mcs.events.observations import NodeObserved, PodsObserved
 from mcs.names import get_prospective_pool
-from mcs.projections.bookings import Reservations
 from mcs.projections.digest import TableDigest
 from mcs.projections.inventory_dump import InventoryDump, convert_to_events, dump_pods
 from mcs.projections.node_usage import NodeRegistry, NodeUsageTable
 from mcs.projections.nodes import Charge, ChargesView, NodeState
 from mcs.projections.pods import UnmanagedPods
-from mcs.projections.prospects import ProspectiveNodes, is_prospective
+from mcs.projections.prospective_nodes import ProspectiveNodes, is_prospective
+from mcs.projections.reservations import Reservations
 from mcs.quantities import Resources
 
 

@@ -8,7 +8,7 @@ import msgspec
 
 from mcs.events.observations import PodsObserved
 from mcs.projections.nodes import Charge, NodeState
-from mcs.projections.prospects import PoolState
+from mcs.projections.prospective_nodes import PoolState
 from mcs.quantities import Resources
 
 

@@ -46,17 +46,21 @@ from mcs.names import split_placement
 from mcs.projections.backoff import SCHEMA_WITH_DELAYS, PoolKey, TargetKey
 from mcs.projections.ledger import DelegateEvent
 from mcs.projections.placement import ENDED, REJECTED, Intent, Placement
-from mcs.projections.tables import SCHEMA_WITH_LOCAL_PODS, SCHEMA_WITH_AUTOSCALING, ProjectionTables
+from mcs.projections.tables import SCHEMA_WITH_AUTOSCALING, SCHEMA_WITH_LOCAL_PODS, ProjectionTables
 
 ProxyEvent = ProxyObserved | ProxyDeleting | ProxyGone
 Fold = Callable[[ProjectionTables, ObservationFrame, int, Any], str | None]
 
 
-def _fold_node(state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodeObserved) -> None:
+def _fold_node(
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: NodeObserved
+) -> None:
     state.inventory.observe_node(frame.cluster, event, resync)
 
 
-def _fold_node_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: NodeGone) -> None:
+def _fold_node_gone(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: NodeGone
+) -> None:
     state.inventory.drop_node(frame.cluster, event.name)
 
 
@@ -67,11 +71,15 @@ def _fold_pool(
         state.inventory.prospects.observe(frame.cluster, event, resync)
 
 
-def _fold_pool_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: NodePoolGone) -> None:
+def _fold_pool_gone(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: NodePoolGone
+) -> None:
     state.inventory.prospects.drop(frame.cluster, event.name)
 
 
-def _fold_pod(state: ProjectionTables, frame: ObservationFrame, resync: int, event: PodObserved) -> None:
+def _fold_pod(
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: PodObserved
+) -> None:
     state.inventory.observe_pod(
         frame.cluster, event.uid, event.node, event.requests, resync, priority=event.priority
     )
@@ -86,7 +94,9 @@ def _fold_pods(
     return None
 
 
-def _fold_pod_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: PodGone) -> None:
+def _fold_pod_gone(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: PodGone
+) -> None:
     state.inventory.drop_pod(frame.cluster, event.uid)
 
 
@@ -96,7 +106,9 @@ def _fold_object(
     state.objects.observe(frame.cluster, event, resync, state.observed.sequence)
 
 
-def _fold_object_gone(state: ProjectionTables, frame: ObservationFrame, _: int, event: ObjectGone) -> None:
+def _fold_object_gone(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: ObjectGone
+) -> None:
     state.objects.drop(frame.cluster, event)
 
 
@@ -109,7 +121,9 @@ def _fold_heartbeat(
     return None
 
 
-def _fold_cluster_left(state: ProjectionTables, frame: ObservationFrame, _: int, __: ClusterLeft) -> None:
+def _fold_cluster_left(
+    state: ProjectionTables, frame: ObservationFrame, _: int, __: ClusterLeft
+) -> None:
     state.membership.leave(frame.cluster)
 
 
@@ -119,11 +133,15 @@ def _fold_virtual_node(
     state.membership.cordon_virtual_node(frame.cluster, event.target, cordoned=event.cordoned)
 
 
-def _fold_resync_started(state: ProjectionTables, frame: ObservationFrame, _: int, __: ResyncStarted) -> None:
+def _fold_resync_started(
+    state: ProjectionTables, frame: ObservationFrame, _: int, __: ResyncStarted
+) -> None:
     state.membership.start_resync(frame.cluster, frame.channel, state.observed.sequence)
 
 
-def _fold_resync_completed(state: ProjectionTables, frame: ObservationFrame, resync: int, event: ResyncCompleted) -> None:
+def _fold_resync_completed(
+    state: ProjectionTables, frame: ObservationFrame, resync: int, event: ResyncCompleted
+) -> None:
     source, channel = frame.cluster, frame.channel
     if not state.membership.complete_resync(source, channel, event.started):
         return
@@ -131,7 +149,9 @@ def _fold_resync_completed(state: ProjectionTables, frame: ObservationFrame, res
         state.inventory.sweep(source, resync)
         state.objects.sweep(source, resync)
     elif channel == subjects.PROXY:
-        state.backlog.complete_resync(source, resync, outdated=frame.schema < SCHEMA_WITH_LOCAL_PODS <= state.schema)
+        state.backlog.complete_resync(
+            source, resync, outdated=frame.schema < SCHEMA_WITH_LOCAL_PODS <= state.schema
+        )
 
 
 def _ignore(*_: object) -> None:
@@ -165,7 +185,9 @@ def _fold_proxy(
     return None
 
 
-def _fold_delegate(state: ProjectionTables, frame: ObservationFrame, _: int, event: DelegateEvent) -> str | None:
+def _fold_delegate(
+    state: ProjectionTables, frame: ObservationFrame, _: int, event: DelegateEvent
+) -> str | None:
     target = frame.cluster
     known = state.ledger.placements.get(event.placement)
     if known is None or not known.decided:
@@ -193,7 +215,9 @@ def _fold_delegate(state: ProjectionTables, frame: ObservationFrame, _: int, eve
             if event.phase.ended:
                 state.inventory.discharge(placement.id)
             elif event.node:
-                if state.rests.known and (pool := state.inventory.get_pool_to_scale_up(placement.id)):
+                if state.rests.known and (
+                    pool := state.inventory.get_pool_to_scale_up(placement.id)
+                ):
                     state.rests.end(PoolKey(target, pool))
                 state.inventory.charge(placement.id, target, event.node, event.requests)
             state.backlog.refresh(placement.uid, changed=False)
@@ -229,7 +253,9 @@ def _get_backoff_range_ms(state: ProjectionTables) -> tuple[int, int]:
     return state.policy.backoff_s * 1000, state.policy.backoff_max_s * 1000
 
 
-def _fold_unknown_delegate(state: ProjectionTables, target: str, event: DelegateEvent) -> str | None:
+def _fold_unknown_delegate(
+    state: ProjectionTables, target: str, event: DelegateEvent
+) -> str | None:
     """Fold a report about a placement that was never decided, or was dropped with its proxy.
 
     Such a delegate uses a node, but affects no proxy. A report about a dropped placement is normal,

@@ -2,7 +2,7 @@
 
 A run lasts as long as it holds capacity: from the decision that places the pod until its delegate
 has ended. One that needed a new node begins there. Placements that never started are no runs.
-How long pods of a kind usually run, the state itself remembers (``mcs.projections.history``).
+How long pods of a kind usually run, the state itself remembers (``mcs.projections.run_history``).
 """
 
 from __future__ import annotations

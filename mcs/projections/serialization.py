@@ -17,11 +17,11 @@ from mcs.events.event import LogPosition
 from mcs.projections.backlog import BacklogDump
 from mcs.projections.backoff import BackoffTable
 from mcs.projections.compaction import CompactionProgress
-from mcs.projections.history import PastRuns
 from mcs.projections.inventory_dump import InventoryDump
 from mcs.projections.ledger import LedgerDump
 from mcs.projections.membership import ClusterMember
 from mcs.projections.objects import ObjectsDump
+from mcs.projections.run_history import PastRuns
 from mcs.projections.state import Skipped, State
 
 _SAME: Final = (

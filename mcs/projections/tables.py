@@ -7,13 +7,13 @@ from typing import Final
 from mcs.events.decisions import Policy
 from mcs.events.event import LogPosition
 from mcs.projections.backlog import Backlog
-from mcs.projections.backoff import PoolKey, BackoffTable, TargetKey
+from mcs.projections.backoff import BackoffTable, PoolKey, TargetKey
 from mcs.projections.compaction import CompactionProgress
-from mcs.projections.history import RunHistory
 from mcs.projections.inventory import Inventory
 from mcs.projections.ledger import Ledger
 from mcs.projections.membership import Membership
 from mcs.projections.objects import ReferencedObjects
+from mcs.projections.run_history import RunHistory
 
 SCHEMA_WITH_LOCAL_PODS: Final = 3
 """The schema version that added local pods, which run in their source without a delegate."""

@@ -8,10 +8,15 @@ import msgspec
 import yaml
 
 from mcs.errors import BadManifest
-from mcs.kubernetes.pods.templates import find_pod_templates
+from mcs.kubernetes.pod_templates import find_pod_templates
 from mcs.kubernetes.yaml_loading import load_documents
 from mcs.names import Keys
-from mcs.planning.ask.trial import DryRunResult, create_service_accounts, resolve_source_cluster, dry_run_pods
+from mcs.planning.ask.dry_run import (
+    DryRunResult,
+    create_service_accounts,
+    dry_run_pods,
+    resolve_source_cluster,
+)
 from mcs.projections.state import State
 
 

@@ -22,7 +22,7 @@ from mcs.query.reader import StateReader
 from mcs.query.status.web_view import WebView, build_web_view
 from mcs.query.why.explainer import PodExplainer, PodExplanation
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 _NS_PER_MS: Final = 1_000_000
 _PROGRESS_S: Final = 0.2

@@ -15,7 +15,7 @@ from mcs.ports import Stream
 from mcs.query.reader import StateReader
 from mcs.text.amounts import parse_since_ns
 from mcs.text.log_lines import LogFormatter, LogLine, encode_cloud_event
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 
 class LogEntry(msgspec.Struct, frozen=True, kw_only=True):

@@ -11,8 +11,8 @@ from mcs.planning.forecast_review import ForecastReviewer, Review, Score, score
 from mcs.ports import Stream
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time
-from mcs.text.phrases import build_text, quiet
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, quiet
 
 # Each forecast takes a second or two, and longer in a large federation.
 _MAX_FORECASTS: Final = 40

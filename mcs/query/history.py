@@ -35,7 +35,7 @@ from mcs.query.status.model import MAX_WAITING, FederationStatus, build_status
 from mcs.query.usage import UsageReport, read_usage
 from mcs.query.what_if import RecordedPeriod, record_period
 from mcs.query.why.explainer import PodExplanation
-from mcs.text.spans import PodSpan
+from mcs.text.trace_spans import PodSpan
 
 
 class History:

@@ -14,8 +14,8 @@ from mcs.log.moments import Moment
 from mcs.projections.usage import Holder, Hours, UsageMeter, held_by, hours, plus
 from mcs.query.reader import StateReader
 from mcs.text.amounts import format_clock_time, format_iso_time
-from mcs.text.phrases import build_text, quiet
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, quiet
 from mcs.text.tables import create_table
 
 _NS_PER_MS: Final = 1_000_000

@@ -11,11 +11,16 @@ import msgspec
 from mcs.decisions.policies.registry import scoring
 from mcs.errors import BadSettings
 from mcs.log.moments import Moment
-from mcs.planning.what_if.comparison_view import WhatIfReport, OutcomeColumn
-from mcs.planning.what_if.outcome import SchedulingOutcome, compare_outcomes, compute_statistics, build_timeline
+from mcs.planning.what_if.outcome import (
+    SchedulingOutcome,
+    build_timeline,
+    compare_outcomes,
+    compute_statistics,
+)
 from mcs.planning.what_if.recorder import Recorder
-from mcs.planning.what_if.recording import Recording, speed_up_recording, create_recording
-from mcs.planning.what_if.rerun import WhatIfChange, simulate_recording
+from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
+from mcs.planning.what_if.report import OutcomeColumn, WhatIfReport
 from mcs.planning.workload import SimulatedWorkload
 from mcs.query.errors import NotInLog
 from mcs.query.progress import ProgressCallback, QueryProgress, ignore_report
@@ -106,7 +111,9 @@ class RecordedPeriod(msgspec.Struct, frozen=True, kw_only=True):
         changed = speed_up_recording(recording, alternatives.load) if is_faster else recording
         columns += _simulate_alternatives(changed, alternatives, baseline, on_progress, begin_ms)
         pods = len(recording.outcome.pods)
-        times = " to ".join(format_clock_time(ns, date=True)[:-4] for ns in (self.begin_ns, self.end_ns))
+        times = " to ".join(
+            format_clock_time(ns, date=True)[:-4] for ns in (self.begin_ns, self.end_ns)
+        )
         return WhatIfReport(
             begin=format_iso_time(self.begin_ns),
             end=format_iso_time(self.end_ns),
@@ -126,7 +133,9 @@ async def record_period(reader: StateReader, begin: Moment, end: Moment) -> Reco
 
 
 def simulate_workload(
-    workload: SimulatedWorkload, alternatives: Alternatives, on_progress: ProgressCallback = ignore_report
+    workload: SimulatedWorkload,
+    alternatives: Alternatives,
+    on_progress: ProgressCallback = ignore_report,
 ) -> WhatIfReport:
     """Compare a simulation of a trace or a model with simulations under other conditions.
 

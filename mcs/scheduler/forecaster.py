@@ -43,7 +43,11 @@ class Forecaster:
     def start_if_due(self, state: State) -> None:
         """Start computing forecasts if they are due and no computation is in progress."""
         now_s, compute = self._clock.monotonic(), self._compute
-        if compute is None or self._fork is None or now_s - self._last_start_s < FORECAST_INTERVAL_S:
+        if (
+            compute is None
+            or self._fork is None
+            or now_s - self._last_start_s < FORECAST_INTERVAL_S
+        ):
             return
         if self._task is not None and not self._task.done():
             return

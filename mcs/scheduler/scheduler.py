@@ -178,7 +178,9 @@ class Scheduler:
         settings = self._settings
         wait_s = self._appended_s + self._interval_s() - self._clock.monotonic()
         wait_s = 0.0 if self._has_more_work else max(0.0, wait_s)
-        folded = await self._streams.fold_next_observations(timeout_s=wait_s, limit=settings.slice_messages)
+        folded = await self._streams.fold_next_observations(
+            timeout_s=wait_s, limit=settings.slice_messages
+        )
         if self._clock.monotonic() - self._checked_s >= settings.compare_s:
             self._checked_s = self._clock.monotonic()
             await self._log.try_check()

@@ -9,7 +9,7 @@ from typing import Final
 
 from mcs.errors import BadSettings
 from mcs.quantities import CPU, EPHEMERAL_STORAGE, MEMORY, PODS, render
-from mcs.text.phrases import StyledText, join_texts, build_text, quantity
+from mcs.text.styled_text import StyledText, build_text, join_texts, quantity
 
 _BYTES: Final = {MEMORY, EPHEMERAL_STORAGE}
 _UNITS: Final = ("", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei")

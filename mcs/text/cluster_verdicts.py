@@ -12,14 +12,21 @@ import msgspec
 from mcs.decisions.capacity.selection import ClusterSelector
 from mcs.decisions.gang_scheduling import place_group
 from mcs.decisions.preemption import PreemptionPlanner
-from mcs.decisions.verdict_basis import Reservation, VerdictBasis, build_upcoming_reservation, find_verdict_basis, get_free_by_node, find_freest_node
+from mcs.decisions.verdict_basis import (
+    Reservation,
+    VerdictBasis,
+    build_upcoming_reservation,
+    find_freest_node,
+    find_verdict_basis,
+    get_free_by_node,
+)
 from mcs.events.decisions import Excluded, Exclusion, Fits, GroupTooLarge, Insufficient, Verdict
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY, PODS
 from mcs.text.amounts import format_amount, format_duration
 from mcs.text.decision_text import describe_verdict
-from mcs.text.phrases import StyledText, good, node, build_text, wait
+from mcs.text.styled_text import StyledText, build_text, good, node, wait
 
 
 class ClusterVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,7 +72,9 @@ def explain_verdicts_in_queue_order(state: State, uid: str) -> tuple[ClusterVerd
     )
 
 
-def explain_verdicts(state: State, selection: ClusterSelector, proxy: Proxy) -> tuple[ClusterVerdict, ...]:
+def explain_verdicts(
+    state: State, selection: ClusterSelector, proxy: Proxy
+) -> tuple[ClusterVerdict, ...]:
     """Return each cluster's verdict on a waiting proxy under `selection`, sorted by cluster."""
     line = state.backlog.queue.get_class(proxy.uid)
     if line is None or proxy.source not in state.membership.members:
@@ -104,7 +113,10 @@ def _build_basis(
 
 
 def _reserve(
-    state: State, selection: ClusterSelector, proxy: Proxy, reservations: dict[str, list[Reservation]]
+    state: State,
+    selection: ClusterSelector,
+    proxy: Proxy,
+    reservations: dict[str, list[Reservation]],
 ) -> None:
     """Reserve capacity for a pod that is earlier in the queue, as a scheduling cycle would."""
     line = state.backlog.queue.get_class(proxy.uid)
@@ -115,12 +127,17 @@ def _reserve(
         return
     choice = selection.choose(line)
     if choice is not None:
-        reservations.setdefault(choice.target, []).append(build_upcoming_reservation(proxy, choice.node))
+        reservations.setdefault(choice.target, []).append(
+            build_upcoming_reservation(proxy, choice.node)
+        )
         selection.reserve(choice, proxy.requests)
 
 
 def _reserve_group(
-    state: State, selection: ClusterSelector, proxy: Proxy, reservations: dict[str, list[Reservation]]
+    state: State,
+    selection: ClusterSelector,
+    proxy: Proxy,
+    reservations: dict[str, list[Reservation]],
 ) -> None:
     """Reserve capacity for a whole group if `proxy` is its first waiting member."""
     # A queue entry is a tuple whose last item is the pod's uid.
@@ -129,7 +146,9 @@ def _reserve_group(
     preemption = PreemptionPlanner(state, selection)
     for uid, choice in place_group(state, selection, preemption, proxy.gang).places.items():
         member = state.backlog.proxies[uid]
-        reservations.setdefault(choice.target, []).append(build_upcoming_reservation(member, choice.node))
+        reservations.setdefault(choice.target, []).append(
+            build_upcoming_reservation(member, choice.node)
+        )
 
 
 def _describe_verdict(
@@ -155,7 +174,9 @@ def _describe_verdict(
                 max(backoff.until_ms for backoff in backoffs if backoff is not None)
                 - state.elapsed_ms
             )
-            return build_text(describe_verdict(verdict), f", next attempt in {format_duration(left_ms / 1000)}")
+            return build_text(
+                describe_verdict(verdict), f", next attempt in {format_duration(left_ms / 1000)}"
+            )
         case Excluded() | GroupTooLarge():
             return describe_verdict(verdict)
 

@@ -8,7 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from mcs.decisions.reason_text import NO_CLUSTER, sort_by_relevance, format_group_verdict, format_reason, format_verdict
+from mcs.decisions.reason_text import (
+    NO_CLUSTER,
+    format_group_verdict,
+    format_reason,
+    format_verdict,
+    sort_by_relevance,
+)
 from mcs.events.decisions import (
     ClusterLost,
     ClusterRecovered,
@@ -33,17 +39,17 @@ from mcs.events.decisions import (
 )
 from mcs.names import get_prospective_pool, split_placement
 from mcs.text.amounts import format_amounts
-from mcs.text.phrases import (
+from mcs.text.styled_text import (
     StyledText,
     TextPiece,
     bad,
+    build_text,
     cluster,
     good,
     join_texts,
     node,
-    build_text,
-    style_pod_name,
     quiet,
+    style_pod_name,
     verb,
     wait,
 )
@@ -54,7 +60,9 @@ def describe_decision(event: Decision) -> StyledText:
     match event:
         case SchedulerClaimed():
             version = f" (mcs {event.version})" if event.version else ""
-            return build_text("a scheduler ", verb("became active"), f": term {event.term}{version}")
+            return build_text(
+                "a scheduler ", verb("became active"), f": term {event.term}{version}"
+            )
         case SchedulerHeartbeat():
             return build_text(quiet("nothing to decide"))
         case PolicyActivated():
@@ -87,8 +95,12 @@ def _describe_compaction(
     match event:
         case CompactionStarted():
             if event.erased_by:
-                return build_text(bad("erasing"), f" earlier events, as requested by {event.erased_by}")
-            return build_text(quiet("compaction started: restating the earlier events still needed"))
+                return build_text(
+                    bad("erasing"), f" earlier events, as requested by {event.erased_by}"
+                )
+            return build_text(
+                quiet("compaction started: restating the earlier events still needed")
+            )
         case PlacementRestated():
             where: list[TextPiece] = [
                 " in ",
@@ -96,7 +108,9 @@ def _describe_compaction(
                 quiet(_format_attempt(event.placement)),
             ]
             origin = f", originally decision {event.decided}"
-            return build_text("restated ", style_pod_name(event.namespace, event.name), *where, origin)
+            return build_text(
+                "restated ", style_pod_name(event.namespace, event.name), *where, origin
+            )
         case CompactionCompleted():
             return build_text(
                 quiet(f"compaction completed: the log can be trimmed to decision {event.started}")
@@ -114,7 +128,8 @@ def describe_deferral_reasons(reasons: Mapping[str, Verdict]) -> StyledText:
     if not reasons:
         return build_text(bad(NO_CLUSTER))
     parts = [
-        build_text(cluster(name), ": ", describe_verdict(reasons[name])) for name in sort_by_relevance(reasons)
+        build_text(cluster(name), ": ", describe_verdict(reasons[name]))
+        for name in sort_by_relevance(reasons)
     ]
     return join_texts(parts, "; ")
 
@@ -136,18 +151,28 @@ def _describe_placement(
             pool = get_prospective_pool(event.node)
             where: list[TextPiece] = [" on ", cluster(event.target)]
             where += [f", a new node of pool {pool}"] if pool else [" node ", node(event.node)]
-            requests = build_text(", requesting ", format_amounts(event.requests)) if event.requests else ()
+            requests = (
+                build_text(", requesting ", format_amounts(event.requests))
+                if event.requests
+                else ()
+            )
             return build_text(
                 verb("placed "), name, *where, quiet(_format_attempt(event.placement)), requests
             )
         case PodDeferred():
             if event.group is not None:
-                return build_text(name, " ", wait("is waiting"), f": {format_group_verdict(event.group)}")
-            return build_text(name, " ", wait("is waiting"), ": ", describe_deferral_reasons(event.reasons))
+                return build_text(
+                    name, " ", wait("is waiting"), f": {format_group_verdict(event.group)}"
+                )
+            return build_text(
+                name, " ", wait("is waiting"), ": ", describe_deferral_reasons(event.reasons)
+            )
         case PlacementWithdrawn():
             unless = ", unless it has started" if event.unstarted_only else ""
             where = [" from ", cluster(event.target), quiet(_format_attempt(event.placement))]
-            return build_text(verb("withdrew "), name, *where, f": {format_reason(event.reason)}{unless}")
+            return build_text(
+                verb("withdrew "), name, *where, f": {format_reason(event.reason)}{unless}"
+            )
         case DelegateUpdated():
             where = [" in ", cluster(event.target), quiet(_format_attempt(event.placement))]
             return build_text(verb("updated "), name, *where, " to match its proxy")

@@ -36,8 +36,17 @@ from mcs.ports import Stored, Stream
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.decision_text import describe_decision
 from mcs.text.observation_text import describe_observation
-from mcs.text.phrases import StyledText, bad, cluster, join_texts, build_text, to_plain_text, replace_control_characters, quiet
 from mcs.text.pod_names import PodNameIndex, ProxyName
+from mcs.text.styled_text import (
+    StyledText,
+    bad,
+    build_text,
+    cluster,
+    join_texts,
+    quiet,
+    replace_control_characters,
+    to_plain_text,
+)
 
 _QUIET: Final = (
     ClusterHeartbeat,
@@ -162,7 +171,9 @@ class LogFormatter:
         )
 
 
-def format_log_columns(line: LogLine, *, date: bool = False) -> tuple[StyledText, StyledText, StyledText, StyledText]:
+def format_log_columns(
+    line: LogLine, *, date: bool = False
+) -> tuple[StyledText, StyledText, StyledText, StyledText]:
     """Format the columns of a log line: time, position, clusters and description."""
     decision = line.stream is Stream.DECISIONS
     position = f"{'dec' if decision else 'obs'} {line.sequence}"

@@ -42,23 +42,23 @@ from mcs.events.observations import (
 )
 from mcs.names import format_virtual_node_name
 from mcs.text.amounts import format_amounts
-from mcs.text.phrases import (
+from mcs.text.pod_names import PodNameIndex
+from mcs.text.styled_text import (
     StyledText,
     TextPiece,
     TextSpan,
     bad,
+    build_text,
     cluster,
     command,
     good,
     join_texts,
     node,
-    build_text,
-    style_pod_name,
     quiet,
+    style_pod_name,
     verb,
     wait,
 )
-from mcs.text.pod_names import PodNameIndex
 
 _END_DESCRIPTIONS: Final[dict[End, TextPiece]] = {
     End.SUCCEEDED: good("it succeeded"),
@@ -69,7 +69,9 @@ _END_DESCRIPTIONS: Final[dict[End, TextPiece]] = {
 }
 
 
-def describe_observation(event: Observation, source: str, channel: str, names: PodNameIndex) -> StyledText:
+def describe_observation(
+    event: Observation, source: str, channel: str, names: PodNameIndex
+) -> StyledText:
     """Describe an observation that cluster `source` published on `channel`, as styled text."""
     match event:
         case ClusterJoined() | ClusterHeartbeat() | ClusterLeft():
@@ -125,28 +127,38 @@ def _describe_usage(
         nodes = f"{len(event.nodes)} node{'s' if len(event.nodes) != 1 else ''}"
         return build_text(f"{len(event.uid)} pods use capacity on {nodes}")
     name = style_pod_name(event.namespace, event.name)
-    return build_text("pod ", name, " uses ", format_amounts(event.requests), " on ", node(event.node))
+    return build_text(
+        "pod ", name, " uses ", format_amounts(event.requests), " on ", node(event.node)
+    )
 
 
 def _describe_cluster(event: ClusterJoined | ClusterHeartbeat | ClusterLeft) -> StyledText:
     match event:
         case ClusterJoined():
             version = f" (Kubernetes {event.kubernetes})" if event.kubernetes else ""
-            return build_text(verb("joined"), f" as {' and '.join(event.roles) or 'nothing'}{version}")
+            return build_text(
+                verb("joined"), f" as {' and '.join(event.roles) or 'nothing'}{version}"
+            )
         case ClusterHeartbeat():
             counts = f"{event.nodes} nodes, {event.pods} pods, "
             read = f", read up to decision {event.decision.sequence}"
-            return build_text(quiet("heartbeat: "), counts, format_amounts(event.free), " free", quiet(read))
+            return build_text(
+                quiet("heartbeat: "), counts, format_amounts(event.free), " free", quiet(read)
+            )
         case ClusterLeft():
             return build_text(verb("left"), _format_reason(event.reason))
 
 
 def _describe_resync(event: ResyncStarted | ResyncCompleted, channel: str) -> StyledText:
     source = subjects.delegate_source(channel)
-    scope: StyledText = build_text("delegates of ", cluster(source)) if source else build_text(channel)
+    scope: StyledText = (
+        build_text("delegates of ", cluster(source)) if source else build_text(channel)
+    )
     if isinstance(event, ResyncStarted):
         return build_text("full resync of ", scope, " started", _format_reason(event.reason))
-    return build_text("full resync of ", scope, f" completed, started at observation {event.started}")
+    return build_text(
+        "full resync of ", scope, f" completed, started at observation {event.started}"
+    )
 
 
 def _describe_node(event: NodeObserved | NodeGone | NodePoolObserved | NodePoolGone) -> StyledText:
@@ -180,7 +192,9 @@ def _describe_object(event: VirtualNodeObserved | ObjectObserved | ObjectGone) -
     name = f"{event.kind} {prefix}{event.name}"
     if isinstance(event, ObjectGone):
         return build_text(f"{name} is no longer available to delegates")
-    return build_text(f"{name} is available to delegates", f" ({event.value})" if event.value else "")
+    return build_text(
+        f"{name} is available to delegates", f" ({event.value})" if event.value else ""
+    )
 
 
 def _describe_virtual_node(event: VirtualNodeObserved) -> StyledText:
@@ -210,7 +224,9 @@ def _describe_proxy(event: ProxyObserved | ProxyDeleting | ProxyGone) -> StyledT
                 details.append(f", in group {event.group.name} of {event.group.size} pods{spread}")
             if event.problem:
                 details += [": ", bad(event.problem)]
-            return build_text("proxy ", name, " requests ", format_amounts(event.requests), *details)
+            return build_text(
+                "proxy ", name, " requests ", format_amounts(event.requests), *details
+            )
         case ProxyDeleting():
             grace = "" if event.grace_s is None else f", grace period {event.grace_s}s"
             return build_text("proxy ", name, f" is being deleted{grace}")

@@ -18,7 +18,7 @@ from mcs.events.observations import (
 )
 from mcs.names import split_placement
 from mcs.projections.state import State
-from mcs.text.phrases import StyledText, TextSpan, build_text, style_pod_name, quiet
+from mcs.text.styled_text import StyledText, TextSpan, build_text, quiet, style_pod_name
 
 # The number of characters of a uid that are shown when the pod's name is unknown.
 _UID_PREFIX_LENGTH: Final = 8
@@ -110,7 +110,11 @@ class PodNameIndex:
     def format_victims(self, event: PodPlaced) -> list[StyledText]:
         """Return the styled names of the pods that a placement preempts."""
         return [
-            build_text(self.format_placement(id)[0] if split_placement_leniently(id)[1] else self.format_pod(event.target, id))
+            build_text(
+                self.format_placement(id)[0]
+                if split_placement_leniently(id)[1]
+                else self.format_pod(event.target, id)
+            )
             for id in event.victims
         ]
 

@@ -24,7 +24,7 @@ from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.errors import BadSettings, McsError, Unavailable
 from mcs.events.forecasts import Forecast
 from mcs.names import Keys
-from mcs.planning.ask.trial_view import convert_dry_run_to_json
+from mcs.planning.ask.report import convert_dry_run_to_json
 from mcs.planning.forecast import MAX_PLACEMENTS_FOR_QUICK_FORECAST, forecast_if_quick
 from mcs.ports import Fork
 from mcs.projections.state import State
@@ -155,7 +155,9 @@ def _try(state: State, asked: Mapping[str, str], body: bytes) -> bytes:
     try:
         documents = parse_documents(body, "this text")
         result = simulate_submission(state, documents, namespace=namespace, cluster=cluster)
-        return msgspec.json.encode({"answer": convert_dry_run_to_json(result.answers, result.source, Keys())})
+        return msgspec.json.encode(
+            {"answer": convert_dry_run_to_json(result.answers, result.source, Keys())}
+        )
     except McsError as error:
         return msgspec.json.encode({"error": str(error)})
 

@@ -156,7 +156,9 @@ def _stream(news: News) -> Handler:
         with contextlib.suppress(ConnectionResetError):
             async with contextlib.aclosing(news()) as events:
                 async for data in events:
-                    await write_with_timeout(request, response.write(b"event: now\ndata: %b\n\n" % data))
+                    await write_with_timeout(
+                        request, response.write(b"event: now\ndata: %b\n\n" % data)
+                    )
         return response
 
     return send

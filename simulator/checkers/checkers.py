@@ -24,9 +24,9 @@ from simulator.checkers.final_state import (
 from simulator.checkers.free_capacity import FreeCapacity
 from simulator.checkers.journal import Journal
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.machines import ScaleUpChecker
 from simulator.checkers.object_history import ObjectHistory
 from simulator.checkers.permissions import PermissionChecker, SecretScanner
+from simulator.checkers.scale_ups import ScaleUpChecker
 from simulator.checkers.state_diff import (
     copy_state,
     find_differences,

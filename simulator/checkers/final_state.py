@@ -16,7 +16,7 @@ from mcs.quantities import Resources
 from simulator.checkers.free_capacity import FreeCapacity, get_exit_codes
 from simulator.checkers.logged_decisions import LoggedDecisions
 from simulator.checkers.object_history import ENDED, ObjectHistory, TrackedPod, uses_volume_claim
-from simulator.checkers.plain_state import ReferenceState
+from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 from simulator.checkers.waiting_reasons import WaitingReasonChecker
 
@@ -43,7 +43,9 @@ class FinalState:
                 violations.add("I2", f"proxy {proxy} {problem}")
         for delegates in self._history.delegates.values():
             for delegate in delegates:
-                if delegate.cluster != delegate.source and uses_volume_claim(delegate.manifest["spec"]):
+                if delegate.cluster != delegate.source and uses_volume_claim(
+                    delegate.manifest["spec"]
+                ):
                     violations.add("I2", f"delegate {delegate} uses the claim of another cluster")
                 home = delegate.source in self._history.nodes
                 if (
@@ -118,7 +120,10 @@ def check_inventory(
             continue
         if CAPACITY in member.channels and member.channels[CAPACITY].resync in forged:
             continue
-        real = {node: capacity.get_allocatable(manifest) for node, manifest in capacity.list_real_nodes(name).items()}
+        real = {
+            node: capacity.get_allocatable(manifest)
+            for node, manifest in capacity.list_real_nodes(name).items()
+        }
         observed = state.inventory.nodes.get(name, {})
         projected = {node: known.allocatable for node, known in observed.items()}
         plain = {

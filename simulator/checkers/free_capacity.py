@@ -38,12 +38,17 @@ class FreeCapacity:
             node = self._history.nodes[cluster].get(pod.node)
             if pod.elected or (node is not None and is_virtual(node)):
                 continue
-            _add(total.setdefault(pod.node, {}), {**compute_effective_requests(pod.manifest["spec"]), PODS: 1})
+            _add(
+                total.setdefault(pod.node, {}),
+                {**compute_effective_requests(pod.manifest["spec"]), PODS: 1},
+            )
         return total
 
     def list_eligible_nodes(self, cluster: str, spec: Json) -> list[str]:
         """List the nodes that a pod may run on, regardless of their free capacity."""
-        return [name for name, node in self.list_real_nodes(cluster).items() if _is_eligible(node, spec)]
+        return [
+            name for name, node in self.list_real_nodes(cluster).items() if _is_eligible(node, spec)
+        ]
 
     def count_fitting_pods(self, cluster: str, spec: Json) -> int:
         """Count how many pods with this spec fit on the eligible nodes of a cluster."""

@@ -14,7 +14,7 @@ from mcs.events.decisions import ClusterRemoved, Decision, PodPlaced
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ProxyObserved
 from simulator.checkers.causes import CauseChecker
-from simulator.checkers.plain_state import ReferenceState
+from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 
 GangKey = tuple[str, str, str]

@@ -14,7 +14,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from mcs.decisions.derivation import Reproducibility, find_claim_problem, get_reproducibility, recompute_cycle
+from mcs.decisions.recomputation import (
+    Reproducibility,
+    find_claim_problem,
+    get_reproducibility,
+    recompute_cycle,
+)
 from mcs.events import subjects
 from mcs.events.decisions import Decision
 from mcs.events.frames import DecisionFrame
@@ -22,7 +27,7 @@ from mcs.projections.membership import FrameAdmission
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from simulator.checkers.causes import CauseChecker
 from simulator.checkers.gang_placements import GangPlacementChecker
-from simulator.checkers.plain_state import ReferenceState
+from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 
 _COMMANDS: Final = subjects.operator("")

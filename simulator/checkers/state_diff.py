@@ -119,7 +119,9 @@ def get_comparable_contents(projection: Inventory | Backlog | Ledger) -> dict[st
     if isinstance(projection, Ledger):
         living = {name: sorted(ids) for name, ids in sorted(projection.living.items()) if ids}
         attributes = vars(projection) | {"living": living, "cache": None}
-        return {name: value for name, value in attributes.items() if not isinstance(value, TableDigest)}
+        return {
+            name: value for name, value in attributes.items() if not isinstance(value, TableDigest)
+        }
     charges = dict(sorted(projection.charges.items()))
     places = {(charge.cluster, charge.node) for charge in charges.values()}
     return {

@@ -16,7 +16,12 @@ from mcs.testing.api_server import Json
 from simulator.checkers.free_capacity import FreeCapacity, compute_effective_requests
 from simulator.checkers.gangs import GANG_DOES_NOT_FIT, GANG_INCOMPLETE, GangStatus, GangView
 from simulator.checkers.logged_decisions import LoggedDecisions
-from simulator.checkers.object_history import ObjectHistory, TrackedPod, uses_volume_claim, list_other_gates
+from simulator.checkers.object_history import (
+    ObjectHistory,
+    TrackedPod,
+    list_other_gates,
+    uses_volume_claim,
+)
 
 REASONS: Final = {"WaitingForCluster", "WaitingForDelegate", "DelegateRejected"}
 """The valid values of `reason` in the PodScheduled condition of a waiting proxy."""
@@ -79,7 +84,10 @@ class WaitingReasonChecker:
             yield f"shows {message!r}, which is wrong: {gang}"
 
     def _was_rejected(self, proxy: TrackedPod) -> bool:
-        return any(each.placement in self._logged.rejected for each in self._logged.list_placements(proxy.uid))
+        return any(
+            each.placement in self._logged.rejected
+            for each in self._logged.list_placements(proxy.uid)
+        )
 
     def _check_cluster_reasons(self, proxy: TrackedPod, message: str) -> Iterator[str]:
         """Check that the message gives a correct reason for each target cluster."""
@@ -92,7 +100,9 @@ class WaitingReasonChecker:
             return
         for name in sorted({*shown, *members}):
             if name not in members:
-                if name != pin and not (name == proxy.cluster and uses_volume_claim(proxy.manifest["spec"])):
+                if name != pin and not (
+                    name == proxy.cluster and uses_volume_claim(proxy.manifest["spec"])
+                ):
                     yield f"names {name}, which is not a target: {message}"
             elif name not in shown:
                 yield f"does not name {name}: {message}"

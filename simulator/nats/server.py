@@ -17,7 +17,7 @@ import nats.errors
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from mcs.adapters.nats.connection import NatsConnection, Headers
+from mcs.adapters.nats.connection import Headers, NatsConnection
 from mcs.events.subjects import matches
 from mcs.testing.event_log import MemoryBroker
 from simulator.nats.jetstream import MemoryJetStream

@@ -4,7 +4,7 @@ import datetime as dt
 
 import pytest
 
-from mcs.adapters.certificates import is_due_for_renewal, create_ca
+from mcs.adapters.certificates import create_ca, is_due_for_renewal
 
 NOW = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 LIFE = dt.timedelta(days=300)

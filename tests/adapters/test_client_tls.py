@@ -11,7 +11,13 @@ import pytest
 from aiohttp import web
 
 from mcs.adapters import certificates
-from mcs.adapters.certificates import SERVER_AUTH, build_subject, to_alternative_name, issue_certificate, create_ca
+from mcs.adapters.certificates import (
+    SERVER_AUTH,
+    build_subject,
+    create_ca,
+    issue_certificate,
+    to_alternative_name,
+)
 from mcs.adapters.kubernetes.oidc import renew
 from mcs.adapters.nats.tls import load_tls_context
 from mcs.kubernetes.kinds import LEASES
@@ -92,7 +98,9 @@ async def test_an_oidc_issuer_without_key_identifiers_is_accepted(tmp_path):
 def test_certificates_of_mcs_pass_a_strict_verification(tmp_path):
     authority = create_ca("test", NOW, LIFE)
     names = [to_alternative_name("localhost")]
-    pair = issue_certificate(authority, build_subject("x"), NOW, LIFE, usages=[SERVER_AUTH], names=names)
+    pair = issue_certificate(
+        authority, build_subject("x"), NOW, LIFE, usages=[SERVER_AUTH], names=names
+    )
     certificate, key = tmp_path / "tls.crt", tmp_path / "tls.key"
     certificate.write_bytes(pair.to_certificate_pem())
     key.write_bytes(pair.to_key_pem())

@@ -254,7 +254,9 @@ async def test_an_agent_that_detects_lost_messages_saves_its_log_position(stream
             world.broker.store([(f"mcs.{stream[:3].lower()}._", b"another")])
 
         second = world.agent()
-        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S)
+        await world.hand.advance(
+            SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S
+        )
         with pytest.raises(ExceptionGroup) as error:
             async with asyncio.timeout(BOUND_S):
                 await world.runs[second]
@@ -279,7 +281,9 @@ async def test_the_position_of_every_reader_is_saved_for_the_next_agent():
             world.broker.store([("mcs.dec._", b"another")])
 
         second = world.agent()
-        await world.hand.advance(SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S)
+        await world.hand.advance(
+            SETTINGS.lease.duration_s + SETTINGS.lease.retry_s + RECHECK_DELAY_S
+        )
         error = await failure(world.runs[second])
         assert f"DECISIONS {end} differs from the message" in str(error)
 

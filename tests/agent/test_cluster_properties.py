@@ -4,7 +4,7 @@ import pytest
 
 from mcs.agent.cluster_properties import read_property_labels
 from mcs.errors import Forbidden, Invalid, NotFound, Unreachable
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_PROPERTY_KINDS
+from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.clocks import LeapingClock
 

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from mcs.agent.membership import (
-    fetch_cluster_uid,
     end_epoch_on_removal,
+    fetch_cluster_uid,
     join,
     leave,
     watch_for_newer_agent,

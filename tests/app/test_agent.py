@@ -20,8 +20,8 @@ from mcs.app.webhook import WebhookSettings
 from mcs.events import codec, subjects
 from mcs.events.event import LogPosition
 from mcs.events.frames import DecisionFrame
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL, CLUSTER_PROPERTY_KINDS
 from mcs.kubernetes.kinds import LEASES, NAMESPACES
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL, CLUSTER_PROPERTY_KINDS
 from mcs.names import OPEN_NAMESPACE, Keys
 from mcs.settings import AgentSettings, LeaseSettings
 from mcs.testing.api_server.cluster import MemoryCluster
@@ -29,7 +29,7 @@ from mcs.testing.nats_server import embedded_server
 from tests.decisions.placements import ID, placed
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 pytestmark = pytest.mark.real_time  # the agent opens sockets
 

@@ -8,7 +8,7 @@ from mcs.app import availability
 from mcs.app.availability import SchedulerAvailability
 from mcs.events import subjects
 from mcs.testing.nats_server import embedded_server
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 pytestmark = pytest.mark.live
 

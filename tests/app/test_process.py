@@ -12,8 +12,8 @@ from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from tools.polling import eventually
 from tools.process.free_ports import reserve_port
 from tools.process.processes import Process
-from tools.servers.members import FederationCredentials
 from tools.servers.nats import NatsServer
+from tools.servers.nats_credentials import FederationCredentials
 
 pytestmark = pytest.mark.live
 

@@ -82,7 +82,9 @@ class Federation:
         """The files with which a member logs in."""
         return self.folder.get_login(member).credentials
 
-    async def change(self, *, add: Sequence[NatsMember] = (), remove: Sequence[NatsMember] = ()) -> None:
+    async def change(
+        self, *, add: Sequence[NatsMember] = (), remove: Sequence[NatsMember] = ()
+    ) -> None:
         """Change the members while the server runs."""
         self.folder.update(dt.datetime.now(dt.UTC), add=add, remove=remove)
         await reload_server((await self.connect(ADMIN)).connection)

@@ -21,7 +21,12 @@ PERSONAL = "ann@example.com"
 
 async def mcs(federation, *arguments):
     """Run a command as an operator; its exit code, output and errors."""
-    place = ("--nats", federation.server.url, "--nats-dir", str(federation.folder.get_member_path(OPERATOR)))
+    place = (
+        "--nats",
+        federation.server.url,
+        "--nats-dir",
+        str(federation.folder.get_member_path(OPERATOR)),
+    )
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "mcs", *arguments, *place, stdout=-1, stderr=-1
     )

@@ -9,10 +9,21 @@ import sys
 
 import pytest
 
-from bench.cases import to_columnar_events
 from bench.cycles import InMemoryScheduler
-from bench.observation_writer import ObservationWriter, make_cluster_names, build_pod_observed, build_proxy_observed
-from bench.shapes import PodShape, make_cluster_labels, build_node_observed, make_node_name, generate_shapes
+from bench.fold_cases import to_columnar_events
+from bench.observation_writer import (
+    ObservationWriter,
+    build_pod_observed,
+    build_proxy_observed,
+    make_cluster_names,
+)
+from bench.shapes import (
+    PodShape,
+    build_node_observed,
+    generate_shapes,
+    make_cluster_labels,
+    make_node_name,
+)
 from mcs.events import subjects
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.decisions import Policy
@@ -80,7 +91,9 @@ def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
     asked = generate_shapes(32, kind)
 
     def arrive(first, count):
-        proxies = [build_proxy_observed(first + number, asked[number % 32]) for number in range(count)]
+        proxies = [
+            build_proxy_observed(first + number, asked[number % 32]) for number in range(count)
+        ]
         feed.observe("c0001", subjects.PROXY, *proxies)
         fold()
 
@@ -96,7 +109,11 @@ def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
 def per_idle_cycle(waiting):
     core, feed, fold = federation(2, 10)
     too_much = PodShape({"cpu": 1_000_000})
-    feed.observe("c0001", subjects.PROXY, *(build_proxy_observed(number, too_much) for number in range(waiting)))
+    feed.observe(
+        "c0001",
+        subjects.PROXY,
+        *(build_proxy_observed(number, too_much) for number in range(waiting)),
+    )
     fold()
     core.settle()
     return calls(core.cycle)
@@ -170,7 +187,9 @@ def per_preference(nodes, pods=20):
         values = (make_node_name(number % nodes),)
         host = Requirement(key="kubernetes.io/hostname", operator="In", values=values)
         preferred = (Preference(weight=50, term=Term(labels=(host,))),)
-        return build_proxy_observed(number, PodShape({"cpu": 1000}, Constraints(preferred=preferred)))
+        return build_proxy_observed(
+            number, PodShape({"cpu": 1000}, Constraints(preferred=preferred))
+        )
 
     feed.observe("c0001", subjects.PROXY, *map(preferring, range(pods)))
     fold()

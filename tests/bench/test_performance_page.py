@@ -26,14 +26,18 @@ def folder(tmp_path, monkeypatch):
 
 def save(*, short):
     figures = [
-        BenchmarkResult(bench="fold", case=case, value=value, unit="events/s", floor=None, ratio=None)
+        BenchmarkResult(
+            bench="fold", case=case, value=value, unit="events/s", floor=None, ratio=None
+        )
         for case, value in (("mixed", 600_000), ("steady changes", 10))
     ]
     saved_runs.save_run("fold", SavedRun(machine=MACHINE, short=short, figures=figures))
 
 
 def block(words):
-    return performance_page.update_generated_parts(f"before\n<!-- {words} -->\nstale\n<!-- end -->\nafter\n")
+    return performance_page.update_generated_parts(
+        f"before\n<!-- {words} -->\nstale\n<!-- end -->\nafter\n"
+    )
 
 
 def verdicts():
@@ -47,7 +51,9 @@ def verdicts():
 def test_the_page_agrees_with_the_stored_figures():
     page = performance_page.PAGE.read_text()
 
-    assert performance_page.update_generated_parts(page) == page, "run: python -m bench.performance_page"
+    assert performance_page.update_generated_parts(page) == page, (
+        "run: python -m bench.performance_page"
+    )
 
 
 @pytest.mark.usefixtures("folder")

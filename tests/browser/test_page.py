@@ -13,7 +13,7 @@ from mcs.events.observations import DelegateRejected
 from mcs.testing.nats_server import embedded_server
 from tests.browser.pages import MCS, exported, running_demo, served, shown
 from tests.log_builder import World, deleted, node, proxy
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 pytestmark = pytest.mark.browser
 CREATED = "2023-11-14T22:13:20Z"  # when the log of a World begins

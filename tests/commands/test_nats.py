@@ -91,7 +91,9 @@ def test_a_wrong_name_ends_with_a_sentence(run, folder):
 
 def test_a_server_that_cannot_be_reached_leaves_exact_instructions(run, folder):
     run("nats", "init", "c1")
-    (folder.get_member_path(NatsMember(NatsRole.ADMIN, "default")) / "url").write_text("tls://127.0.0.1:1")
+    (folder.get_member_path(NatsMember(NatsRole.ADMIN, "default")) / "url").write_text(
+        "tls://127.0.0.1:1"
+    )
 
     code, text, _ = run("nats", "add", "c3")
 

@@ -6,7 +6,7 @@ from mcs.commands.uninstall import uninstall
 from mcs.errors import NotReady
 from mcs.install import uninstall as removal
 from tools.process.free_ports import reserve_port
-from tools.servers.members import FederationCredentials
+from tools.servers.nats_credentials import FederationCredentials
 
 
 def test_a_federation_without_nats_is_told_from_one_that_knows_who_left(tmp_path, monkeypatch):

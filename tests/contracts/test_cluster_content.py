@@ -5,7 +5,12 @@ import base64
 import pytest
 
 from mcs.errors import Conflict, Invalid
-from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, extract_copy_content, build_copy_manifest, build_copy_patch
+from mcs.kubernetes.objects.copies import (
+    COPY_KINDS_BY_NAME,
+    build_copy_manifest,
+    build_copy_patch,
+    extract_copy_content,
+)
 from mcs.names import Keys
 from mcs.ports import Patch
 
@@ -27,12 +32,18 @@ async def create(api, kind, name="a", **fields):
 async def update(api, kind, metadata, **fields):
     patch = build_copy_patch(build_copy_manifest(fields, KEYS, source="c1", name="a"), metadata)
     return await api.cluster.patch(
-        COPY_KINDS_BY_NAME[kind], metadata.name, patch, namespace=api.namespace, type=Patch.STRATEGIC
+        COPY_KINDS_BY_NAME[kind],
+        metadata.name,
+        patch,
+        namespace=api.namespace,
+        type=Patch.STRATEGIC,
     )
 
 
 async def read(api, kind, metadata):
-    return extract_copy_content(await api.cluster.read(COPY_KINDS_BY_NAME[kind], metadata.name, namespace=api.namespace))
+    return extract_copy_content(
+        await api.cluster.read(COPY_KINDS_BY_NAME[kind], metadata.name, namespace=api.namespace)
+    )
 
 
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
@@ -87,7 +98,9 @@ async def test_immutable_content_cannot_be_changed(api, kind, before, after):
 async def test_an_update_fails_if_the_object_was_recreated(api):
     async with api:
         made = await create(api, "Secret", data={"a": ONE})
-        await api.cluster.delete(COPY_KINDS_BY_NAME["Secret"], made.name, namespace=api.namespace, uid=made.uid)
+        await api.cluster.delete(
+            COPY_KINDS_BY_NAME["Secret"], made.name, namespace=api.namespace, uid=made.uid
+        )
         await create(api, "Secret", data={"a": TWO})
         with pytest.raises(Conflict):
             await update(api, "Secret", made, data={"a": ONE})

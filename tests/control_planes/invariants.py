@@ -75,7 +75,9 @@ async def check_log(federation, *, skipped=0):
     assert audit.cycles, "no cycle was derived again: the check of I4 is empty"
     found = sum(each.count for each in state.skipped.values())
     assert skipped in {found, None}, f"I6: skipped frames {state.skipped}"
-    assert not state.membership.list_broken_channels(), f"I6: gaps in {state.membership.list_broken_channels()}"
+    assert not state.membership.list_broken_channels(), (
+        f"I6: gaps in {state.membership.list_broken_channels()}"
+    )
     return audit
 
 

@@ -86,7 +86,9 @@ def nodes(state, cluster):
 
 def used(state, cluster, node):
     """Requests and number of pods charged to a node, without zeros."""
-    return {name: amount for name, amount in state.inventory.get_used(cluster, node).items() if amount}
+    return {
+        name: amount for name, amount in state.inventory.get_used(cluster, node).items() if amount
+    }
 
 
 def proxy(state, source, namespace, name):

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from mcs.adapters.http.certificates import CertificateAuthority
+from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.kubernetes.cluster import connect
 from mcs.adapters.process.clock import SystemClock
@@ -15,9 +15,13 @@ from mcs.agent.webhook.registration import WebhookRegistration
 from mcs.agent.webhook.webhook import WebhookController
 from mcs.kubernetes.admission.change_policy import CHANGES_POLICY, build_changes_policy
 from mcs.kubernetes.admission.hints import review_hints
-from mcs.kubernetes.admission.policies import PROXIES_POLICY, build_policy_binding, build_proxies_policy
+from mcs.kubernetes.admission.pod_review import review_pod
+from mcs.kubernetes.admission.policies import (
+    PROXIES_POLICY,
+    build_policy_binding,
+    build_proxies_policy,
+)
 from mcs.kubernetes.admission.registration import HINTS_PATH, PODS_PATH, WebhookUrl
-from mcs.kubernetes.admission.review import review_pod
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import Keys
 from tools.cluster.api import ApiError
@@ -76,7 +80,11 @@ class Serving:
             await self.server.use(material.certificate, material.key)
             self.port = self.server.url_port
         self.registration = WebhookRegistration(
-            self.cluster, KEYS, clock, at=WebhookUrl(f"https://127.0.0.1:{self.port}"), home=self.home
+            self.cluster,
+            KEYS,
+            clock,
+            at=WebhookUrl(f"https://127.0.0.1:{self.port}"),
+            home=self.home,
         )
         self.webhook = WebhookController(self.server, source, self.registration, clock)
         await self.webhook.step()

@@ -15,10 +15,10 @@ from mcs.adapters.kubernetes.cluster import connect
 from mcs.agent.executor.local_pods import move_or_keep_local_pod
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.kinds import PODS
 from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
-from mcs.kubernetes.pods.gate import build_run_remote_patch, build_run_local_patch
+from mcs.kubernetes.pods.gate import build_run_local_patch, build_run_remote_patch
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.names import GATE, OPEN_NAMESPACE, VIRTUAL_NODE_TAINT, format_placement_id
 from mcs.runtime.pod_writes import patch_pod
@@ -54,7 +54,9 @@ class Source:
         kinds = ("Namespace", "Account", "Role", "Binding", "AdmissionPolicy")
         objects = build_agent_objects(settings, cluster="c1")
         await plane.apply([each for each in objects if each["kind"].endswith(kinds)])
-        await plane.apply([namespace(OPEN, **OPEN_NAMESPACE), build_node_manifest("c1", KEYS, LABELS)])
+        await plane.apply(
+            [namespace(OPEN, **OPEN_NAMESPACE), build_node_manifest("c1", KEYS, LABELS)]
+        )
         await plane.kubectl("create", "serviceaccount", "dev", "-n", OPEN)
         resources = "--resource=pods,pods/status,pods/binding,bindings"
         await plane.kubectl("create", "clusterrole", "dev", "--verb=*", resources)

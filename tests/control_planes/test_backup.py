@@ -44,7 +44,9 @@ def federation():
 
 async def nats(federation, *arguments):
     """The official `nats` command."""
-    admin = federation.members.folder.get_login(NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME)).credentials
+    admin = federation.members.folder.get_login(
+        NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME)
+    ).credentials
     login = {"NATS_CA": admin.tls_ca, "NATS_CERT": admin.tls_cert, "NATS_KEY": admin.tls_key}
     child = await asyncio.create_subprocess_exec(
         *(parts.locate("natscli")["nats"], *arguments),

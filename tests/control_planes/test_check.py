@@ -15,7 +15,7 @@ import sys
 import pytest
 import yaml
 
-from mcs.adapters.certificates import SERVER_AUTH, build_subject, issue_certificate, create_ca
+from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, issue_certificate
 from mcs.app.log_source import LogSource
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.workloads import DeploymentSettings
@@ -235,7 +235,9 @@ async def test_a_registration_that_does_not_trust_the_webhook_is_found(federatio
 async def test_an_expired_certificate_of_the_webhook_is_found(federation):
     past = dt.datetime.now(dt.UTC) - dt.timedelta(days=9)
     authority = create_ca("old", past, dt.timedelta(days=30))
-    pair = issue_certificate(authority, build_subject("old"), past, dt.timedelta(days=8), usages=[SERVER_AUTH])
+    pair = issue_certificate(
+        authority, build_subject("old"), past, dt.timedelta(days=8), usages=[SERVER_AUTH]
+    )
     data = {"tls.crt": base64.b64encode(pair.to_certificate_pem()).decode()}
     secret = "/api/v1/namespaces/mcs-system/secrets/mcs-webhook"
     async with changed(federation.planes["c1"], secret, {"data": data}):

@@ -79,7 +79,9 @@ async def test_prometheus_knows_every_metric_and_healthy_panels_show_something(
         known = await prometheus.get("metadata")
         alerts = await prometheus.get("alerts")
     assert [each for each in alerts["alerts"] if each["state"] == "firing"] == []
-    assert {name for _, query in queries() for name in find_metric_names(query)} - set(known) == set()
+    assert {name for _, query in queries() for name in find_metric_names(query)} - set(
+        known
+    ) == set()
 
 
 def log_lines(federation):

@@ -137,7 +137,10 @@ async def test_status_patches_reach_a_fixed_point_in_every_phase(plane, reachabl
         proxy = await bound_proxy(plane, cluster, name, **spec)
         waits = scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at=AT)
         proxy = await write(cluster, name, waits)
-        assert scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at="later") is None
+        assert (
+            scheduled_condition.build_waiting_patch(proxy, reason="R", message="m", at="later")
+            is None
+        )
 
         await delegate_of(plane, name, **spec)
         await plane.api.wait_pod(f"c1-default-{name}", "Running")
@@ -149,7 +152,9 @@ async def test_status_patches_reach_a_fixed_point_in_every_phase(plane, reachabl
 
         assert proxy.status.phase == "Running"
         assert (proxy.status.pod_ip is not None) is reachable
-        again = proxy_status.build_mirror_patch(proxy, running, KEYS, at="later", reachable=reachable)
+        again = proxy_status.build_mirror_patch(
+            proxy, running, KEYS, at="later", reachable=reachable
+        )
         assert again is None, again
         conditions = {item.type: item for item in proxy.status.conditions}
         assert conditions["Ready"].status == conditions["PodScheduled"].status == "True"

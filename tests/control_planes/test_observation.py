@@ -140,7 +140,9 @@ async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, na
     async with replayed_log(federation) as log:
         seen = await log.read_to("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
         # Until its delegate is observed on a node, it is charged to the node that mcs assumed.
-        await log.read_to("its delegate", lambda state: on_a_node(state.ledger.get_latest(seen.uid)))
+        await log.read_to(
+            "its delegate", lambda state: on_a_node(state.ledger.get_latest(seen.uid))
+        )
 
         assert not [name for name in nodes(log.state, "c1") if name.startswith("mcs-")]
         uses = [charge for charge in log.state.inventory.charges if charge.endswith(seen.uid)]

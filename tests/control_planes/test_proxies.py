@@ -8,7 +8,7 @@ import json
 import pytest
 
 from mcs.kubernetes.nodes.virtual_nodes import build_node_manifest
-from mcs.kubernetes.pods.origin import decode_pod
+from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.control_planes.served_webhook import (
     ELECTED,
@@ -67,7 +67,9 @@ def manifest(name, **spec):
 async def users_spec(plane, name, namespace="elected"):
     """The spec of the pod that a delegate would be made from."""
     found = await plane.api.get(f"{pods(namespace)}/{name}")
-    return stated(json.loads(reconstruct_user_pod(decode_pod(json.dumps(found).encode()), KEYS).text)["spec"])
+    return stated(
+        json.loads(reconstruct_user_pod(decode_pod(json.dumps(found).encode()), KEYS).text)["spec"]
+    )
 
 
 def stated(value):

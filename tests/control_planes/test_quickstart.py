@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.cluster.new_clusters import FreshClusters
+from tools.cluster.fresh_clusters import FreshClusters
 from tools.polling import eventually
 
 PAGE = (Path(__file__).parents[2] / "docs" / "quickstart.md").read_text()

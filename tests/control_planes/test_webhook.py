@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from mcs.adapters.http.certificates import CertificateAuthority
+from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.adapters.process.clock import SystemClock
 from mcs.kubernetes.admission.registration import PODS_PATH, WEBHOOK
@@ -215,7 +215,9 @@ async def test_reinvocation_keeps_what_another_webhook_added(plane, webhook):
     async def is_registered(path):
         return path == PODS_PATH
 
-    async with WebhookServer({PODS_PATH: inject}, is_registered, host="127.0.0.1", port=0) as server:
+    async with WebhookServer(
+        {PODS_PATH: inject}, is_registered, host="127.0.0.1", port=0
+    ) as server:
         await server.use(data["tls.crt"], data["tls.key"])
         await plane.apply(injector(server.url_port, data["ca.crt"]))
         try:

@@ -35,7 +35,13 @@ class Hub:
         recipe.write_text(*blocks("recipes/jupyterhub", "python"))
         self.process = Process(
             "jupyterhub",
-            [locate_python("jupyterhub"), "-m", "jupyterhub", "-f", Path(__file__).with_name("hub.py")],
+            [
+                locate_python("jupyterhub"),
+                "-m",
+                "jupyterhub",
+                "-f",
+                Path(__file__).with_name("hub.py"),
+            ],
             log=folder / "hub.log",
             ready=lambda: self.ask("GET", "/hub/api/")[0] == 200,
             environment={

@@ -27,7 +27,9 @@ def growing():
         await asyncio.gather(*(each.__aenter__() for each in karpenters))
         await made.planes["c1"].apply(build_node_pool(cpu="4"))
         await made.planes["c2"].apply(build_node_pool(cpu="64", **{GPU: "4"}))
-        await made.wait("Karpenter's pools in the log", lambda: _are_known(made), 2 * POLL_WHEN_ABSENT_S)
+        await made.wait(
+            "Karpenter's pools in the log", lambda: _are_known(made), 2 * POLL_WHEN_ABSENT_S
+        )
 
     try:
         asyncio.run(start())

@@ -8,7 +8,7 @@ from datetime import datetime
 
 import numpy as np
 
-from mcs.decisions.node_fit import find_node_exclusion, count_replicas
+from mcs.decisions.node_fit import count_replicas, find_node_exclusion
 from mcs.decisions.policies.candidates import Candidates
 from mcs.decisions.policies.cheapest import DEAREST
 from mcs.decisions.policies.registry import recorded
@@ -89,7 +89,10 @@ class ReferencePlacement:
             if where != cluster or rest.until_ms <= state.elapsed_ms or pool is None:
                 continue
             node = self.new_node(cluster, pool, "")
-            if not find_node_exclusion(proxy.constraints, node) and count_replicas(proxy.requests, node, {})[0]:
+            if (
+                not find_node_exclusion(proxy.constraints, node)
+                and count_replicas(proxy.requests, node, {})[0]
+            ):
                 yield name[1:], rest
 
     def new_node(self, cluster, pool, name):
@@ -243,7 +246,9 @@ class ReferencePlacement:
         if why := self.cluster_verdict(proxy, member):
             return why
         nodes = self.nodes.get(member.name, {})
-        bars = [bar for node in nodes.values() if (bar := find_node_exclusion(proxy.constraints, node))]
+        bars = [
+            bar for node in nodes.values() if (bar := find_node_exclusion(proxy.constraints, node))
+        ]
         replica_counts = self.replica_counts(proxy, member.name)
         if self.total(proxy, member.name) > 0:
             return excluded("cluster-removed") if member.removing else Fits()

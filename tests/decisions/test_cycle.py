@@ -440,7 +440,9 @@ def test_pods_of_a_removed_source_are_not_placed_again_when_it_returns_i1():
     world.proxies(
         "c2", *(ProxyGone(uid=u, namespace="default", name=u) for u in ("placed", "home"))
     )
-    assert world.state.ledger.list_attempts("placed") == world.state.ledger.list_attempts("home") == []
+    assert (
+        world.state.ledger.list_attempts("placed") == world.state.ledger.list_attempts("home") == []
+    )
     assert set(world.state.backlog.proxies) == {"new"}
 
 

@@ -83,7 +83,9 @@ def test_the_observer_reports_the_end_of_an_observed_delegate():
 
 
 def test_a_created_delegate_not_yet_in_view_is_not_created_again():
-    assert isinstance(reconcile(folded(placed()), DelegateView(creation=CreationState.MADE)), WaitForChange)
+    assert isinstance(
+        reconcile(folded(placed()), DelegateView(creation=CreationState.MADE)), WaitForChange
+    )
 
 
 def test_a_created_delegate_that_vanished_unseen_is_reported_gone():
@@ -124,7 +126,9 @@ def test_a_late_delegate_of_an_ended_placement_is_deleted():
 def test_a_conditional_withdrawal_deletes_only_an_unstarted_and_unchanged_delegate():
     record = folded(placed(), observed(), withdrawn(unstarted_only=True))
 
-    assert isinstance(reconcile(record, DelegateView(pod=delegate("n1", phase="Running"))), WaitForChange)
+    assert isinstance(
+        reconcile(record, DelegateView(pod=delegate("n1", phase="Running"))), WaitForChange
+    )
     step = reconcile(record, DelegateView(pod=delegate("n1")))
     assert isinstance(step, DeleteDelegatePod)
     assert (step.uid, step.resource_version) == ("u-delegate", "7")

@@ -6,7 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from mcs.decisions.gang_placement import GangMember, MemberPlacement, choose_group_cluster, count_needed_members, place_gang
+from mcs.decisions.gang_placement import (
+    GangMember,
+    MemberPlacement,
+    choose_group_cluster,
+    count_needed_members,
+    place_gang,
+)
 
 
 class Nodes:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.node_fit import find_node_exclusion, count_replicas
+from mcs.decisions.node_fit import count_replicas, find_node_exclusion
 from mcs.events.constraints import Constraints, Requirement, Taint, Term, Toleration
 from mcs.projections.nodes import NodeState
 from tests.log_builder import excluded

@@ -3,7 +3,7 @@
 import pytest
 
 from mcs.decisions import preemption
-from mcs.decisions.derivation import recompute_cycle
+from mcs.decisions.recomputation import recompute_cycle
 from mcs.events.constraints import Dependency, Group
 from mcs.events.decisions import PlacementWithdrawn, PodDeferred, PodPlaced, Policy
 from mcs.events.observations import DelegateGone, End, NodePoolObserved, ObjectObserved

@@ -10,10 +10,10 @@ from mcs.decisions.proxy_reconciler import (
     DeleteProxy,
     ExplainWaiting,
     FinishProxy,
+    ProxyView,
     ReleaseProxy,
     ResultsState,
     ShowDelegateStatus,
-    ProxyView,
     reconcile_proxy,
 )
 from mcs.events.decisions import Insufficient
@@ -64,7 +64,9 @@ def latest(*events):
 
 
 def steps(pod, *events, **view):
-    return reconcile_proxy(ProxyView(proxy=pod, latest=latest(*events) if events else None, **view), KEYS)
+    return reconcile_proxy(
+        ProxyView(proxy=pod, latest=latest(*events) if events else None, **view), KEYS
+    )
 
 
 def test_a_proxy_is_unchanged_until_its_delegate_exists():
@@ -73,7 +75,10 @@ def test_a_proxy_is_unchanged_until_its_delegate_exists():
 
 
 def test_a_proxy_is_bound_and_shown_once_its_delegate_has_started():
-    assert steps(proxy(), placed(), RUNNING) == (BindProxy(NODE), ShowDelegateStatus(RUNNING, urgent=True))
+    assert steps(proxy(), placed(), RUNNING) == (
+        BindProxy(NODE),
+        ShowDelegateStatus(RUNNING, urgent=True),
+    )
 
 
 def test_a_proxy_stays_unbound_and_shows_its_delegate_before_that_has_started():
@@ -175,7 +180,9 @@ def test_a_proxy_being_deleted_shows_its_delegates_last_status_unless_released_s
 def test_a_vanished_delegate_fails_its_proxy_unless_it_was_withdrawn_or_had_ended(events, fails):
     found = steps(proxy(NODE, "Running"), placed(), *events)
 
-    assert any(isinstance(step, FinishProxy) and step.phase is Phase.FAILED for step in found) is fails
+    assert (
+        any(isinstance(step, FinishProxy) and step.phase is Phase.FAILED for step in found) is fails
+    )
 
 
 def test_a_delegate_that_ended_without_an_observed_status_ends_its_proxy():
@@ -229,7 +236,9 @@ def test_a_proxy_released_before_its_results_arrived_did_not_succeed():
 
 def test_a_phase_never_returns_to_an_earlier_one():
     assert steps(proxy(NODE, "Failed"), placed(), RUNNING) == ()
-    assert steps(proxy(NODE, "Succeeded"), placed(), SUCCEEDED) == (ShowDelegateStatus(SUCCEEDED, urgent=True),)
+    assert steps(proxy(NODE, "Succeeded"), placed(), SUCCEEDED) == (
+        ShowDelegateStatus(SUCCEEDED, urgent=True),
+    )
 
 
 def test_a_lost_clusters_waiting_proxies_are_bound_so_that_eviction_reaches_them():

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from mcs.decisions.rejections import reject_name_taken, reject_for_error, check_namespace
+from mcs.decisions.rejections import check_namespace, reject_for_error, reject_name_taken
 from mcs.errors import AlreadyExists, Busy, Conflict, Forbidden, Invalid, NotFound, Unreachable
 from mcs.kubernetes.kinds import Metadata, Namespace
 from mcs.projections.placement import Placement

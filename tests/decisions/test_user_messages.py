@@ -15,7 +15,9 @@ def test_the_event_of_a_placement_names_the_delegate():
 
 
 def test_a_deferral_gives_each_clusters_reason_in_order_of_names():
-    notice = build_announcement(deferred(c3=Insufficient(resource="cpu"), c2=excluded("cluster-cordoned")))
+    notice = build_announcement(
+        deferred(c3=Insufficient(resource="cpu"), c2=excluded("cluster-cordoned"))
+    )
 
     assert (notice.type, notice.reason) == ("Warning", "Deferred")
     assert notice.message.index("c2: cluster cordoned") < notice.message.index("c3: ")

@@ -13,7 +13,7 @@ from mcs.events.observations import (
     VirtualNodeObserved,
 )
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, node, pod, proxy
 
 
@@ -26,7 +26,9 @@ def world_of_two(*proxies, **fields):
 
 
 def verdict(world, cluster, uid="u1"):
-    return next(row for row in explain_verdicts_in_queue_order(world.state, uid) if row.cluster == cluster)
+    return next(
+        row for row in explain_verdicts_in_queue_order(world.state, uid) if row.cluster == cluster
+    )
 
 
 def cordoned(world):

@@ -22,7 +22,9 @@ OF_PROCESSES = (
                 "number != self._delivered + 1 or sequence <= self.position",
                 "sequence <= self.position",
             ),
-            Edit(PullConsumer._receive, "sequence != self.position + 1", "sequence <= self.position"),
+            Edit(
+                PullConsumer._receive, "sequence != self.position + 1", "sequence <= self.position"
+            ),
             Edit(PullConsumer._receive_heartbeat, "!= self._delivered", "== -1"),
         ),
     ),

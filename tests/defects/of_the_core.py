@@ -36,7 +36,13 @@ OF_THE_CORE = (
     Defect(
         "the pods of one cycle ignore each other's bookings",
         ("I5",),
-        (Edit(ClusterScores.reserve, "self._columns.reserve(cluster, node, requests, sign)", "pass"),),
+        (
+            Edit(
+                ClusterScores.reserve,
+                "self._columns.reserve(cluster, node, requests, sign)",
+                "pass",
+            ),
+        ),
     ),
     Defect(
         "an ended delegate keeps its capacity",
@@ -139,7 +145,13 @@ OF_THE_CORE = (
     Defect(
         "a resync keeps nodes and pods that it did not report",
         ("I5",),
-        (Edit(observation_folds._fold_resync_completed, "state.inventory.sweep(source, resync)", "pass"),),
+        (
+            Edit(
+                observation_folds._fold_resync_completed,
+                "state.inventory.sweep(source, resync)",
+                "pass",
+            ),
+        ),
     ),
     Defect(
         "a resync whose start was stored twice never completes",
@@ -279,7 +291,9 @@ OF_THE_CORE = (
         ("I7",),
         (
             Edit(
-                withdrawals._decide_proxy_end, "live = state.ledger.get_live(proxy.uid)", "live = None"
+                withdrawals._decide_proxy_end,
+                "live = state.ledger.get_live(proxy.uid)",
+                "live = None",
             ),
         ),
     ),

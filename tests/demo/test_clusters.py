@@ -6,7 +6,7 @@ from mcs.adapters.process.clock import SystemClock
 from mcs.demo.clusters import NODE, SYSTEM_PODS, DemoCluster
 from mcs.errors import Forbidden
 from mcs.kubernetes.kinds import NODES, PODS
-from mcs.kubernetes.pods.ownership import is_gated
+from mcs.kubernetes.ownership import is_gated
 from mcs.names import Keys
 from mcs.quantities import CPU, parse
 

@@ -106,7 +106,9 @@ async def test_the_log_it_leaves_can_be_read_and_folded(played):
         await fold(log, state, ends)
         teller = LogFormatter()
         events = [
-            line.event async for stored in chronicle(log, ends) for line in teller.format_message(stored)
+            line.event
+            async for stored in chronicle(log, ends)
+            for line in teller.format_message(stored)
         ]
 
     placed = [event for event in events if isinstance(event, PodPlaced)]

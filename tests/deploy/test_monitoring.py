@@ -7,7 +7,14 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from tests.deploy.monitoring import DASHBOARD, find_label_names, find_metric_names, panels, queries, rules
+from tests.deploy.monitoring import (
+    DASHBOARD,
+    find_label_names,
+    find_metric_names,
+    panels,
+    queries,
+    rules,
+)
 from tests.test_docs import DOCS, HEADING, code, sections, slug, table
 
 PROMETHEUS_LABELS = {"instance", "le"}

@@ -33,7 +33,10 @@ pytestmark = [pytest.mark.live, IGNORE_LEAKED_CONNECTION]
 FOLDER = Path(__file__).parents[2] / "deploy" / "nats"
 DEC = Stream.DECISIONS
 TIMEOUT_S = 60.0
-ADMIN, SCHEDULER = NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME), NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME)
+ADMIN, SCHEDULER = (
+    NatsMember(NatsRole.ADMIN, DEFAULT_MEMBER_NAME),
+    NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME),
+)
 C1 = NatsMember(NatsRole.CLUSTER, "c1")
 
 

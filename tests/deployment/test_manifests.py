@@ -7,7 +7,12 @@ from click.testing import CliRunner
 
 from mcs import IMAGE
 from mcs.commands.manifests import manifests
-from mcs.deployment.manifests import render_agent_manifests, render_scheduler_manifests, to_yaml, build_ui_objects
+from mcs.deployment.manifests import (
+    build_ui_objects,
+    render_agent_manifests,
+    render_scheduler_manifests,
+    to_yaml,
+)
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.query.cache.log_cache import INDEXED, KEPT_BYTES, SAMPLED_BYTES
 
@@ -132,7 +137,9 @@ def test_cert_manager_replaces_the_cert_controller():
 
 
 def test_the_manifests_omit_the_ca_bundle_that_the_cert_controller_sets():
-    (webhook,) = of_kind(render_agent_manifests(SETTINGS, cluster="c1"), "MutatingWebhookConfiguration")
+    (webhook,) = of_kind(
+        render_agent_manifests(SETTINGS, cluster="c1"), "MutatingWebhookConfiguration"
+    )
 
     assert "caBundle" not in webhook["webhooks"][0]["clientConfig"]
 
@@ -167,7 +174,10 @@ def test_pods_run_without_privileges(make):
 
 def test_all_processes_except_the_cert_controller_connect_to_nats():
     place = {"name": "MCS_NATS", "value": "nats://nats:4222"}
-    agent, scheduler = render_agent_manifests(SETTINGS, cluster="c1"), render_scheduler_manifests(SETTINGS)
+    agent, scheduler = (
+        render_agent_manifests(SETTINGS, cluster="c1"),
+        render_scheduler_manifests(SETTINGS),
+    )
 
     assert place in container(agent, "agent")["env"]
     assert place in container(scheduler, "scheduler")["env"]
@@ -177,7 +187,10 @@ def test_all_processes_except_the_cert_controller_connect_to_nats():
 @pytest.mark.parametrize("replicas", [1, 2])
 def test_the_disruption_budget_lets_a_drain_evict_one_pod_at_a_time(replicas):
     settings = msgspec.structs.replace(SETTINGS, replicas=replicas)
-    for text in (render_scheduler_manifests(settings), render_agent_manifests(settings, cluster="c1")):
+    for text in (
+        render_scheduler_manifests(settings),
+        render_agent_manifests(settings, cluster="c1"),
+    ):
         (budget,) = of_kind(text, "PodDisruptionBudget")
         selected = budget["spec"]["selector"]["matchLabels"].items()
         found = [

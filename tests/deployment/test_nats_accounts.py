@@ -53,7 +53,10 @@ def test_all_clusters_have_the_same_permissions_except_for_their_names():
 
 
 def test_adding_a_cluster_leaves_the_log_account_and_other_clusters_unchanged():
-    before, after = build_accounts(MEMBERS), build_accounts([*MEMBERS, NatsMember(NatsRole.CLUSTER, "c3")])
+    before, after = (
+        build_accounts(MEMBERS),
+        build_accounts([*MEMBERS, NatsMember(NatsRole.CLUSTER, "c3")]),
+    )
     assert {name for name in after if after[name] != before.get(name)} == {REQUESTS_ACCOUNT, "c3"}
 
 

@@ -21,7 +21,7 @@ from mcs.kubernetes.kinds import LEASES, NAMESPACES, ManagedMetadata, Pod
 from mcs.kubernetes.objects import copies
 from mcs.kubernetes.observations import observe_delegate, observe_proxy
 from mcs.kubernetes.pods.delegate_sets import DelegateSet, get_delegate_set_kind
-from mcs.kubernetes.pods.origin import decode_pod
+from mcs.kubernetes.pods.pod_decoding import decode_pod
 from mcs.names import Keys
 from mcs.ports import Stream
 from mcs.settings import LeaseSettings
@@ -57,7 +57,9 @@ def test_agents_report_the_same_about_a_pod_of_an_earlier_version(path):
 @every
 def test_copies_and_delegate_sets_of_an_earlier_version_are_known(path):
     found = objects(path)
-    named = copies.decode_copies_annotation(found["delegate"]["metadata"]["annotations"][KEYS.copies])
+    named = copies.decode_copies_annotation(
+        found["delegate"]["metadata"]["annotations"][KEYS.copies]
+    )
     metadata = msgspec.convert(found["copy"]["metadata"], ManagedMetadata)
 
     assert [(each.kind, each.name) for each in named] == [
@@ -98,7 +100,11 @@ def test_members_keep_the_credentials_of_an_earlier_version(path, tmp_path):
     authority = x509.load_pem_x509_certificate((tmp_path / "ca.crt").read_bytes())
     members = folder.list_members()
 
-    assert set(members) == {c1, NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME), NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME)}
+    assert set(members) == {
+        c1,
+        NatsMember(NatsRole.SCHEDULER, DEFAULT_MEMBER_NAME),
+        NatsMember(NatsRole.OPERATOR, DEFAULT_MEMBER_NAME),
+    }
     assert folder.get_login(c1).url == "tls://127.0.0.1:4222"
     configured = (folder.server / "nats.conf").read_text()
     for certificate in members.values():

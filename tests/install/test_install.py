@@ -13,7 +13,7 @@ import pytest
 import urllib3
 import yaml
 
-from tools.cluster.new_clusters import FreshClusters
+from tools.cluster.fresh_clusters import FreshClusters
 from tools.process.free_ports import reserve_port
 
 pytestmark = [

@@ -15,12 +15,12 @@ from mcs.events.observations import (
 from mcs.kubernetes.admission.elected_pods import Creator
 from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.observations import (
-    observe_delegate,
     find_node_pool,
+    observe_delegate,
     observe_node,
     observe_pod,
-    observe_proxy_deletion,
     observe_proxy,
+    observe_proxy_deletion,
     observe_virtual_node,
 )
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
@@ -182,7 +182,9 @@ def test_a_proxy_is_observed_as_its_user_wrote_it():
         namespace="default",
         name="a",
         created="2026-01-01T00:00:00Z",
-        digest=reconstruct_user_pod(proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS).digest,
+        digest=reconstruct_user_pod(
+            proxy(annotations={KEYS.clustername: "c2"}, **spec), KEYS
+        ).digest,
         requests={"cpu": 310},
         constraints=Constraints(selector={"gpu": "yes"}),
         priority=7,

@@ -13,7 +13,7 @@ from mcs.events.decisions import (
     PolicyActivated,
     SchedulerHeartbeat,
 )
-from mcs.log.cluster_status import ClusterStatus, ClusterRemoval
+from mcs.log.cluster_status import ClusterRemoval, ClusterStatus
 from tests.support.members import Log, running
 from tools.polling import eventually
 

@@ -83,10 +83,14 @@ def test_buffered_observations_without_a_decision_expire_and_free_the_buffer(mon
         async with read(followed) as ledger:
             log.observe("c2", delegate_channel("c1"), observed(7), observed(8), observed(9))
             await asyncio.sleep(3600)
-            await followed.decisions.wait_for_sequence(log.decide(placed(2, "c3"), target="c3", source="c1"))
+            await followed.decisions.wait_for_sequence(
+                log.decide(placed(2, "c3"), target="c3", source="c1")
+            )
             early = log.observe("c2", delegate_channel("c1"), observed(phase=Phase.RUNNING))
             await followed.observations.wait_for_sequence(early)
-            await followed.decisions.wait_for_sequence(log.decide(placed(), target="c2", source="c1"))
+            await followed.decisions.wait_for_sequence(
+                log.decide(placed(), target="c2", source="c1")
+            )
             return ledger.placements[ID].phase
 
     assert run_virtually(scenario()) is Phase.RUNNING

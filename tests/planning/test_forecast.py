@@ -6,10 +6,10 @@ from mcs.decisions.reason_text import format_forecast
 from mcs.events.forecasts import Forecast
 from mcs.events.observations import NodeObserved
 from mcs.planning.engine import create_state, decide_until_stable
+from mcs.planning.estimate.workload_simulation import create_simulation_policy, submit_pods
 from mcs.planning.forecast import MIN_PAST_RUNS, forecast
-from mcs.planning.playback import submit_pods, create_simulation_policy
 from mcs.planning.workload import ClusterDefinition, WorkloadPod, create_shape
-from mcs.projections.history import PastRuns, get_workload_key
+from mcs.projections.run_history import PastRuns, get_workload_key
 from tests.forecasts import collect_cases, measure_accuracy
 
 NOW_S = 1_000_000

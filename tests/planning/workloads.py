@@ -2,7 +2,13 @@
 
 from hypothesis import strategies as st
 
-from mcs.planning.workload import ClusterDefinition, Node, SimulatedWorkload, WorkloadPod, create_shape
+from mcs.planning.workload import (
+    ClusterDefinition,
+    Node,
+    SimulatedWorkload,
+    WorkloadPod,
+    create_shape,
+)
 from mcs.quantities import CPU, MEMORY, PODS
 
 GPU = "example.com/gpu"

@@ -19,7 +19,7 @@ HASHED_PROJECTIONS = {
     "mcs.projections.nodes": 2,
     "mcs.projections.objects": 2,
     "mcs.projections.placement": 1,
-    "mcs.projections.prospects": 1,
+    "mcs.projections.prospective_nodes": 1,
     "mcs.projections.proxy": 2,
     "mcs.projections.state": 1,
 }

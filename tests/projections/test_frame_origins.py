@@ -4,7 +4,7 @@ import pytest
 
 from mcs.events.frames import ObservationFrame
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined, PodGone, ResyncStarted
-from mcs.projections.frame_origins import FrameOriginChecker, FrameOrigin
+from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 
 FACT = PodGone(uid="p")
 

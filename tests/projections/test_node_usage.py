@@ -110,7 +110,9 @@ def test_growing_columns_keeps_their_values():
     for number in range(100):
         subject.add(subject.ensure_row(f"n{number}"), {"cpu": number})
 
-    assert [subject.get_used(f"n{number}").get("cpu", 0) for number in range(100)] == list(range(100))
+    assert [subject.get_used(f"n{number}").get("cpu", 0) for number in range(100)] == list(
+        range(100)
+    )
 
 
 def test_a_reused_number_has_the_hash_of_its_new_name():

@@ -126,7 +126,11 @@ def test_a_pod_that_a_new_resync_lists_survives_its_sweep(step):
 
 def test_pods_with_the_same_uid_in_two_clusters_are_distinct():
     places = NodeRegistry()
-    pods, one, two = UnmanagedPods(places), NodeUsageTable("c1", places), NodeUsageTable("c2", places)
+    pods, one, two = (
+        UnmanagedPods(places),
+        NodeUsageTable("c1", places),
+        NodeUsageTable("c2", places),
+    )
     pods.observe(one, "u", "a", {"cpu": 1}, 1)
     pods.observe(two, "u", "a", {"cpu": 2}, 1)
     pods.drop(one, "u")

@@ -13,9 +13,9 @@ from mcs.runtime.counters import COUNTERS
 from mcs.runtime.event_recorder import (
     EventRecorder,
     RecordedEvent,
-    compute_content_digest,
     build_event_manifest,
     build_event_name,
+    compute_content_digest,
 )
 from mcs.testing.api_server.cluster import MemoryCluster
 from tests.support.members import running, settled

@@ -4,7 +4,11 @@ import pytest
 
 from mcs.events.decisions import ClusterLost
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.runtime.log_fields import get_decision_log_fields, get_placement_log_fields, get_proxy_log_fields
+from mcs.runtime.log_fields import (
+    get_decision_log_fields,
+    get_placement_log_fields,
+    get_proxy_log_fields,
+)
 from tests.log_builder import World, node, proxy
 
 
@@ -24,7 +28,9 @@ def test_a_proxy_its_placement_and_its_decision_have_the_same_log_fields(world):
 
     assert of_proxy == {"pod": "default/pod-u1", "uid": "u1"}
     assert get_decision_log_fields(placed) == {**of_proxy, "placement": "u1.1"}
-    assert get_placement_log_fields(world.state.ledger.placements["u1.1"]) == get_decision_log_fields(placed)
+    assert get_placement_log_fields(
+        world.state.ledger.placements["u1.1"]
+    ) == get_decision_log_fields(placed)
 
 
 def test_a_decision_about_a_cluster_has_no_log_fields():

@@ -42,7 +42,7 @@ from mcs.kubernetes.kinds import EVENTS, LEASES, NODES, PODS
 from mcs.kubernetes.status.delegate_status import decode_status
 from mcs.names import split_placement
 from mcs.text.amounts import format_amounts
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 NOISE = (ClusterHeartbeat, Ticked, SchedulerHeartbeat)
 RESYNCS = (ResyncStarted, ResyncCompleted)

@@ -8,7 +8,7 @@ import re
 import sys
 from pathlib import Path
 
-from mcs.agent.waiting import describe_wait_reasons
+from mcs.agent.wait_reasons import describe_wait_reasons
 from mcs.errors import ClusterError, Forbidden, Unreachable
 from mcs.events import codec, subjects
 from mcs.events.frames import ObservationFrame

@@ -13,7 +13,7 @@ from simulator.active_faults import ActiveFaults
 from simulator.adapter_log import AdapterLog
 from simulator.nats.server import MemoryNats
 from simulator.process_instance import Network, ProcessInstance
-from tests.simulator.desk import TICKS, RecordingObserver
+from tests.simulator.process_fixture import TICKS, RecordingObserver
 
 OBS = Stream.OBSERVATIONS
 

@@ -7,7 +7,7 @@ import pytest
 from mcs.errors import ClusterError, NotFound, Unreachable
 from mcs.kubernetes.kinds import NAMESPACES, PODS
 from mcs.testing.virtual_time import run_virtually
-from tests.simulator.desk import ProcessFixture
+from tests.simulator.process_fixture import ProcessFixture
 
 
 def test_requests_fail_before_or_after_they_are_executed():

@@ -16,7 +16,7 @@ from simulator.faulty_log import (
     SkewedClock,
 )
 from simulator.process_log import LOSS_RECHECK_S
-from tests.simulator.desk import TICKS, ProcessFixture
+from tests.simulator.process_fixture import TICKS, ProcessFixture
 
 SAVED = b"a state"
 

@@ -1,6 +1,6 @@
 """The trace and the summary of a run show its plan, events and result."""
 
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from simulator.plan import CordonNode, Kill
 from simulator.runner import run
 from simulator.trace import format_plan, format_summary, format_trace
@@ -30,7 +30,9 @@ def test_trace_shows_the_plan_log_events_and_api_writes():
 def test_summary_shows_the_seed_totals_and_result():
     result = run(FAULT_FREE_PLAN)
     assert to_plain_text(format_summary(result)).startswith("seed 3: ")
-    assert to_plain_text(format_summary(result)).endswith(" frames, 4 pods, no fault: every invariant held")
+    assert to_plain_text(format_summary(result)).endswith(
+        " frames, 4 pods, no fault: every invariant held"
+    )
     result.failure = "I1: two of them"
     assert to_plain_text(format_summary(result)).endswith("no fault: I1: two of them")
 

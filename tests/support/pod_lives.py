@@ -23,7 +23,9 @@ def lines_in_time(world):
     log, formatter = WorldLog(world), LogFormatter()
     messages = [each for stream in log.broker.streams.values() for each in stream.messages]
     messages.sort(key=lambda stored: stored.time_ns)
-    return [line for stored in messages for line in formatter.format_message(stored)], formatter.names
+    return [
+        line for stored in messages for line in formatter.format_message(stored)
+    ], formatter.names
 
 
 def whole_life():

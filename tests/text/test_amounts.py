@@ -3,8 +3,15 @@
 import pytest
 
 from mcs.errors import BadSettings
-from mcs.text.amounts import format_amount, format_amounts, format_clock_time, format_iso_time, format_duration, parse_since_ns
-from mcs.text.phrases import to_plain_text
+from mcs.text.amounts import (
+    format_amount,
+    format_amounts,
+    format_clock_time,
+    format_duration,
+    format_iso_time,
+    parse_since_ns,
+)
+from mcs.text.styled_text import to_plain_text
 
 NOON_NS = 1_788_264_000_123_456_789  # 2026-09-01T12:00:00.123456789Z
 

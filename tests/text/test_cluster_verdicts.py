@@ -3,12 +3,15 @@
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.observations import Verb
 from mcs.text.cluster_verdicts import explain_verdicts_in_queue_order
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, node, pod, proxy
 
 
 def verdicts(world, uid="u1"):
-    return {row.cluster: to_plain_text(row.words) for row in explain_verdicts_in_queue_order(world.state, uid)}
+    return {
+        row.cluster: to_plain_text(row.words)
+        for row in explain_verdicts_in_queue_order(world.state, uid)
+    }
 
 
 def test_a_scarce_resource_is_explained_with_the_node_that_has_most_of_it():
@@ -88,7 +91,9 @@ def test_the_verdicts_match_the_reasons_in_the_schedulers_decision():
     world = World()
     world.join("c1", node("n1", cpu=100))
     world.proxies("c1", proxy("u1"))
-    before = {row.cluster: row.verdict for row in explain_verdicts_in_queue_order(world.state, "u1")}
+    before = {
+        row.cluster: row.verdict for row in explain_verdicts_in_queue_order(world.state, "u1")
+    }
 
     (deferred,) = world.cycle()
 

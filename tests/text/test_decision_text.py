@@ -6,7 +6,7 @@ import pytest
 
 from mcs.events.decisions import Decision
 from mcs.text.decision_text import describe_decision, describe_deferral_reasons
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.support.events import DECIDED
 
 

@@ -7,8 +7,8 @@ from mcs.events.frames import DecisionFrame
 from mcs.events.observations import DelegateReported, KubernetesEvent, Verb
 from mcs.ports import Stored
 from mcs.text.log_lines import LogFormatter, encode_log_line, format_log_columns, format_log_line
-from mcs.text.phrases import to_plain_text
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 from tests.support.events import DECIDED
 
@@ -59,7 +59,8 @@ def test_newlines_in_untrusted_text_cannot_forge_a_log_line():
     assert all("x␤12:00:00" in to_rich_text(format_log_line(line)).plain for line in found)
     assert "\n" not in "".join(json.loads(encode_log_line(line))["text"] for line in found)
     assert all(
-        forged in json.dumps(json.loads(encode_log_line(line))).replace("\\n", "\n") for line in found
+        forged in json.dumps(json.loads(encode_log_line(line))).replace("\\n", "\n")
+        for line in found
     )
 
 
@@ -88,7 +89,9 @@ def test_json_holds_the_whole_event():
         state_digest="",
         events=(placed,),
     )
-    (line,) = LogFormatter().format_message(Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame)))
+    (line,) = LogFormatter().format_message(
+        Stored(9, "mcs.dec.c1.c2", 1_000_000_001, codec.encode(frame))
+    )
 
     found = json.loads(encode_log_line(line))
 

@@ -8,8 +8,8 @@ import pytest
 from mcs.events.decisions import PodPlaced
 from mcs.events.observations import Observation, Phase
 from mcs.text.observation_text import describe_observation, style_phase
-from mcs.text.phrases import bad, good, to_plain_text, wait
 from mcs.text.pod_names import PodNameIndex
+from mcs.text.styled_text import bad, good, to_plain_text, wait
 from tests.support.events import OBSERVED
 
 
@@ -34,7 +34,10 @@ def test_the_examples_cover_every_observation_type():
 
 
 def test_descriptions_never_include_pod_manifests(names):
-    sentences = [to_plain_text(describe_observation(event, "c1", "proxy", names)) for event in OBSERVED.values()]
+    sentences = [
+        to_plain_text(describe_observation(event, "c1", "proxy", names))
+        for event in OBSERVED.values()
+    ]
 
     assert not any("SECRET" in sentence for sentence in sentences)
 
@@ -42,7 +45,9 @@ def test_descriptions_never_include_pod_manifests(names):
 def test_an_unknown_proxy_is_shown_by_a_part_of_its_uid():
     event = OBSERVED["delegate of default/step-3 is Running on n2"]
 
-    assert "proxy u1…" in to_plain_text(describe_observation(event, "c1", "delegate.c2", PodNameIndex()))
+    assert "proxy u1…" in to_plain_text(
+        describe_observation(event, "c1", "delegate.c2", PodNameIndex())
+    )
 
 
 def test_a_local_pod_is_not_described_as_a_delegate(names):
@@ -55,7 +60,10 @@ def test_a_local_pod_is_not_described_as_a_delegate(names):
         OBSERVED["delegate of default/step-3 is Running on n2"], placement="u9.1"
     )
 
-    assert to_plain_text(describe_observation(event, "c1", "delegate.c1", names)) == "default/step-9 is Running on n2"
+    assert (
+        to_plain_text(describe_observation(event, "c1", "delegate.c1", names))
+        == "default/step-9 is Running on n2"
+    )
 
 
 def test_pod_phases_are_styled_by_outcome():

@@ -17,10 +17,10 @@ from mcs.adapters.certificates import (
     CLIENT_AUTH,
     SERVER_AUTH,
     KeyPair,
-    to_alternative_name,
-    issue_certificate,
-    encode_key_pem,
     create_ca,
+    encode_key_pem,
+    issue_certificate,
+    to_alternative_name,
 )
 
 _VALIDITY = dt.timedelta(days=2)
@@ -58,7 +58,9 @@ class Authority:
         usage: x509.ObjectIdentifier,
         alternatives: list[x509.GeneralName],
     ) -> CertificateFiles:
-        issued = issue_certificate(self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives)
+        issued = issue_certificate(
+            self._authority, name, _now(), _VALIDITY, usages=[usage], names=alternatives
+        )
         return _write_pair(self.folder / file, issued)
 
 

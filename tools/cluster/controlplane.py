@@ -31,8 +31,8 @@ from tools.cluster.machine import Machine
 from tools.cluster.nodes import KWOK_ANNOTATION, build_node
 from tools.installation import parts
 from tools.process.free_ports import PortLease, reserve_port
+from tools.process.managed_resource import ManagedResource
 from tools.process.processes import Process
-from tools.process.started import ManagedResource
 
 __all__ = ["ControlPlane", "KubectlFailed", "NodeOptions", "Options"]
 

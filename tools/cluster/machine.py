@@ -24,7 +24,7 @@ import tempfile
 from pathlib import Path
 
 from tools.process.free_ports import FIRST_PORT, reserve_port
-from tools.process.started import ManagedResource
+from tools.process.managed_resource import ManagedResource
 
 _NETWORK = ipaddress.IPv4Address("100.64.0.0")
 # Each machine gets this many addresses. Each link uses four, and pods use the upper half.

@@ -16,7 +16,7 @@ from typing import Any, Self
 
 from tools.process.free_ports import reserve_port
 from tools.servers.nats import NatsServer
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 _UNREACHABLE_ADDRESS = "127.0.0.1:1"
 

@@ -20,7 +20,7 @@ from typing import Any, Final
 import h11
 from cryptography import x509
 
-from mcs.adapters.certificates import SERVER_AUTH, build_subject, issue_certificate, create_ca
+from mcs.adapters.certificates import SERVER_AUTH, build_subject, create_ca, issue_certificate
 from mcs.adapters.http.exchange import READ_BYTES, HttpConnection, TcpConnection
 from mcs.adapters.http.server_tls import create_server_context, load_certificate
 from mcs.errors import BadSettings, Unavailable
@@ -296,7 +296,9 @@ async def _relay_response(upstream: Exchange, client: HttpConnection) -> None:
     await _end_response(client, status, failure)
 
 
-async def _end_response(client: HttpConnection, status: ExitStatusTracker | None, failure: str) -> None:
+async def _end_response(
+    client: HttpConnection, status: ExitStatusTracker | None, failure: str
+) -> None:
     """End the response, including an error message if it is incomplete.
 
     Args:

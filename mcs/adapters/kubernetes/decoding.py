@@ -15,7 +15,7 @@ from msgspec.structs import fields, force_setattr
 from mcs.adapters.kubernetes.errors import ApiStatus
 from mcs.errors import ClusterError
 from mcs.kubernetes.kinds import NOTHING, Kind, Object, Pod
-from mcs.kubernetes.pods.origin import needs_origin, attach_origin
+from mcs.kubernetes.pods.pod_decoding import attach_origin, needs_origin
 from mcs.ports import Change, Watched
 
 T = TypeVar("T", bound=Object)

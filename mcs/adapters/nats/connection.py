@@ -82,7 +82,11 @@ class NatsConnection:
     def fatal_reason(self) -> str:
         """A message that says that the client has stopped reconnecting, or an empty string."""
         reconnecting = self.client._reconnection_task  # noqa: SLF001 (no public way)
-        if self._closing or not self.unavailable_reason or (reconnecting and not reconnecting.done()):
+        if (
+            self._closing
+            or not self.unavailable_reason
+            or (reconnecting and not reconnecting.done())
+        ):
             return ""
         return f"{self.unavailable_reason}, and the client has stopped reconnecting"
 

@@ -37,15 +37,15 @@ from mcs.adapters.certificates import (
     CLIENT_AUTH,
     SERVER_AUTH,
     KeyPair,
-    get_alternative_names,
     build_subject,
-    to_alternative_name,
+    create_ca,
+    get_alternative_names,
     is_due_for_renewal,
-    issue_certificate,
     is_issued_by,
+    issue_certificate,
     list_hosts,
     load_key_pair,
-    create_ca,
+    to_alternative_name,
 )
 from mcs.adapters.nats.credentials import Credentials
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
@@ -149,7 +149,9 @@ class CredentialsFolder:
         Raises:
             BadSettings: The folder has no credentials for the member.
         """
-        directory = self.path if (self.path / CERTIFICATE).exists() else self.get_member_path(member)
+        directory = (
+            self.path if (self.path / CERTIFICATE).exists() else self.get_member_path(member)
+        )
         if not (directory / CERTIFICATE).exists():
             role = "" if member.role is NatsRole.CLUSTER else f" --role {member.role}"
             remedy = f"mcs nats add {member.name}{role}" if self.exists() else "mcs nats init"
@@ -224,8 +226,12 @@ class CredentialsFolder:
             BadSettings: The folder is not writable or contains unrelated files, the CA key is
                 missing, or a host is neither a DNS name nor an IP address.
         """
-        added = [NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in add]
-        unwanted = [NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in remove]
+        added = [
+            NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in add
+        ]
+        unwanted = [
+            NatsMember(requested.role, parse_cluster_name(requested.name)) for requested in remove
+        ]
         names = [_validate_host(name) for name in server_hosts]
         with _translate_os_errors(self.path):
             self._check_owner()
@@ -283,7 +289,10 @@ class CredentialsFolder:
         """
         with _translate_os_errors(self.path):
             if self._is_managed_by_mcs():
-                for directory in (self.server, *(self.get_member_path(member) for member in self.list_members())):
+                for directory in (
+                    self.server,
+                    *(self.get_member_path(member) for member in self.list_members()),
+                ):
                     _remove_generated_files(directory)
                 for name in (CA, _CA_KEY, _URL, _LOCAL_URL, _CONTEXT, _LOCK):
                     (self.path / name).unlink(missing_ok=True)

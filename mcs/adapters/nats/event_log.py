@@ -25,7 +25,7 @@ from nats.aio.msg import Msg
 from nats.errors import SecureConnWantedError
 
 from mcs.adapters.nats.append_limits import check_append
-from mcs.adapters.nats.connection import NatsConnection, Headers
+from mcs.adapters.nats.connection import Headers, NatsConnection
 from mcs.adapters.nats.consumer_api import get_last_on_subject, get_on_subject
 from mcs.adapters.nats.credentials import Credentials, build_connect_options, read_tls, redact_url
 from mcs.adapters.nats.jetstream_api import (

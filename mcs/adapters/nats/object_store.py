@@ -19,7 +19,7 @@ from typing import Final
 
 import msgspec
 
-from mcs.adapters.nats.connection import NatsConnection, Headers
+from mcs.adapters.nats.connection import Headers, NatsConnection
 from mcs.adapters.nats.jetstream_api import (
     STREAM_NOT_FOUND,
     ApiError,

@@ -65,7 +65,9 @@ class JetStreamReader:
     Only one task may call `next` at a time.
     """
 
-    def __init__(self, connection: NatsConnection, stream: Stream, *, after: int, subject: str) -> None:
+    def __init__(
+        self, connection: NatsConnection, stream: Stream, *, after: int, subject: str
+    ) -> None:
         self._connection = connection
         self._stream = stream
         self._subject = subject

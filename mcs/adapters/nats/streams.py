@@ -287,7 +287,10 @@ async def _apply(
 
 
 async def _correct(
-    connection: NatsConnection, stream: str, current: Config, differing: tuple[ConfigDifference, ...]
+    connection: NatsConnection,
+    stream: str,
+    current: Config,
+    differing: tuple[ConfigDifference, ...],
 ) -> Config:
     changed = {d.field: d.wanted for d in differing if d.safe and d.field != _METADATA_IDENTITY}
     config = current | changed

@@ -106,7 +106,9 @@ class _FrameTags(msgspec.Struct):
 _tag_decoder = msgspec.json.Decoder(_FrameTags)
 
 
-def register_certificate_expiry_metric(expires_s: Callable[[], float], registry: CollectorRegistry) -> None:
+def register_certificate_expiry_metric(
+    expires_s: Callable[[], float], registry: CollectorRegistry
+) -> None:
     """Register a gauge for the expiry of the NATS client certificate.
 
     Args:

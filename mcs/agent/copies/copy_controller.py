@@ -22,13 +22,13 @@ from mcs.agent.copies.copy_collector import CopyCollector
 from mcs.agent.copies.copy_table import CopyKey, CopyRecord, CopyTable
 from mcs.agent.copies.copy_writer import CopyWriter
 from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
-from mcs.agent.copies.own_objects import TargetObjects
+from mcs.agent.copies.target_objects import TargetObjects
 from mcs.agent.sealed.requests import request_batch
 from mcs.decisions import rejections
 from mcs.errors import ClusterError, Unavailable
 from mcs.events.observations import DelegateRejected
 from mcs.kubernetes.kinds import Metadata, Pod
-from mcs.kubernetes.objects.copies import extract_copy_content, decode_copies_annotation
+from mcs.kubernetes.objects.copies import decode_copies_annotation, extract_copy_content
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
@@ -150,7 +150,9 @@ class CopyController:
         If the annotation cannot be parsed, all copies from that source in the namespace are kept.
         """
         metadata = pod.metadata
-        dependencies = decode_copies_annotation((metadata.annotations or {}).get(self._keys.copies, ""))
+        dependencies = decode_copies_annotation(
+            (metadata.annotations or {}).get(self._keys.copies, "")
+        )
         if dependencies:
             self._waiting_since_s.pop(placement, None)
             self._table.add_user(placement, source, metadata.namespace, dependencies)

@@ -16,7 +16,12 @@ from mcs.agent.copies.copy_table import CopyKey
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import ManagedMetadata, Metadata
-from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, build_copy_manifest, build_copy_patch, is_copy
+from mcs.kubernetes.objects.copies import (
+    COPY_KINDS_BY_NAME,
+    build_copy_manifest,
+    build_copy_patch,
+    is_copy,
+)
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.names import Keys
 from mcs.ports import Cluster, Patch
@@ -92,7 +97,9 @@ class CopyWriter:
         """
         labels = f"{self._keys.source}={source}" if source else self._keys.source
         try:
-            listed = await self._cluster.list(COPY_KINDS_BY_NAME[kind], namespace=namespace, labels=labels)
+            listed = await self._cluster.list(
+                COPY_KINDS_BY_NAME[kind], namespace=namespace, labels=labels
+            )
         except (Forbidden, NotFound):
             # An older Kubernetes lacks this kind, and older mcs manifests grant no access to it. In
             # both cases, no such copies exist.
@@ -110,7 +117,9 @@ class CopyWriter:
 
     async def _read_copy(self, key: CopyKey) -> Metadata | None:
         """Return the metadata of the copy, or None if the object belongs to the target."""
-        existing = await self._cluster.read(COPY_KINDS_BY_NAME[key.kind], key.copy_name, namespace=key.namespace)
+        existing = await self._cluster.read(
+            COPY_KINDS_BY_NAME[key.kind], key.copy_name, namespace=key.namespace
+        )
         metadata = msgspec.convert(existing["metadata"], ManagedMetadata)
         return metadata if is_copy(metadata, self._keys, source=key.source, name=key.name) else None
 

@@ -80,7 +80,9 @@ class NamespaceAccessController:
         try:
             if wanted:
                 with contextlib.suppress(AlreadyExists):
-                    await self._cluster.create(ROLE_BINDINGS, self._build_binding(), namespace=namespace)
+                    await self._cluster.create(
+                        ROLE_BINDINGS, self._build_binding(), namespace=namespace
+                    )
                 self._bound.add(namespace)
             else:
                 with contextlib.suppress(NotFound):

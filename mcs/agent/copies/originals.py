@@ -13,7 +13,12 @@ from mcs.agent.context import AgentContext
 from mcs.agent.copies import messages
 from mcs.agent.copies.messages import ObjectRequest, ObjectResponse, ObjectStatus, map_concurrently
 from mcs.errors import BadManifest, Forbidden, Invalid, NotFound
-from mcs.kubernetes.objects.copies import COPY_KINDS_BY_NAME, TOKEN_SECRET_TYPE, extract_copy_content, redirect_to_copies
+from mcs.kubernetes.objects.copies import (
+    COPY_KINDS_BY_NAME,
+    TOKEN_SECRET_TYPE,
+    extract_copy_content,
+    redirect_to_copies,
+)
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.projections.ledger import Ledger
 
@@ -100,7 +105,9 @@ class ObjectResponder:
             return False
         if item.proxy not in self._references:
             try:
-                _, dependencies = redirect_to_copies(reconstruct_user_pod(proxy, self._keys).spec, self._name)
+                _, dependencies = redirect_to_copies(
+                    reconstruct_user_pod(proxy, self._keys).spec, self._name
+                )
             except BadManifest:
                 return False
             self._references[item.proxy] = frozenset(
@@ -126,7 +133,9 @@ class ObjectResponder:
             return ObjectResponse(ObjectStatus.MISSING, text=text)
         metadata = cast(dict[str, str], manifest["metadata"])
         version = _format_version(metadata["uid"], metadata["resourceVersion"])
-        return ObjectResponse(ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest))
+        return ObjectResponse(
+            ObjectStatus.FOUND, version=version, content=extract_copy_content(manifest)
+        )
 
 
 def _format_version(uid: str, resource_version: str) -> str:

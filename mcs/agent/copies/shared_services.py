@@ -22,12 +22,12 @@ from mcs.agent.context import AgentContext
 from mcs.errors import AlreadyExists, Conflict, Forbidden, Invalid, NoAnswer, NotFound, Unavailable
 from mcs.kubernetes.kinds import LAST_APPLIED, SERVICES, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import (
-    find_copy_source,
     build_service_copy,
     build_service_copy_patch,
+    find_copy_source,
     is_reserved_name,
-    restrict_to_source,
     make_portable_spec,
+    restrict_to_source,
 )
 from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.status.reachability import selects_labels
@@ -279,7 +279,9 @@ class ServiceController:
         elif cached.spec != spec or not cached.has_last_applied:
             manifest = build_service_copy(key.name, spec, source, self._keys)
             version = cached.resource_version
-            patch = build_service_copy_patch(manifest, cached.spec, uid=cached.uid, resource_version=version)
+            patch = build_service_copy_patch(
+                manifest, cached.spec, uid=cached.uid, resource_version=version
+            )
             try:
                 await self._cluster.patch(SERVICES, key.name, patch, namespace=key.namespace)
             except (NotFound, Conflict):

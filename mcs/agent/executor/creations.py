@@ -26,12 +26,12 @@ from mcs.decisions import rejections
 from mcs.decisions.delegate_reconciler import CreationState
 from mcs.errors import AlreadyExists, BadManifest, ClusterError, Conflict, NotFound
 from mcs.events.observations import DelegateRejected
+from mcs.kubernetes.cluster_labels import remove_satisfied_requirements, requires_any_label
 from mcs.kubernetes.json_data import Json, get_list
 from mcs.kubernetes.kinds import NAMESPACES, PODS, Metadata, Namespace
-from mcs.kubernetes.pods.cluster_labels import requires_any_label, remove_satisfied_requirements
+from mcs.kubernetes.ownership import find_delegate_owner, find_local_placement, is_gated
 from mcs.kubernetes.pods.gate import build_run_local_patch
 from mcs.kubernetes.pods.implied_tolerations import decode_sent_pod
-from mcs.kubernetes.pods.ownership import find_local_placement, is_gated, find_delegate_owner
 from mcs.names import PlacementId
 from mcs.ports import Clock, Manifest
 from mcs.projections.placement import Placement
@@ -261,7 +261,9 @@ class DelegateCreator:
             return self._handle_error(placement, error)
         self.requests.mark_created(placement.id)
         self.manifests.forget(placement)
-        _logger.info("created %s", describe_delegate(placement), extra=get_placement_log_fields(placement))
+        _logger.info(
+            "created %s", describe_delegate(placement), extra=get_placement_log_fields(placement)
+        )
         return WATCH_TIMEOUT_S
 
     def _handle_error(self, placement: Placement, error: ClusterError) -> CreationOutcome:

@@ -33,13 +33,13 @@ from mcs.kubernetes.pod_phase import get_phase
 from mcs.kubernetes.pods.delegate_sets import (
     DelegateSet,
     SourceWorkload,
-    get_delegate_set_kind,
-    has_replica_count,
-    build_delegate_set,
     build_delegate_owners,
-    make_delegate_set_name,
+    build_delegate_set,
     find_delegate_set_name,
     find_workload,
+    get_delegate_set_kind,
+    has_replica_count,
+    make_delegate_set_name,
 )
 from mcs.projections.placement import Placement
 from mcs.runtime.informers.pods import PodEvent
@@ -266,7 +266,9 @@ class DelegateSetController:
         self, key: DelegateSetKey, members: _Members, new: tuple[str, SourceWorkload] | None
     ) -> DelegateSet | None:
         if new is not None:
-            created = build_delegate_set(self._kind, key.name, *new, self._count_replicas(key, members))
+            created = build_delegate_set(
+                self._kind, key.name, *new, self._count_replicas(key, members)
+            )
             try:
                 delegate_set = await self._cluster.create(
                     self._kind, created, namespace=key.namespace

@@ -29,11 +29,11 @@ from mcs.agent.executor.local_pods import move_or_keep_local_pod
 from mcs.agent.executor.retention import PlacementRetention, has_ended
 from mcs.agent.executor.updates import DelegateUpdater
 from mcs.decisions.delegate_reconciler import (
+    BindToVirtualNode,
     CreateDelegatePod,
     CreationState,
     DelegateView,
     DeleteDelegatePod,
-    BindToVirtualNode,
     NoStep,
     ReportDelegateGone,
     WaitForChange,
@@ -134,7 +134,10 @@ class Executor:
         uncertainty.
         """
         for placement in self._placements.ledger.placements.values():
-            unseen = placement.stage is PlacementStage.DECIDED and placement.id not in self._pods.delegates
+            unseen = (
+                placement.stage is PlacementStage.DECIDED
+                and placement.id not in self._pods.delegates
+            )
             if unseen and placement.decided and not placement.wanted:
                 self._requests.assume_unanswered(placement.id)
 
@@ -222,7 +225,10 @@ class Executor:
                     return await self._update_or_forget(placement, pod)
                 # The delegate is a local pod, which either moves to a virtual node or stays.
                 await move_or_keep_local_pod(
-                    self._cluster, self._keys, pod, step.node if isinstance(step, BindToVirtualNode) else ""
+                    self._cluster,
+                    self._keys,
+                    pod,
+                    step.node if isinstance(step, BindToVirtualNode) else "",
                 )
             case _:
                 assert_never(step)

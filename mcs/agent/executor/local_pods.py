@@ -8,7 +8,7 @@ import logging
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
-from mcs.kubernetes.pods.gate import build_relocation_patch, build_cancel_relocation_patch
+from mcs.kubernetes.pods.gate import build_cancel_relocation_patch, build_relocation_patch
 from mcs.names import Keys
 from mcs.ports import Cluster
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod

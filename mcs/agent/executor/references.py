@@ -48,7 +48,9 @@ async def check_references(
     spec = cast(Json, manifest["spec"])
     # `serviceAccount` is a deprecated alias that the API server still accepts.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
-    for dependency in select_required_in_target(list_dependencies({**spec, "serviceAccountName": account})):
+    for dependency in select_required_in_target(
+        list_dependencies({**spec, "serviceAccountName": account})
+    ):
         if dependency.kind in CLASS_KINDS or dependency.kind in COPIED_KINDS:
             continue
         kind, item = _KINDS.get(dependency.kind), None
@@ -60,7 +62,9 @@ async def check_references(
             return rejections.reject_missing_dependency(placement, message)
         with contextlib.suppress(NotFound):
             item = await cluster.get(kind, dependency.name, namespace=placement.namespace)
-        if rejection := rejections.check_object_access(placement, dependency.kind, dependency.name, item):
+        if rejection := rejections.check_object_access(
+            placement, dependency.kind, dependency.name, item
+        ):
             return rejection
     return None
 

@@ -52,7 +52,10 @@ class PlacementRetention:
             forgotten, or if one of them is still in use, whose end causes another call.
         """
         uid, ledger = placement.uid, self._placements.ledger
-        if any(not has_ended(each) or each.id in self._pods.delegates for each in ledger.list_attempts(uid)):
+        if any(
+            not has_ended(each) or each.id in self._pods.delegates
+            for each in ledger.list_attempts(uid)
+        ):
             return None
         if placement.intent is not Intent.RELEASED and not self._is_known_to_scheduler(uid):
             return RETENTION_S / 10

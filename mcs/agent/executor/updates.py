@@ -16,7 +16,11 @@ from mcs.agent.peers.manifests import ManifestReader, build_delegate
 from mcs.errors import BadManifest, Conflict, Forbidden, Invalid, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.delegate_patches import build_metadata_patch, build_spec_patch, build_conditions_patch
+from mcs.kubernetes.pods.delegate_patches import (
+    build_conditions_patch,
+    build_metadata_patch,
+    build_spec_patch,
+)
 from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_placement_log_fields
 from mcs.runtime.pod_writes import get_pod_key, patch_pod
@@ -73,7 +77,10 @@ class DelegateUpdater:
         return None
 
     async def _apply_manifest(self, pod: Pod, placement: Placement, text: str, digest: str) -> None:
-        desired, at = build_delegate(placement, text, self._keys), format_meta_time(self._clock.now())
+        desired, at = (
+            build_delegate(placement, text, self._keys),
+            format_meta_time(self._clock.now()),
+        )
         if placement.source == placement.target:
             # Agents of schema 2 created delegates in the source too. They renamed the label keys so
             # that Services select the pod only once, so those labels must be kept.

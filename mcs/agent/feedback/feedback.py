@@ -21,15 +21,33 @@ from mcs.agent.feedback.proxy_writer import ProxyWriter
 from mcs.agent.feedback.unelected import UnelectedPodReporter
 from mcs.agent.gateway.gateway import ServiceGateway
 from mcs.agent.peers.results import ResultCollector
-from mcs.decisions.proxy_reconciler import CollectResults, ExplainWaiting, FinishProxy, ShowDelegateStatus, ProxyView, reconcile_proxy
-from mcs.decisions.user_messages import NO_DECISION_MESSAGE, PLACEMENT_EVENT_REASONS, ProxyNotice, build_announcement, relay_event
+from mcs.decisions.proxy_reconciler import (
+    CollectResults,
+    ExplainWaiting,
+    FinishProxy,
+    ProxyView,
+    ShowDelegateStatus,
+    reconcile_proxy,
+)
+from mcs.decisions.user_messages import (
+    NO_DECISION_MESSAGE,
+    PLACEMENT_EVENT_REASONS,
+    ProxyNotice,
+    build_announcement,
+    relay_event,
+)
 from mcs.errors import Conflict, NotFound
 from mcs.events import Decision, Observation, subjects
 from mcs.events.decisions import Cause, PlacementWithdrawn, PodDeferred, PodPlaced, ProxyEvicted
 from mcs.events.observations import DelegateDelayed, DelegateRejected, DelegateReported
+from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pods.constraints import list_foreign_gates
-from mcs.kubernetes.pods.ownership import PodRole
-from mcs.kubernetes.status.reachability import CONNECTING_REASON, is_network_joined, build_lost_condition, has_condition
+from mcs.kubernetes.status.reachability import (
+    CONNECTING_REASON,
+    build_lost_condition,
+    has_condition,
+    is_network_joined,
+)
 from mcs.log.placement_ledger import LedgerListener, PlacementLedger
 from mcs.names import PodKey
 from mcs.ports import Stored
@@ -184,7 +202,9 @@ class FeedbackController:
             return
         pod = PodKey(placement.namespace, placement.name)
         for number, reported in enumerate(event.events):
-            self._record_notice(stored, pod, placement.uid, relay_event(reported, placement), number)
+            self._record_notice(
+                stored, pod, placement.uid, relay_event(reported, placement), number
+            )
 
     def _record_notice(
         self, stored: Stored, pod: PodKey, uid: str, notice: ProxyNotice, number: int = 0
@@ -234,7 +254,11 @@ class FeedbackController:
 
     def _describe(self, uid: str) -> tuple[str, LogFields]:
         proxy = self._pods.proxies.get(uid)
-        return (f"proxy {get_pod_key(proxy)}", get_proxy_log_fields(proxy)) if proxy else (f"proxy {uid}", {})
+        return (
+            (f"proxy {get_pod_key(proxy)}", get_proxy_log_fields(proxy))
+            if proxy
+            else (f"proxy {uid}", {})
+        )
 
     async def _reconcile(self, uid: str) -> float | None:
         proxy = self._writer.get_latest(uid)
@@ -247,7 +271,10 @@ class FeedbackController:
             # The proxy is gone, and the watch will report that.
             return None
         except Conflict as error:
-            text, fields = "conflict while updating proxy %s, retrying: %s", get_proxy_log_fields(proxy)
+            text, fields = (
+                "conflict while updating proxy %s, retrying: %s",
+                get_proxy_log_fields(proxy),
+            )
             _logger.info(text, get_pod_key(proxy), error, extra=fields)
             self._writer.forget(uid)
             return CONFLICT_RETRY_S
@@ -265,7 +292,9 @@ class FeedbackController:
                 self._results.request_results(proxy, view.latest)
             patch = self._writer.build_patch(step, proxy, reachable=reachable, unready=unready)
             if isinstance(step, ShowDelegateStatus | ExplainWaiting):
-                can_delay = isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
+                can_delay = (
+                    isinstance(step, ShowDelegateStatus) and not step.urgent and patch is not None
+                )
                 if can_delay and (delay_s := self._get_remaining_delay_s(uid)) > 0:
                     return delay_s
                 self._delayed_since_s.pop(uid, None)
@@ -274,7 +303,12 @@ class FeedbackController:
             before, proxy = proxy, await self._writer.write(step, proxy, patch)
             # Warn when the pod becomes unreachable, but not while the gateway is still connecting.
             should_warn = unready is not None and unready.reason != CONNECTING_REASON
-            if unready and should_warn and has_condition(proxy, unready) and not has_condition(before, unready):
+            if (
+                unready
+                and should_warn
+                and has_condition(proxy, unready)
+                and not has_condition(before, unready)
+            ):
                 self._recorder.warn(proxy, unready.reason or "", unready.message or "")
             if isinstance(step, FinishProxy) and step.reason:
                 self._recorder.warn(proxy, step.reason, step.message)

@@ -17,15 +17,15 @@ from mcs.decisions.proxy_reconciler import (
     DeleteProxy,
     ExplainWaiting,
     FinishProxy,
+    ProxyStep,
     ReleaseProxy,
     ShowDelegateStatus,
-    ProxyStep,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Condition, Pod
 from mcs.kubernetes.nodes.virtual_nodes import build_binding
+from mcs.kubernetes.ownership import is_gated
 from mcs.kubernetes.pods.gate import build_run_remote_patch
-from mcs.kubernetes.pods.ownership import is_gated
 from mcs.kubernetes.status import proxy_status, scheduled_condition
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
@@ -139,7 +139,9 @@ class ProxyWriter:
 
     async def _bind(self, proxy: Pod, node: str) -> Pod:
         if is_gated(proxy):
-            ungated = await patch_pod(self._cluster, proxy, build_run_remote_patch(proxy, self._keys))
+            ungated = await patch_pod(
+                self._cluster, proxy, build_run_remote_patch(proxy, self._keys)
+            )
             proxy = self._remember(proxy, ungated)
         await post_to_pod(self._cluster, proxy, "binding", build_binding(proxy, node))
         fields = get_proxy_log_fields(proxy)

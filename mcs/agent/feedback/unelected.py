@@ -93,7 +93,9 @@ class UnelectedPodReporter:
     async def _set_condition(self, pod: Pod, message: str) -> None:
         """Set the `PodScheduled` condition of a Pending pod to explain why it is not scheduled."""
         at = format_meta_time(self._clock.now())
-        patch = scheduled_condition.build_waiting_patch(pod, reason=NOT_ELECTED, message=message, at=at)
+        patch = scheduled_condition.build_waiting_patch(
+            pod, reason=NOT_ELECTED, message=message, at=at
+        )
         if patch is not None:
             with contextlib.suppress(NotFound, Conflict):
                 await patch_pod(self._cluster, pod, patch, "status")

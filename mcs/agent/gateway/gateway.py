@@ -22,23 +22,27 @@ from typing import Final, NamedTuple
 
 from mcs.agent.context import AgentContext
 from mcs.agent.copies.shared_services import ServiceKey
-from mcs.agent.gateway.clients import ClientAuthorizer
+from mcs.agent.gateway.client_authorization import ClientAuthorizer
 from mcs.agent.gateway.pod_connections import BandwidthLimiter, connect_to_pod, forward_traffic
 from mcs.agent.gateway.slices import EndpointSliceWriter
 from mcs.errors import BadSettings, McsError, Refused, Unavailable
 from mcs.events.observations import Phase
 from mcs.kubernetes.kinds import Condition, Pod, ServicePort
-from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports, get_named_ports, build_slice_spec
+from mcs.kubernetes.objects.gateway_slices import (
+    build_slice_spec,
+    get_named_ports,
+    list_forwardable_ports,
+)
+from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.ownership import PodRole
 from mcs.kubernetes.status.reachability import (
     build_connecting_condition,
-    is_ready,
-    is_delegate_ready,
-    format_join_advice,
-    is_network_joined,
-    selects_labels,
     build_unreachable_condition,
+    format_join_advice,
+    is_delegate_ready,
+    is_network_joined,
+    is_ready,
+    selects_labels,
 )
 from mcs.names import VIRTUAL_NODE_PREFIX, is_virtual_node_name
 from mcs.ports import Connection
@@ -178,7 +182,9 @@ class ServiceGateway:
             if self._servers is None:
                 return build_unreachable_condition(name, target, format_join_advice(target))
             if not ports or self._get_ports(key) != ports:
-                return build_unreachable_condition(name, target, f"{UNSUPPORTED_SERVICE}; {format_join_advice(target)}")
+                return build_unreachable_condition(
+                    name, target, f"{UNSUPPORTED_SERVICE}; {format_join_advice(target)}"
+                )
             if reason:
                 return build_unreachable_condition(name, target, reason)
             if reason is None or key not in self._offered:

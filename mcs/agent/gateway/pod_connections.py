@@ -14,7 +14,11 @@ from mcs.agent.peers.pod_streams import PodStreamRequest, read_error_text
 from mcs.agent.sealed.streams import SealedStreams
 from mcs.errors import Unavailable
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.nodes.port_forward import PortForwardDecoder, encode_data_frame, build_port_forward_request
+from mcs.kubernetes.nodes.port_forward import (
+    PortForwardDecoder,
+    build_port_forward_request,
+    encode_data_frame,
+)
 from mcs.ports import Clock, Connection, Exchange
 from mcs.runtime.counters import COUNTERS
 
@@ -55,7 +59,9 @@ async def connect_to_pod(
         Unavailable: The target does not respond or denies access. The message includes the remedy.
     """
     meta = proxy.metadata
-    request = PodStreamRequest(meta.uid, build_port_forward_request(meta.namespace, meta.name, port))
+    request = PodStreamRequest(
+        meta.uid, build_port_forward_request(meta.namespace, meta.name, port)
+    )
     exchange = await streams.open(target, msgspec.msgpack.encode(request))
     if exchange.response.upgraded:
         return PodConnection(exchange)

@@ -13,9 +13,9 @@ from mcs.agent.copies.shared_services import ServiceKey
 from mcs.errors import AlreadyExists, Conflict, NotFound
 from mcs.kubernetes.kinds import Metadata
 from mcs.kubernetes.objects.gateway_slices import (
+    ENDPOINT_SLICES,
     GATEWAY_MANAGER,
     MANAGED_BY_LABEL,
-    ENDPOINT_SLICES,
     EndpointSlice,
     build_slice_manifest,
     make_slice_name,
@@ -84,7 +84,9 @@ class EndpointSliceWriter:
             name = make_slice_name(key.name)
             # The cache is stale. The watch event will trigger another sync.
             with contextlib.suppress(NotFound, Conflict):
-                await self._cluster.delete(ENDPOINT_SLICES, name, namespace=key.namespace, uid=cached.uid)
+                await self._cluster.delete(
+                    ENDPOINT_SLICES, name, namespace=key.namespace, uid=cached.uid
+                )
 
     def list_ports(self) -> set[int]:
         """Return all gateway ports that the existing EndpointSlices refer to."""

@@ -87,7 +87,9 @@ class CapacityReporter:
     def get_scale_up_capacity(self) -> Resources:
         """Return the resources that autoscaling can still add, counting only pools with a limit."""
         sizes = ((pool, self._pool_sizes[name]) for name, pool in self._autoscaling_pools.items())
-        return sum_scale_up_capacity(msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes)
+        return sum_scale_up_capacity(
+            msgspec.structs.replace(pool, nodes=nodes) for pool, nodes in sizes
+        )
 
     def list_pool_taints(self) -> list[Taint]:
         """Return the taints that new nodes of the autoscaling pools will have."""

@@ -17,7 +17,7 @@ from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.devices import select_device_requests
 from mcs.kubernetes.observations import observe_delegate
-from mcs.kubernetes.pods.ownership import DelegateOwner, find_delegate_owner
+from mcs.kubernetes.ownership import DelegateOwner, find_delegate_owner
 from mcs.kubernetes.status import delegate_status
 from mcs.kubernetes.status.delegate_start import has_started
 from mcs.log.placement_ledger import PlacementLedger

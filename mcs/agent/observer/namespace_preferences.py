@@ -6,8 +6,8 @@ from typing import Final
 
 from mcs.errors import BadName
 from mcs.events.constraints import Preference
+from mcs.kubernetes.cluster_labels import parse_preferred_clusters
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.cluster_labels import parse_preferred_clusters
 from mcs.names import Keys
 from mcs.runtime.event_recorder import EventRecorder
 from mcs.runtime.informers.namespaces import NamespaceInformer

@@ -12,7 +12,7 @@ from collections.abc import Callable
 import msgspec
 
 from mcs.agent.observer.change_filter import ChangeFilter
-from mcs.agent.observer.missing import MissingObjectTracker
+from mcs.agent.observer.missing_objects import MissingObjectTracker
 from mcs.agent.observer.publisher import Publisher
 from mcs.agent.observer.throttle import Throttle
 from mcs.events import subjects
@@ -23,11 +23,11 @@ from mcs.kubernetes.objects.claim_templates import add_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.kubernetes.observations import (
     get_phase,
-    observe_proxy_deletion,
     observe_proxy,
+    observe_proxy_deletion,
     observe_virtual_node,
 )
-from mcs.kubernetes.pods.ownership import PodRole
+from mcs.kubernetes.ownership import PodRole
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer

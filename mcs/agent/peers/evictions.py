@@ -18,9 +18,9 @@ from mcs.events import subjects
 from mcs.kubernetes.admission.eviction_review import EvictionReview, decode_eviction_review
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import PODS, Pod
+from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pod_phase import get_phase
-from mcs.kubernetes.pods.ownership import find_delegate_owner
-from mcs.names import Keys, split_placement, format_virtual_node_name
+from mcs.names import Keys, format_virtual_node_name, split_placement
 from mcs.ports import Cluster, Requests
 from mcs.runtime.control.responder import serve_requests
 from mcs.runtime.log_fields import get_proxy_log_fields
@@ -154,9 +154,13 @@ class ProxyEvictor:
         except Busy as error:
             return f"{subject}: {error.message}"
         except ClusterError as error:
-            _logger.warning("%s cannot be evicted: %s", subject, error, extra=get_proxy_log_fields(proxy))
+            _logger.warning(
+                "%s cannot be evicted: %s", subject, error, extra=get_proxy_log_fields(proxy)
+            )
             return f"{subject} cannot be evicted: {error.message}"
         _logger.info(
-            "evicted %s because its delegate is being evicted", subject, extra=get_proxy_log_fields(proxy)
+            "evicted %s because its delegate is being evicted",
+            subject,
+            extra=get_proxy_log_fields(proxy),
         )
         return ""

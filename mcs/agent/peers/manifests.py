@@ -126,7 +126,10 @@ class ManifestReader:
                 continue
             # A new delegate must match exactly the manifest that the scheduler placed. An existing
             # delegate may be updated to a newer manifest than the log has.
-            if text and (placement.stage is not PlacementStage.DECIDED or compute_manifest_digest(text) == digest):
+            if text and (
+                placement.stage is not PlacementStage.DECIDED
+                or compute_manifest_digest(text) == digest
+            ):
                 received[placement.id] = _Manifest(digest, text)
                 has_progress = True
                 self._notify(placement.id)

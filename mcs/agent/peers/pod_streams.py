@@ -20,7 +20,7 @@ from mcs.events.observations import DelegateConnected
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.nodes.kubelet_api import PodRequest, Subresource, select_upgrade_headers
-from mcs.kubernetes.pods.ownership import find_delegate_owner
+from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.names import EXEC_ROLE
 from mcs.ports import Exchange, HttpRequest, HttpResponse
 from mcs.runtime.pod_writes import get_pod_key
@@ -124,7 +124,9 @@ class PodStreamServer:
             pod for id, pod in self._pods.delegates.items() if id.rpartition(".")[0] == proxy
         ]
         permitted = [
-            pod for pod in delegates if (owned := find_delegate_owner(pod, self._keys)) and owned.source == source
+            pod
+            for pod in delegates
+            if (owned := find_delegate_owner(pod, self._keys)) and owned.source == source
         ]
         return max(permitted, key=lambda pod: pod.metadata.creation_timestamp or "", default=None)
 

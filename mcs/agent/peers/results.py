@@ -1,6 +1,6 @@
 """Transfer of the result objects that a finished delegate wrote to the source of its proxy.
 
-The results arrive before the proxy finishes (see `mcs.kubernetes.objects.results`). No agent stores
+The results arrive before the proxy finishes (see `mcs.kubernetes.objects.task_results`). No agent stores
 them. They exist in the target for as long as the delegate does, so they can be requested again
 after any restart. Their content may be confidential and never enters the log.
 """
@@ -21,16 +21,16 @@ from mcs.decisions.proxy_reconciler import ResultsState
 from mcs.errors import AlreadyExists, ClusterError, Invalid, NotFound, Unavailable
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.objects.results import (
+from mcs.kubernetes.objects.task_results import (
     NODE_ID_ANNOTATION,
     TASK_RESULTS,
     TaskResult,
     build_source_result,
-    has_same_owner,
-    get_result_name,
     extract_task_result,
+    get_result_name,
+    has_same_owner,
 )
-from mcs.kubernetes.pods.ownership import find_delegate_owner
+from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.projections.placement import Placement
 from mcs.runtime.log_fields import get_proxy_log_fields
 from mcs.runtime.pod_writes import get_pod_key
@@ -243,4 +243,6 @@ class ResultCollector:
         # The CRD is not installed in the source, so no controller needs the result.
         except NotFound as error:
             fields = get_proxy_log_fields(proxy)
-            _logger.info("discarding the results of pod %s: %s", get_pod_key(proxy), error, extra=fields)
+            _logger.info(
+                "discarding the results of pod %s: %s", get_pod_key(proxy), error, extra=fields
+            )

@@ -15,7 +15,12 @@ import msgspec
 from mcs.agent.context import AgentContext
 from mcs.agent.sealed.requests import SealedRequests
 from mcs.errors import BadQuantity, NotFound
-from mcs.kubernetes.nodes.resource_metrics import POD_METRICS, UsageCounters, PodMetrics, ContainerUsage
+from mcs.kubernetes.nodes.resource_metrics import (
+    POD_METRICS,
+    ContainerUsage,
+    PodMetrics,
+    UsageCounters,
+)
 from mcs.names import split_placement
 
 USAGE_TOPIC: Final = "usage"

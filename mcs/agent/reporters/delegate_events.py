@@ -16,8 +16,12 @@ from mcs.agent.context import AgentContext
 from mcs.events.observations import DelegateReported, KubernetesEvent
 from mcs.events.subjects import delegate_channel
 from mcs.kubernetes.kinds import EVENTS, CoreEvent
-from mcs.kubernetes.pods.ownership import DelegateOwner
-from mcs.kubernetes.status.delegate_events import is_scale_up_refused, sanitize_event, describe_event_problem
+from mcs.kubernetes.ownership import DelegateOwner
+from mcs.kubernetes.status.delegate_events import (
+    describe_event_problem,
+    is_scale_up_refused,
+    sanitize_event,
+)
 from mcs.names import split_placement
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.informers.reflector import Reflector
@@ -63,7 +67,9 @@ class DelegateEventReporter:
         self._pods = context.pods
         self._publisher = context.publisher
         self._delegates = context.observer.delegates
-        self._waiting: deque[tuple[CoreEvent, DelegateOwner | None]] = deque(maxlen=MAX_BUFFERED_EVENTS)
+        self._waiting: deque[tuple[CoreEvent, DelegateOwner | None]] = deque(
+            maxlen=MAX_BUFFERED_EVENTS
+        )
         self._wake = asyncio.Event()
         # The repetition counters by placement, and then by component and reason.
         self._repeated: dict[str, dict[tuple[str, str], _RepetitionCounter]] = {}

@@ -10,10 +10,10 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.errors import AlreadyExists, ClusterError, Forbidden, NotFound
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.objects.cluster_profiles import (
+    CLUSTER_PROFILES,
     CLUSTER_SET_LABEL,
     MANAGER_LABEL,
     MANAGER_NAME,
-    CLUSTER_PROFILES,
     build_profile,
     build_profile_status,
 )
@@ -61,7 +61,9 @@ class ClusterProfileController:
 
     async def _update(self) -> None:
         namespace = self._namespace
-        listed = await self._cluster.list(CLUSTER_PROFILES, labels=f"{MANAGER_LABEL}={MANAGER_NAME}", namespace=namespace)
+        listed = await self._cluster.list(
+            CLUSTER_PROFILES, labels=f"{MANAGER_LABEL}={MANAGER_NAME}", namespace=namespace
+        )
         existing = {item.metadata.name for item in listed.items}
         heartbeats = self._targets.get_current_targets(self._cluster_status.removed)
         for name in sorted(existing - heartbeats.keys()):
@@ -73,7 +75,9 @@ class ClusterProfileController:
             status = build_profile_status(name, heartbeat, lost=lost, since=since)
             if name not in existing:
                 try:
-                    await self._cluster.create(CLUSTER_PROFILES, build_profile(name), namespace=namespace)
+                    await self._cluster.create(
+                        CLUSTER_PROFILES, build_profile(name), namespace=namespace
+                    )
                 except AlreadyExists:
                     _logger.debug("ClusterProfile %s belongs to another manager", name)
                     continue

@@ -24,7 +24,7 @@ from mcs.errors import AlreadyExists, ClusterError, Conflict, NotFound
 from mcs.kubernetes.kinds import LEASES, NODES, Node
 from mcs.kubernetes.nodes import virtual_nodes
 from mcs.kubernetes.nodes.virtual_nodes import KubeletAddress
-from mcs.kubernetes.pods.ownership import PodRole, is_virtual_node
+from mcs.kubernetes.ownership import PodRole, is_virtual_node
 from mcs.names import format_virtual_node_name
 from mcs.ports import Patch
 from mcs.runtime.informers.pods import PodEvent
@@ -166,7 +166,9 @@ class VirtualNodeController:
 
     async def _create(self, target: str) -> Node | None:
         """Create a target's node and its Lease. Return None if a real node has that name."""
-        manifest = virtual_nodes.build_node_manifest(target, self._keys, self._get_cluster_labels(target))
+        manifest = virtual_nodes.build_node_manifest(
+            target, self._keys, self._get_cluster_labels(target)
+        )
         try:
             node = await self._cluster.create(NODES, manifest)
             _logger.debug("created node %s for target %s", node.metadata.name, target)
@@ -204,7 +206,10 @@ class VirtualNodeController:
 
     async def _remove(self, target: str, node: Node | None) -> float | None:
         """Delete a removed target's node, or mark it NotReady while proxies are bound to it."""
-        bound = any(p.spec.node_name == format_virtual_node_name(target) for p in self._pods.proxies.values())
+        bound = any(
+            p.spec.node_name == format_virtual_node_name(target)
+            for p in self._pods.proxies.values()
+        )
         if node is None and bound:
             node = await self._create(target)
         if node is None:

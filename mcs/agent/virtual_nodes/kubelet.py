@@ -1,6 +1,6 @@
 """A minimal kubelet for other pods on virtual nodes, such as those of DaemonSets.
 
-See `mcs.kubernetes.pods.foreign_pods` for the rules. Each pod takes one binding, one status update
+See `mcs.kubernetes.status.foreign_pods` for the rules. Each pod takes one binding, one status update
 and one deletion. A pod that is shown as running causes no requests until it changes.
 """
 
@@ -13,9 +13,9 @@ from mcs.agent.context import AgentContext
 from mcs.errors import Conflict, NotFound
 from mcs.kubernetes.kinds import PODS, Node, Pod
 from mcs.kubernetes.nodes.virtual_nodes import VIRTUAL_NODE_LABELS, build_binding
-from mcs.kubernetes.pods import foreign_pods
-from mcs.kubernetes.pods.foreign_pods import ForeignPodStep
-from mcs.kubernetes.pods.ownership import PodRole, find_node_name
+from mcs.kubernetes.ownership import PodRole, find_node_name
+from mcs.kubernetes.status import foreign_pods
+from mcs.kubernetes.status.foreign_pods import ForeignPodStep
 from mcs.runtime.informers.pods import PodEvent
 from mcs.runtime.pod_writes import get_pod_key, patch_pod, post_to_pod
 from mcs.runtime.timestamps import format_meta_time
@@ -78,9 +78,13 @@ class VirtualKubelet:
         meta, node = pod.metadata, find_node_name(pod)
         match step:
             case ForeignPodStep.BIND:
-                await post_to_pod(self._cluster, pod, "binding", build_binding(pod, node, VIRTUAL_NODE_LABELS))
+                await post_to_pod(
+                    self._cluster, pod, "binding", build_binding(pod, node, VIRTUAL_NODE_LABELS)
+                )
             case ForeignPodStep.WRITE_STATUS:
-                patch = foreign_pods.build_foreign_status_patch(pod, at=format_meta_time(self._clock.now()))
+                patch = foreign_pods.build_foreign_status_patch(
+                    pod, at=format_meta_time(self._clock.now())
+                )
                 if patch is not None:
                     await patch_pod(self._cluster, pod, patch, "status")
             case ForeignPodStep.REMOVE:

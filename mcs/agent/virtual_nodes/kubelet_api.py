@@ -57,7 +57,9 @@ class KubeletApi:
         target = node.removeprefix(VIRTUAL_NODE_PREFIX)
         if request.target == "/metrics/resource":
             return await self._serve_usage(node, target)
-        pod_request = kubelet_api.parse_kubelet_request(request.method, request.target, request.headers)
+        pod_request = kubelet_api.parse_kubelet_request(
+            request.method, request.target, request.headers
+        )
         if pod_request is None:
             return TextResponse(404, "404 page not found")
         pod = self._find_proxy(node, pod_request)

@@ -103,7 +103,9 @@ class TargetHeartbeats:
             return None
         return next((epoch.heartbeat for epoch in reversed(own) if epoch.heartbeat), None)
 
-    def get_current_targets(self, removed: Mapping[str, ClusterRemoval]) -> dict[str, ClusterHeartbeat]:
+    def get_current_targets(
+        self, removed: Mapping[str, ClusterRemoval]
+    ) -> dict[str, ClusterHeartbeat]:
         """Return the last heartbeat of each target that has not been removed since."""
         heartbeats = {
             name: self.get_heartbeat(name, since=removed[name].based_on if name in removed else 0)

@@ -19,9 +19,9 @@ from mcs.kubernetes.admission.registration import (
     WebhookService,
     WebhookUrl,
     build_drift_patch,
-    list_registered_paths,
-    find_path_secret,
     build_webhook_configuration,
+    find_path_secret,
+    list_registered_paths,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import WEBHOOKS
@@ -166,7 +166,10 @@ class WebhookRegistration:
                 )
                 return ""
             annotations = deployment.spec.template.metadata.annotations or {}
-            if describe_pending_rollout(deployment) or not SECRET_PATHS_ANNOTATION.items() <= annotations.items():
+            if (
+                describe_pending_rollout(deployment)
+                or not SECRET_PATHS_ANNOTATION.items() <= annotations.items()
+            ):
                 return ""
         return uuid.uuid4().hex
 

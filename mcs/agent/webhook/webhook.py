@@ -3,7 +3,7 @@
 `mcs cert-controller` has permission to renew and repair both, and so does an agent that runs with a
 user's credentials. The agents from `mcs manifests` only serve the stored certificate and verify the
 registration. A new CA is registered before any certificate that it signed is served (see
-`mcs.adapters.http.certificates`).
+`mcs.adapters.http.webhook_certificates`).
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from mcs.errors import ClusterError
-from mcs.kubernetes.admission.workload_review import list_service_warnings, decode_workload_review
+from mcs.kubernetes.admission.workload_review import decode_workload_review, list_service_warnings
 from mcs.kubernetes.kinds import SERVICES
 from mcs.names import Keys
 from mcs.ports import Cluster

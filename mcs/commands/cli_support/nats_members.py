@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from mcs.adapters.nats.credentials import read_member
-from mcs.adapters.nats.credentials_folder import FolderUpdate, CredentialsFolder, get_default_folder
+from mcs.adapters.nats.credentials_folder import CredentialsFolder, FolderUpdate, get_default_folder
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings, McsError, NotReady
 from mcs.kubernetes.kinds import CERTIFICATE

@@ -11,7 +11,7 @@ import msgspec
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
 
-from mcs.text.phrases import CONTROL_CHARACTERS, replace_control_characters
+from mcs.text.styled_text import CONTROL_CHARACTERS, replace_control_characters
 
 _WIDE_COLUMNS = 160
 

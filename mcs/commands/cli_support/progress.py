@@ -21,7 +21,7 @@ from rich.progress import (
 from rich.text import Text
 
 from mcs.query.progress import QueryProgress
-from mcs.text.phrases import replace_control_characters
+from mcs.text.styled_text import replace_control_characters
 
 _LINE_S: Final = 5.0
 
@@ -149,7 +149,9 @@ class StepDisplay:
 
     def _print(self, mark: str, text: str, color: str = "green") -> None:
         self._printed_s = time.monotonic()
-        self._console.print(Text.assemble((mark, color), replace_control_characters(text)), soft_wrap=True)
+        self._console.print(
+            Text.assemble((mark, color), replace_control_characters(text)), soft_wrap=True
+        )
 
 
 class _Rate(ProgressColumn):

@@ -15,8 +15,8 @@ from mcs.query.status.status_table import (
     status_view,
 )
 from mcs.text.amounts import format_clock_time
-from mcs.text.phrases import build_text
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text
 
 
 def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
@@ -33,7 +33,11 @@ def print_status(source: LogSource, *, as_json: bool, at: str = "") -> None:
         return
     console = Output()
     if at:
-        console.print(to_rich_text(build_text("As it was at ", f"{format_clock_time(time_ns, date=True)} UTC")))
+        console.print(
+            to_rich_text(
+                build_text("As it was at ", f"{format_clock_time(time_ns, date=True)} UTC")
+            )
+        )
     elif source.folder:
         console.print(exported_view(source.folder, time_ns))
     # Suggested commands that are longer than the line must stay whole, to be copied.

@@ -45,7 +45,9 @@ def load_workload(
                 f"--pods {pods}: a model has {_MOST_PODS} pods at most, which take hours"
             )
         defaults = WorkloadSize()
-        size = WorkloadSize(clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods)
+        size = WorkloadSize(
+            clusters=clusters, nodes=nodes or defaults.nodes, pods=pods or defaults.pods
+        )
         return generate_workload(models[0], size, seed)
     paths = [Path(name) for name in names]
     for path in paths:

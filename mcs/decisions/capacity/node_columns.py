@@ -192,7 +192,9 @@ class CapacityColumns:
         begin, at = self.rows[number].start, np.array(rows, np.intp) + self.rows[number].start
         self._add_resources(name for node in nodes if node for name in node.allocatable)
         self.position[number] += 1
-        self.offered[:, at] = [[get_allocatable(node, name) for node in nodes] for name in self.resources]
+        self.offered[:, at] = [
+            [get_allocatable(node, name) for node in nodes] for name in self.resources
+        ]
         kind = np.array([self.kinds.get_number(node) for node in nodes], np.int64)
         before = [self.nodes[begin + row] for row in rows]
         for row, node in zip(rows, nodes, strict=True):
@@ -258,7 +260,9 @@ class CapacityColumns:
 class ClusterTotals(Mapping[str, Column]):
     """A mapping from each resource to its total per cluster, computed on first access."""
 
-    def __init__(self, columns: CapacityColumns, select: Callable[[CapacityColumns], Matrix]) -> None:
+    def __init__(
+        self, columns: CapacityColumns, select: Callable[[CapacityColumns], Matrix]
+    ) -> None:
         self._columns = columns
         self._select = select
 

@@ -113,7 +113,8 @@ class NodeFilter:
             return by_kind[kinds[rows]]
         selected = nodes[rows] if isinstance(rows, slice) else [nodes[row] for row in rows.tolist()]
         flags = [
-            node is not None and not find_node_exclusion(self._constraints, node) for node in selected
+            node is not None and not find_node_exclusion(self._constraints, node)
+            for node in selected
         ]
         return np.array(flags, np.bool_)
 
@@ -121,7 +122,9 @@ class NodeFilter:
         if kind < len(self._reasons):
             return
         for example in self._kinds.examples[len(self._reasons) :]:
-            self._reasons.append(find_node_exclusion(self._constraints, example) if example else _NO_NODE)
+            self._reasons.append(
+                find_node_exclusion(self._constraints, example) if example else _NO_NODE
+            )
         self._open = np.array([not reason for reason in self._reasons], np.bool_)
 
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
-from mcs.decisions.capacity.node_columns import ClusterTotals, CapacityColumns
+from mcs.decisions.capacity.node_columns import CapacityColumns, ClusterTotals
 from mcs.decisions.capacity.node_filter import NodeFilter, require_term
 from mcs.decisions.capacity.shapes import EligibleNodes, PassFlags, ShapeCapacity
 from mcs.decisions.policies.candidates import Candidates, Column, Scoring
@@ -87,7 +87,9 @@ class PreferenceWeights:
     when the pod first fits there.
     """
 
-    def __init__(self, columns: CapacityColumns, preferences: Sequence[tuple[int, NodeFilter]]) -> None:
+    def __init__(
+        self, columns: CapacityColumns, preferences: Sequence[tuple[int, NodeFilter]]
+    ) -> None:
         # The weights are valid as long as this version equals that of the columns.
         self.layouts = columns.layouts
         self._columns = columns
@@ -140,7 +142,11 @@ class ClusterScores:
     def from_cache(cls, inventory: NodeTable, clusters: Sequence[str]) -> ClusterScores:
         """Return the refreshed scores from the inventory's cache, or create and cache new ones."""
         cached = inventory.cache
-        if isinstance(cached, ClusterScores) and cached.clusters == tuple(clusters) and not cached.is_oversized:
+        if (
+            isinstance(cached, ClusterScores)
+            and cached.clusters == tuple(clusters)
+            and not cached.is_oversized
+        ):
             cached.refresh()
             return cached
         inventory.cache = scores = cls(inventory, clusters)

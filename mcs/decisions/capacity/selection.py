@@ -15,24 +15,24 @@ from typing import NamedTuple
 
 import numpy as np
 
+from mcs.decisions.capacity.cluster_filter import ClusterFilter
 from mcs.decisions.capacity.scores import (
     MAX_RANKINGS,
     NEVER_COMPUTED,
     ClusterFit,
-    Ranking,
     ClusterScores,
+    Ranking,
 )
-from mcs.decisions.cluster_filter import ClusterFilter
-from mcs.decisions.growth import get_unix_seconds
 from mcs.decisions.node_fit import fits_empty_node
 from mcs.decisions.policies.candidates import Scoring
 from mcs.decisions.policies.preferring import POINTS, Preferring
 from mcs.decisions.policies.registry import recorded
 from mcs.decisions.policies.sums import Sum, as_sum
+from mcs.decisions.scale_up import get_unix_seconds
 from mcs.events.decisions import Excluded, Exclusion, Fits
 from mcs.projections.equivalence import EquivalenceClass, VerdictsByCluster
 from mcs.projections.nodes import NodeTable
-from mcs.projections.prospects import is_prospective, build_prospective_node
+from mcs.projections.prospective_nodes import build_prospective_node, is_prospective
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import Resources
@@ -62,7 +62,9 @@ class ClusterSelector:
         self.filter = ClusterFilter(state)
         clusters = self.filter.clusters
         table = nodes or state.inventory
-        self.scores = ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
+        self.scores = (
+            ClusterScores(table, clusters) if apart else ClusterScores.from_cache(table, clusters)
+        )
         self._state, self._apart = state, apart
         filter_key, passing = self.scores.passing
         if filter_key == self.filter.key and len(passing) <= MAX_RANKINGS:
@@ -96,7 +98,9 @@ class ClusterSelector:
             growing and [usage.position for usage in state.inventory.usage.values()],
         )
 
-    def choose(self, pods: EquivalenceClass, among: Sequence[str] | None = None) -> NodeChoice | None:
+    def choose(
+        self, pods: EquivalenceClass, among: Sequence[str] | None = None
+    ) -> NodeChoice | None:
         """Return the best cluster and node for the next pod of a class, or None if none fits.
 
         If `among` is given, only those clusters are considered.

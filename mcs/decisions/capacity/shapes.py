@@ -55,7 +55,9 @@ class ShapeCapacity:
         rooms: The replicas in each cluster, before overcommitted reservations are subtracted.
     """
 
-    def __init__(self, columns: CapacityColumns, requests: Resources, eligible: EligibleNodes) -> None:
+    def __init__(
+        self, columns: CapacityColumns, requests: Resources, eligible: EligibleNodes
+    ) -> None:
         self.requests = requests
         self.rooms = np.zeros(len(columns.clusters), np.int64)
         self._eligible = eligible

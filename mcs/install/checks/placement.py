@@ -10,7 +10,7 @@ from mcs.install.checks.check import Check, Problem, command, kubectl, missing_c
 from mcs.install.checks.cluster_facts import ClusterFacts
 from mcs.kubernetes.kinds import ROLES
 from mcs.kubernetes.objects.referenced_objects import is_open_to
-from mcs.kubernetes.objects.results import RESULTS_ROLE
+from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SOURCE_LABELS, format_virtual_node_name
 
 _ENABLED: Final = f"{NAMESPACE_LABEL}={NAMESPACE_ENABLED}"
@@ -72,7 +72,8 @@ def _virtual_nodes(facts: ClusterFacts) -> Iterator[Problem]:
     for target in facts.targets() if facts.is_source else ():
         if target not in facts.virtual_nodes:
             yield Problem(
-                f"node {format_virtual_node_name(target)} is missing: no pod can run in {target}", logs(facts)
+                f"node {format_virtual_node_name(target)} is missing: no pod can run in {target}",
+                logs(facts),
             )
 
 

@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import Final
 
 from mcs.install.checks.check import CheckResult, Level
-from mcs.text.phrases import StyledText, bad, command, good, build_text, quiet, verb, wait
+from mcs.text.styled_text import StyledText, bad, build_text, command, good, quiet, verb, wait
 
 MAX_PROBLEMS: Final = 5  # of one check; most are alike
 _MARKS: Final = {Level.OK: good("✓"), Level.WARNING: wait("!"), Level.ERROR: bad("×")}  # noqa: RUF001 (a cross)
@@ -51,5 +51,7 @@ def _summary(results: Sequence[CheckResult]) -> StyledText:
         return build_text(bad(f"{counts[Level.ERROR]} of {len(results)} checks failed"))
     if counts[Level.WARNING]:
         found = counts[Level.WARNING]
-        return build_text(wait(f"No check failed; {found} {'has' if found == 1 else 'have'} a warning"))
+        return build_text(
+            wait(f"No check failed; {found} {'has' if found == 1 else 'have'} a warning")
+        )
     return build_text(good(f"All {len(results)} checks passed"))

@@ -14,16 +14,16 @@ from mcs.kubernetes.admission.not_elected import NOT_ELECTED
 from mcs.kubernetes.admission.policies import (
     NOT_OPTED_IN_SELECTOR,
     build_policy,
+    build_policy_binding,
     build_refusal,
     build_rule,
     cel_is_gated,
     cel_label,
-    build_policy_binding,
     quote_cel,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.nodes.virtual_nodes import LEASE_NAMESPACE
-from mcs.kubernetes.objects.gateway_slices import GATEWAY_MANAGER, MANAGED_BY_LABEL, ENDPOINT_SLICES
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, GATEWAY_MANAGER, MANAGED_BY_LABEL
 from mcs.names import (
     NAMESPACE_ENABLED,
     NAMESPACE_LABEL,

@@ -19,11 +19,11 @@ from mcs.events.constraints import Group
 from mcs.kubernetes.admission.hints import MAX_HINTS, find_hints
 from mcs.kubernetes.admission.not_elected import has_elect_annotation
 from mcs.kubernetes.admission.review_response import Creator
+from mcs.kubernetes.cluster_labels import requires_any_label
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.objects.dependencies import list_dependencies
 from mcs.kubernetes.observations import check_log_size, measure_log_bytes
-from mcs.kubernetes.pods.cluster_labels import requires_any_label
 from mcs.kubernetes.pods.constraints import extract_constraints
 from mcs.kubernetes.pods.pod_groups import find_native_group_name, parse_group
 from mcs.kubernetes.pods.proxy import (
@@ -166,14 +166,18 @@ def _admit_update(
     old_spec = cast(Json, old.get("spec") or {})
     annotations = cast(dict[str, str], metadata.get("annotations") or {})
     old_annotations = cast(Json, cast(Json, old.get("metadata") or {}).get("annotations") or {})
-    trusted = {key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations}
+    trusted = {
+        key: str(old_annotations[key]) for key in keys.get_creator_keys() if key in old_annotations
+    }
     if keys.placement in old_annotations:
         # The agent may change the placement. An admission policy stops all other users.
         trusted[keys.placement] = annotations.get(
             keys.placement, str(old_annotations[keys.placement])
         )
     if has_gate(old_spec) or not (is_proxy_spec(spec) or is_proxy_spec(old_spec)):
-        annotation_patch = tuple(_patch_annotations(metadata, trusted, remove=keys.get_creator_keys()))
+        annotation_patch = tuple(
+            _patch_annotations(metadata, trusted, remove=keys.get_creator_keys())
+        )
         if not has_gate(old_spec) or _opens_gate_on_purpose(pod, old, keys):
             return PodAdmission(operations=annotation_patch)
         gate = () if has_gate(spec) else _patch_spec(spec, add_gate(spec))

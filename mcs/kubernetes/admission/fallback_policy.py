@@ -13,13 +13,13 @@ from typing import Final, cast
 from mcs.kubernetes.admission.policies import (
     OPTED_IN_SELECTOR,
     build_policy,
+    build_policy_binding,
     build_refusal,
     build_rule,
     cel_annotation,
     cel_is_elected,
     cel_is_gated,
     cel_is_ungated_proxy,
-    build_policy_binding,
 )
 from mcs.kubernetes.json_data import Json
 from mcs.names import Keys

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from mcs.kubernetes.kinds import Namespace, Pod
-from mcs.kubernetes.pods.ownership import is_daemon_set_pod
+from mcs.kubernetes.ownership import is_daemon_set_pod
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL, SCHEDULER_NAME, Keys
 
 NOT_ELECTED: Final = "NotElected"

@@ -43,9 +43,9 @@ from mcs.kubernetes.admission.policies import (
     cel_is_ungated_proxy,
     quote_cel,
 )
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json
-from mcs.kubernetes.objects.results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
+from mcs.kubernetes.objects.task_results import INSTANCE_LABEL, MCS_INSTANCE_ID, TASK_RESULTS
 from mcs.names import Keys
 
 WEBHOOK: Final = "mcs-elected-pods"
@@ -150,7 +150,11 @@ def build_webhook_configuration(
         "kind": "MutatingWebhookConfiguration",
         "metadata": {"name": WEBHOOK},
         "webhooks": [
-            *(_build_election_webhooks(at, ca_bundle, keys, home, PODS_PATH + suffix) if source else []),
+            *(
+                _build_election_webhooks(at, ca_bundle, keys, home, PODS_PATH + suffix)
+                if source
+                else []
+            ),
             *(
                 [workloads, hints, _build_restore_webhook(at, ca_bundle, keys, PODS_PATH + suffix)]
                 if source
@@ -195,7 +199,9 @@ def _build_election_webhooks(
     return [{**required, "matchConditions": build_named_expressions(remote_only)}, optional]
 
 
-def _build_restore_webhook(at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+def _build_restore_webhook(
+    at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str
+) -> Json:
     """Build the webhook that restores the gate, the finalizer and the annotations of mcs.
 
     If the agent is unavailable, the admission policies refuse the update and explain what to do.
@@ -212,7 +218,9 @@ def _build_restore_webhook(at: WebhookUrl | WebhookService, ca_bundle: bytes, ke
     }
 
 
-def _build_webhook(name: str, at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str) -> Json:
+def _build_webhook(
+    name: str, at: WebhookUrl | WebhookService, ca_bundle: bytes, keys: Keys, path: str
+) -> Json:
     """Build the fields that most webhooks share, including the failure policy `Ignore`."""
     client: Json = {"caBundle": base64.b64encode(ca_bundle).decode()}
     match at:

@@ -10,7 +10,7 @@ import msgspec
 from mcs.kubernetes.admission.review_response import decode_review_request, encode_review_response
 from mcs.kubernetes.kinds import Camel, Metadata, Object, Service
 from mcs.kubernetes.objects.gateway_slices import list_forwardable_ports
-from mcs.kubernetes.status.reachability import is_network_joined, depends_on_readiness
+from mcs.kubernetes.status.reachability import depends_on_readiness, is_network_joined
 from mcs.names import Keys
 
 _NO_TRAFFIC: Final = "no traffic from this cluster and are not ready"
@@ -90,5 +90,7 @@ def list_service_warnings(
         + (_SLOW_TRAFFIC if list_forwardable_ports(service.spec) else _NO_TRAFFIC)
         + ", unless the pod networks are joined (mcs agent --joined-network)"
         for service in services
-        if depends_on_readiness(service.spec, labels, peers=service.metadata.name == review.subdomain)
+        if depends_on_readiness(
+            service.spec, labels, peers=service.metadata.name == review.subdomain
+        )
     ]

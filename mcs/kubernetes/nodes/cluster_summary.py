@@ -46,7 +46,9 @@ def summarize_cluster(
             totals[name] = totals.get(name, 0) + amount
         for name, amount in compute_free_capacity(node, used.get(node.name, {}), on_node).items():
             free[name] = free.get(name, 0) + amount
-    return ClusterSummary(totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count)
+    return ClusterSummary(
+        totals=bounded(totals), free=bounded(free), nodes=node_count, pods=pod_count
+    )
 
 
 def compute_free_capacity(node: NodeObserved, used: Mapping[str, int], pods: int) -> Resources:

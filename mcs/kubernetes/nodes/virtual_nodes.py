@@ -51,7 +51,10 @@ def build_node_manifest(target: str, keys: Keys, cluster_labels: Mapping[str, st
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": format_virtual_node_name(target), **_build_metadata(target, keys, cluster_labels)},
+        "metadata": {
+            "name": format_virtual_node_name(target),
+            **_build_metadata(target, keys, cluster_labels),
+        },
         "spec": {"taints": [dict(TAINT_MANIFEST)], "providerID": make_provider_id(target, keys)},
     }
 

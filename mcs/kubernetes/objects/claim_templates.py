@@ -57,7 +57,9 @@ CLAIM_TEMPLATES: Final = Kind(
 )
 
 
-def add_claim_requests(proxy: ProxyObserved, templates: Mapping[str, ClaimTemplate]) -> ProxyObserved:
+def add_claim_requests(
+    proxy: ProxyObserved, templates: Mapping[str, ClaimTemplate]
+) -> ProxyObserved:
     """Return a proxy observation with the devices of its claim templates added to its requests.
 
     A template remains among the proxy's dependencies only if it is unknown or cannot be copied.

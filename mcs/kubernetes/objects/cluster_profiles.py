@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from mcs.events.observations import ClusterHeartbeat
+from mcs.kubernetes.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import Kind, Unread
-from mcs.kubernetes.pods.cluster_labels import CLUSTER_NAME_LABEL
 from mcs.quantities import render
 
 CLUSTER_SET_LABEL: Final = "multicluster.x-k8s.io/clusterset"

@@ -25,8 +25,8 @@ from mcs.kubernetes.objects.dependencies import (
     CONFIG_MAP,
     COPIED_KINDS,
     SECRET,
-    list_dependencies,
     find_references,
+    list_dependencies,
 )
 from mcs.kubernetes.objects.devices import DEVICE_API
 from mcs.kubernetes.objects.takeover import find_other_writers, is_adopted
@@ -45,7 +45,9 @@ _INVALID_NAME_CHARACTER: Final = re.compile(r"[^a-z0-9.-]")
 
 def redirect_to_copies(spec: Json, source: str) -> tuple[Json, tuple[Dependency, ...]]:
     """Return a pod spec that refers to copies, and the objects in `source` that must be copied."""
-    copied = tuple(dict.fromkeys(item for item in list_dependencies(spec) if item.kind in COPIED_KINDS))
+    copied = tuple(
+        dict.fromkeys(item for item in list_dependencies(spec) if item.kind in COPIED_KINDS)
+    )
     if copied:
         spec = deepcopy(spec)
         for parent, field, dependency in [*find_references(spec)]:

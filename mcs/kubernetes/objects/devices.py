@@ -246,7 +246,9 @@ def parse_resource_claim(item: ResourceClaim) -> DeviceAllocation | None:
     return DeviceAllocation(pods[0].uid, taken) if taken else None
 
 
-def classify_devices(published: Iterable[Device], classes: Sequence[DeviceSelector]) -> dict[DeviceId, ClassifiedDevice]:
+def classify_devices(
+    published: Iterable[Device], classes: Sequence[DeviceSelector]
+) -> dict[DeviceId, ClassifiedDevice]:
     """Return the node and the resource names of each device.
 
     A device that is moving to another slice can be in both slices, but is returned only once.

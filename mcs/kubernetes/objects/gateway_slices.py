@@ -55,7 +55,9 @@ class EndpointSlice(Object, frozen=True, kw_only=True):
     ports: tuple[EndpointPort, ...] | None = None
 
 
-ENDPOINT_SLICES: Final = Kind(EndpointSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1")
+ENDPOINT_SLICES: Final = Kind(
+    EndpointSlice, "EndpointSlice", "endpointslices", api="discovery.k8s.io/v1"
+)
 
 
 class _ContainerPort(Camel, frozen=True, kw_only=True):

@@ -48,7 +48,11 @@ def select_isolating_policies(policies: Iterable[Spec], labels: Labels) -> list[
 
 
 def is_ingress_allowed(
-    policies: Sequence[Spec], namespace: str, client: IngressClient, port: int, names: Iterable[str] = ()
+    policies: Sequence[Spec],
+    namespace: str,
+    client: IngressClient,
+    port: int,
+    names: Iterable[str] = (),
 ) -> bool:
     """Return whether a client may open a TCP connection to a port of a pod.
 

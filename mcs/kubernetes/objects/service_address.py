@@ -7,7 +7,7 @@ from typing import Final, NamedTuple, cast
 
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import Node
-from mcs.kubernetes.pods.ownership import is_virtual_node
+from mcs.kubernetes.ownership import is_virtual_node
 
 _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP")
 """The usable types of node addresses, in order of preference."""
@@ -38,7 +38,9 @@ def is_load_balancer_coming(service: Json) -> bool:
     return bool(get_dict(service, "metadata").get("finalizers"))
 
 
-def find_node_port_address(service: Json, nodes: Iterable[Node], current: str = "") -> ServiceAddress | None:
+def find_node_port_address(
+    service: Json, nodes: Iterable[Node], current: str = ""
+) -> ServiceAddress | None:
     """Return the address of a Service's node port on a real node, or None if there is none.
 
     The `current` host is kept as long as a node still has that address.

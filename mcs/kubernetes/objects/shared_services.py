@@ -65,7 +65,9 @@ def build_service_copy(name: str, spec: ServiceSpec, source: str, keys: Keys) ->
     return manifest
 
 
-def build_service_copy_patch(manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str) -> Json:
+def build_service_copy_patch(
+    manifest: Json, present: ServiceSpec, *, uid: str, resource_version: str
+) -> Json:
     """Return a merge patch that makes a copy equal to `manifest`.
 
     The patch fails with a conflict if the copy has changed since `resource_version`.

@@ -25,16 +25,16 @@ from mcs.errors import BadManifest
 from mcs.kubernetes.json_data import Json, get_dict, get_list
 from mcs.kubernetes.kinds import LAST_APPLIED
 from mcs.kubernetes.objects.copies import encode_copies_annotation, redirect_to_copies
-from mcs.kubernetes.objects.results import isolate_task_result
+from mcs.kubernetes.objects.task_results import isolate_task_result
 from mcs.kubernetes.pods import tolerations
-from mcs.kubernetes.pods.home_keys import is_source_only_key
-from mcs.kubernetes.pods.mirror_record import build_delegate_record
-from mcs.kubernetes.pods.own_fields import (
+from mcs.kubernetes.pods.downward_api import (
     SPARK_PROPERTIES_FILE,
     rewrite_field_refs,
     set_spark_driver_pod_name,
 )
-from mcs.kubernetes.pods.own_labels import expand_match_label_keys
+from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
+from mcs.kubernetes.pods.mirror_record import build_delegate_record
+from mcs.kubernetes.pods.source_only_keys import is_source_only_key
 from mcs.names import Keys, PodKey
 
 TOKEN_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105 # a well-known path

@@ -60,7 +60,9 @@ def build_spec_patch(pod: Pod, wanted: Json, keys: Keys) -> Json | None:
     return {**_build_base_patch(pod, {}), "spec": patch} if patch else None
 
 
-def build_conditions_patch(pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str) -> Json | None:
+def build_conditions_patch(
+    pod: Pod, wanted: Sequence[Condition], keys: Keys, *, at: str
+) -> Json | None:
     """Return a `pods/status` patch that copies readiness gate conditions to a delegate.
 
     Args:

@@ -49,7 +49,9 @@ def to_proxy_tolerations(declared: Sequence[Toleration]) -> list[dict[str, objec
         for item in declared
         if not (_limits_unreachable(item) and item.get("key"))
     )
-    kept = {make_toleration_key(item): dict(item) for item in visible if item not in PROXY_TOLERATIONS}
+    kept = {
+        make_toleration_key(item): dict(item) for item in visible if item not in PROXY_TOLERATIONS
+    }
     return [*kept.values(), *map(dict, PROXY_TOLERATIONS)]
 
 
@@ -66,7 +68,10 @@ def lift_unreachable_limits(declared: Sequence[Toleration]) -> list[dict[str, ob
     )
     lifted = (_remove_time_limit(item) if _limits_unreachable(item) else item for item in declared)
     return [
-        *{make_toleration_key(item): dict(item) for item in (*stand_ins, *lifted, *PROXY_TOLERATIONS)}.values()
+        *{
+            make_toleration_key(item): dict(item)
+            for item in (*stand_ins, *lifted, *PROXY_TOLERATIONS)
+        }.values()
     ]
 
 

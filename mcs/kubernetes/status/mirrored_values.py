@@ -6,13 +6,13 @@ from typing import Final
 
 from mcs.events.observations import DelegateObserved
 from mcs.kubernetes.kinds import LAST_APPLIED, Condition, Pod
-from mcs.kubernetes.pods.home_keys import is_source_only_key
 from mcs.kubernetes.pods.mirror_record import (
     RECORD_ENTRY_BYTES,
     MirrorRecord,
     make_condition_key,
     make_condition_value,
 )
+from mcs.kubernetes.pods.source_only_keys import is_source_only_key
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.names import Keys
 

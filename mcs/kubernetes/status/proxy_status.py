@@ -32,7 +32,7 @@ from mcs.kubernetes.status.mirrored_values import (
     select_mirrored_conditions,
 )
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
+from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 from mcs.names import Keys
 
 DELEGATE_LOST: Final = "DelegateLost"

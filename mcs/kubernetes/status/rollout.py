@@ -122,5 +122,7 @@ def find_pod_problem(pod: Pod) -> PodProblem | None:
         if waiting and waiting.get("reason") not in _STARTING:
             reason = str(waiting.get("reason", ""))
             text = cast(str, waiting.get("message") or reason)
-            return PodProblem(text, is_image_error=reason in _IMAGE_ERRORS, is_crash_loop=reason == _CRASH_LOOP)
+            return PodProblem(
+                text, is_image_error=reason in _IMAGE_ERRORS, is_crash_loop=reason == _CRASH_LOOP
+            )
     return None

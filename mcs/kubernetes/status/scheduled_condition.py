@@ -19,7 +19,7 @@ from mcs.kubernetes.status.container_statuses import diff_container_statuses
 from mcs.kubernetes.status.delegate_start import POD_SCHEDULED
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 from mcs.kubernetes.status.reachability import READY
-from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
+from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 
 WAITING_FOR_CLUSTER: Final = "WaitingForCluster"
 WAITING_FOR_DELEGATE: Final = "WaitingForDelegate"
@@ -41,7 +41,9 @@ def build_waiting_patch(proxy: Pod, *, reason: str, message: str, at: str) -> Js
     """
     if list_foreign_gates(proxy.spec) or get_phase(proxy).ended:
         return None
-    changes = diff_container_statuses(proxy, delegate_status.extract_status(proxy), DelegateStatus())
+    changes = diff_container_statuses(
+        proxy, delegate_status.extract_status(proxy), DelegateStatus()
+    )
     if changed := diff_conditions(proxy, [build_waiting_condition(proxy, reason, message)], at=at):
         changes["conditions"] = changed
     return build_status_patch(proxy, changes=changes)

@@ -49,7 +49,9 @@ _MIB_BITS: Final = 20
 _MILLI_PER_GPU: Final = 1000
 
 
-def read_trace(paths: Sequence[Path], *, clusters: int, seed: int, limit: int | None = None) -> SimulatedWorkload:
+def read_trace(
+    paths: Sequence[Path], *, clusters: int, seed: int, limit: int | None = None
+) -> SimulatedWorkload:
     """Read a workload from the CSV files of a trace.
 
     Args:

@@ -11,13 +11,13 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
-from mcs.planning.estimate.compaction import NodeCounts, find_minimum_nodes
-from mcs.planning.estimate.measures import WorkloadMetrics, compute_metrics
-from mcs.planning.growth import AutoscalerSettings
-from mcs.planning.playback import WorkloadResult, simulate_workload
+from mcs.planning.estimate.autoscaler import AutoscalerSettings
+from mcs.planning.estimate.metrics import WorkloadMetrics, compute_metrics
+from mcs.planning.estimate.minimum_nodes import NodeCounts, find_minimum_nodes
+from mcs.planning.estimate.workload_simulation import WorkloadResult, simulate_workload
 from mcs.planning.workload import SimulatedWorkload
 from mcs.text.decision_text import describe_deferral_reasons
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 FEDERATION: Final = "federation"
 SEPARATE: Final = "separate"
@@ -87,7 +87,9 @@ def compare_setups(
     setups = [(FEDERATION, policy) for policy in policies]
     if separate:
         setups.insert(0, (SEPARATE, policies[0]))
-    autoscaling_variants = (AutoscalerSettings(), growth) if growth.pools else (AutoscalerSettings(),)
+    autoscaling_variants = (
+        (AutoscalerSettings(), growth) if growth.pools else (AutoscalerSettings(),)
+    )
     variants = [(*setup, autoscaling) for setup in setups for autoscaling in autoscaling_variants]
     simulations, needed = [], []
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn())
@@ -126,5 +128,7 @@ def compare_setups(
 
 
 def _count_unschedulable_by_reason(result: WorkloadResult) -> dict[str, int]:
-    texts = Counter(to_plain_text(describe_deferral_reasons(reasons)) for _, reasons in result.unschedulable)
+    texts = Counter(
+        to_plain_text(describe_deferral_reasons(reasons)) for _, reasons in result.unschedulable
+    )
     return dict(texts.most_common())

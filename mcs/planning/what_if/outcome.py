@@ -171,7 +171,9 @@ def compare_outcomes(before: SchedulingOutcome, after: SchedulingOutcome) -> Out
     )
 
 
-def build_timeline(outcome: SchedulingOutcome, left: Mapping[str, int], begin_ms: int) -> list[Sample]:
+def build_timeline(
+    outcome: SchedulingOutcome, left: Mapping[str, int], begin_ms: int
+) -> list[Sample]:
     """Return the numbers of running and waiting pods over time, for the chart in the web UI.
 
     Args:

@@ -35,13 +35,13 @@ from mcs.events.observations import (
     Verb,
     VirtualNodeObserved,
 )
-from mcs.planning.what_if.outcome import RecordedPod, SchedulingOutcome, RunInterval, NodeLifetime
-from mcs.planning.what_if.recording import RecordedBinding, RecordedFact, RecordableEvent, Recording
+from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, RunInterval, SchedulingOutcome
+from mcs.planning.what_if.recording import RecordableEvent, RecordedBinding, RecordedFact, Recording
 from mcs.planning.workload import Node
-from mcs.projections.history import get_workload_key
 from mcs.projections.listeners import PlacementListener
 from mcs.projections.membership import FrameAdmission
 from mcs.projections.proxy import Proxy
+from mcs.projections.run_history import get_workload_key
 from mcs.projections.runs import Run, RunTracker
 from mcs.projections.serialization import dump
 from mcs.projections.state import DecodedDecision, DecodedObservation, State
@@ -119,7 +119,13 @@ class Recorder(PlacementListener):
             },
         )
         lags = sorted(self._lags.items())
-        return Recording(initial_state=self._base, facts=self._facts, deleted_at_ms=left, scheduler_lags=lags, outcome=outcome)
+        return Recording(
+            initial_state=self._base,
+            facts=self._facts,
+            deleted_at_ms=left,
+            scheduler_lags=lags,
+            outcome=outcome,
+        )
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
         """Record how late the scheduler placed pods, and what it decided about clusters."""

@@ -15,7 +15,7 @@ from mcs.events import ObservationFrame, subjects
 from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
 from mcs.events.observations import OperatorCommanded
 from mcs.planning.engine import create_state
-from mcs.planning.what_if.outcome import RecordedPod, SchedulingOutcome, NodeLifetime
+from mcs.planning.what_if.outcome import NodeLifetime, RecordedPod, SchedulingOutcome
 from mcs.planning.workload import SimulatedWorkload
 from mcs.projections.serialization import dump
 from mcs.quantities import Resources
@@ -40,7 +40,12 @@ class RecordedBinding(NamedTuple):
 
 
 RecordableEvent = (
-    ObservationFrame | RecordedBinding | OperatorCommanded | ClusterLost | ClusterRecovered | PolicyActivated
+    ObservationFrame
+    | RecordedBinding
+    | OperatorCommanded
+    | ClusterLost
+    | ClusterRecovered
+    | PolicyActivated
 )
 """The types of event that a recording can contain."""
 
@@ -95,7 +100,9 @@ def speed_up_recording(recording: Recording, factor: float) -> Recording:
             if not isinstance(fact.event, RecordedBinding)
         ],
         deleted_at_ms={uid: scale(at_ms) for uid, at_ms in recording.deleted_at_ms.items()},
-        scheduler_lags=[(scale(begin_ms), scale(end_ms)) for begin_ms, end_ms in recording.scheduler_lags],
+        scheduler_lags=[
+            (scale(begin_ms), scale(end_ms)) for begin_ms, end_ms in recording.scheduler_lags
+        ],
         outcome=replace(
             recorded,
             length_ms=scale(recorded.length_ms),

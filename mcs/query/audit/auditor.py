@@ -11,7 +11,13 @@ from typing import Final
 
 import msgspec
 
-from mcs.decisions.derivation import Reproducibility, find_claim_problem, get_reproducibility, recompute_cycle, get_cycle_versions
+from mcs.decisions.recomputation import (
+    Reproducibility,
+    find_claim_problem,
+    get_cycle_versions,
+    get_reproducibility,
+    recompute_cycle,
+)
 from mcs.errors import BadFrame, BadSubject
 from mcs.events import codec, subjects
 from mcs.events.checkpoints import Checkpoint
@@ -20,7 +26,7 @@ from mcs.events.frames import DecisionFrame, ObservationFrame, digest, running_d
 from mcs.events.observations import ClusterHeartbeat, Unknown
 from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
-from mcs.projections.frame_origins import FrameOriginChecker, FrameOrigin
+from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 from mcs.projections.state import DecodedObservation, Listener, State
 from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
 from mcs.query.audit.frame_chain import FrameChain, FrameError
@@ -185,7 +191,10 @@ class Auditor:
 
     def meet(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
         """Check that an agent wrote a cluster's frame, and in which order."""
-        judgement, counts = self._lineage.classify(frame, sequence, frame_digest), self.findings.counts
+        judgement, counts = (
+            self._lineage.classify(frame, sequence, frame_digest),
+            self.findings.counts,
+        )
         match judgement.origin:
             case FrameOrigin.NEXT:  # nearly always
                 pass

@@ -17,8 +17,8 @@ from mcs.query.audit.frame_diff import Field, differing
 from mcs.query.status.model import SILENT_S
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import LogLine, format_log_line
-from mcs.text.phrases import StyledText, bad, good, build_text, to_plain_text, quiet, wait
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import StyledText, bad, build_text, good, quiet, to_plain_text, wait
 from mcs.text.tables import create_table
 
 
@@ -39,7 +39,9 @@ _CHECKPOINTS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
         build_text("The log contains its manifest's checkpoint."),
         build_text(quiet("To find out whether the export is complete, pass a newer one: --expect")),
     ),
-    CheckpointCheck.DIFFERS: (build_text(bad("The log does not contain the expected checkpoint.")),),
+    CheckpointCheck.DIFFERS: (
+        build_text(bad("The log does not contain the expected checkpoint.")),
+    ),
     CheckpointCheck.NOT_REACHED: (
         build_text(wait("The expected checkpoint is after the difference: not compared.")),
     ),
@@ -47,7 +49,9 @@ _CHECKPOINTS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
         build_text(wait("The expected checkpoint is older than the log's head: pass a newer one.")),
     ),
     CheckpointCheck.NOT_ASKED: (
-        build_text(quiet("To find out whether the log's end is missing, pass a checkpoint: --expect")),
+        build_text(
+            quiet("To find out whether the log's end is missing, pass a checkpoint: --expect")
+        ),
     ),
 }
 
@@ -237,7 +241,9 @@ def _conclusion(findings: Findings) -> StyledText:
         case Verdict.CLEAN:
             return build_text(good("Clean"), f": {whole}, and every decision was derived again.")
         case Verdict.PARTIAL:
-            return build_text(wait("Partial"), f": {whole}, but not every decision was derived again.")
+            return build_text(
+                wait("Partial"), f": {whole}, but not every decision was derived again."
+            )
         case Verdict.DIFFERS:
             first = findings.differences[0]
             place = f"{first.stream} {first.sequence}"

@@ -209,9 +209,9 @@ class LogCache:
             self._tell()
             while live:
                 # A scheduler mostly decides sooner about what it observes. If not, it is shown.
-                if await streams.fold_next_decisions(timeout_s=_LOOK_S) or await streams.fold_next_observations(
-                    timeout_s=0.0, limit=_FOLDED
-                ):
+                if await streams.fold_next_decisions(
+                    timeout_s=_LOOK_S
+                ) or await streams.fold_next_observations(timeout_s=0.0, limit=_FOLDED):
                     indexer.between_cycles(exact=False)
                     self._tell()
         finally:
@@ -255,7 +255,9 @@ class LogCache:
     async def _read(self, streams: MergedStreams, ends: Ends) -> None:
         """Fold all decisions before ``ends``, and let others work in between."""
         while (done := streams.state.decided.sequence) < ends.decisions:
-            await streams.fold_next_decisions(timeout_s=_LOOK_S, upto=min(ends.decisions, done + _SLICE))
+            await streams.fold_next_decisions(
+                timeout_s=_LOOK_S, upto=min(ends.decisions, done + _SLICE)
+            )
             self._tell()
             await asyncio.sleep(0)
 

@@ -19,7 +19,7 @@ from mcs.events import subjects
 from mcs.log.reader import Ends
 from mcs.names import CLOCK
 from mcs.ports import Fork
-from mcs.projections.membership import FrameAdmission, ClusterMember
+from mcs.projections.membership import ClusterMember, FrameAdmission
 from mcs.projections.serialization import dump, restore
 from mcs.projections.state import DecodedDecision, DecodedObservation, Listener, State
 from mcs.projections.timeline import ClusterMark, Sample, Samples

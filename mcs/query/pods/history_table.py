@@ -10,10 +10,10 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.query.pods.pod_history import PodHistory, PodStage, PodStep
-from mcs.text.amounts import format_clock_time, format_iso_time, format_duration
+from mcs.text.amounts import format_clock_time, format_duration, format_iso_time
 from mcs.text.log_lines import format_log_columns, log_line_to_dict
-from mcs.text.phrases import StyledText, cluster, build_text, style_pod_name, quiet, wait
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import StyledText, build_text, cluster, quiet, style_pod_name, wait
 from mcs.text.tables import create_table
 
 _DAY_NS: Final = 86_400_000_000_000

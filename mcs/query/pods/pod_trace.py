@@ -29,8 +29,8 @@ from mcs.query.events import build_filter
 from mcs.query.pods.pod_history import PodStage, StageTracker, creation_ns
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
-from mcs.text.phrases import to_plain_text
-from mcs.text.spans import PodSpan, SpanEvent
+from mcs.text.styled_text import to_plain_text
+from mcs.text.trace_spans import PodSpan, SpanEvent
 
 STARTUP: Final = "startup"
 _SERVICES: Final = {

@@ -10,15 +10,15 @@ import msgspec
 from rich.console import Group, RenderableType
 
 from mcs.log.moments import Moment
-from mcs.projections.history import parse_timestamp
+from mcs.projections.run_history import parse_timestamp
 from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
 from mcs.query.reader import StateReader
 from mcs.query.status.model import states_of, waiting_proxies
-from mcs.text.amounts import format_iso_time, format_duration
-from mcs.text.phrases import cluster, build_text, quiet
-from mcs.text.styles import to_rich_text
+from mcs.text.amounts import format_duration, format_iso_time
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import build_text, cluster, quiet
 from mcs.text.tables import create_table
 
 _MAX_HOLDERS: Final = 10
@@ -162,7 +162,9 @@ def changes_view(found: Changes) -> RenderableType:
         moves = ((each.came, "came"), (each.went, "went"))
         moved = " and ".join(f"{count:,} {what}" for count, what in moves if count)
         lines.append(build_text("  ", cluster(each.cluster), f" nodes: {each.now:,} ({moved})"))
-    waits = f", the longest for {format_duration(found.longest_wait_s)}" if found.longest_wait_s else ""
+    waits = (
+        f", the longest for {format_duration(found.longest_wait_s)}" if found.longest_wait_s else ""
+    )
     lines += [
         build_text(f"  pods placed: {found.placed:,}, ended: {found.ended:,}"),
         build_text(f"  pods waiting: {found.waiting:,}{waits} (then {found.waiting_before:,})"),
@@ -177,7 +179,11 @@ def _holders(rows: Sequence[HeldChange]) -> RenderableType:
     for row in rows[:_MAX_HOLDERS]:
         cores = f"{render(CPU, row.before.get(CPU, 0))} → {render(CPU, row.now.get(CPU, 0))}"
         cells = (cores, f"{gpus(row.before)} → {gpus(row.now)}")[: len(numbers)]
-        table.add_row(to_rich_text(build_text(cluster(row.source))), to_rich_text(build_text(row.namespace)), *cells)
+        table.add_row(
+            to_rich_text(build_text(cluster(row.source))),
+            to_rich_text(build_text(row.namespace)),
+            *cells,
+        )
     if (more := len(rows) - _MAX_HOLDERS) > 0:
         table.add_row("", to_rich_text(build_text(quiet(f"and {more} more (--json)"))))
     return table

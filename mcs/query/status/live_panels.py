@@ -14,7 +14,7 @@ from rich.text import Text
 
 from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.nodes import NodeGroup
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
 
 _MIN_BAR: Final = 6
 _MAX_BAR: Final = 40

@@ -14,7 +14,7 @@ from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.query.status.model import summarize_clusters
 from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
-from mcs.text.phrases import StyledText
+from mcs.text.styled_text import StyledText
 
 
 class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
@@ -120,4 +120,8 @@ def _delegate(latest: Placement) -> str:
         return "rejected"
     if latest.stage is PlacementStage.GONE:
         return f"{latest.phase}, gone" if latest.phase is not Phase.PENDING else "gone"
-    return "Terminating" if latest.deleting and latest.stage < PlacementStage.ENDED else str(latest.phase)
+    return (
+        "Terminating"
+        if latest.deleting and latest.stage < PlacementStage.ENDED
+        else str(latest.phase)
+    )

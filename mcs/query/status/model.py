@@ -28,7 +28,7 @@ from mcs.query.status.nodes import read_nodes
 from mcs.query.status.stuck_pods import StuckItem, stuck_things
 from mcs.settings import TARGET
 from mcs.text.cluster_verdicts import explain_verdicts
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 SILENT_S: Final = 10.0
 """The active scheduler appends every five seconds at least; after so long without a decision, none
@@ -205,7 +205,9 @@ def states_of(state: State, member: ClusterMember) -> tuple[str, ...]:
         words.append("cordoned")
     cordons = sorted(name for name, cordoned in member.cordons.items() if cordoned)
     words += [f"virtual node for {name} cordoned" for name in cordons]
-    broken = [channel for name, channel in state.membership.list_broken_channels() if name == member.name]
+    broken = [
+        channel for name, channel in state.membership.list_broken_channels() if name == member.name
+    ]
     if broken:
         words.append(f"waiting for a resync ({', '.join(broken)})")
     elif not member.is_capacity_known:

@@ -13,7 +13,7 @@ from mcs.query.status.live_scene import Scene, build_cluster_panels, pairs_of
 from mcs.query.status.live_view import LiveView
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import format_log_line
-from mcs.text.phrases import StyledText, build_text, quiet, verb
+from mcs.text.styled_text import StyledText, build_text, quiet, verb
 
 _MAX_EVENTS: Final = 60
 

@@ -15,8 +15,18 @@ from mcs.quantities import CPU, MEMORY
 from mcs.query.status.log_size import LogSize
 from mcs.query.status.model import MAX_WAITING, FederationStatus, MemberStatus, WaitingPod
 from mcs.text.amounts import format_amount, format_amounts, format_clock_time, format_duration
-from mcs.text.phrases import TextPiece, bad, cluster, command, good, build_text, style_pod_name, quiet, wait
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import (
+    TextPiece,
+    bad,
+    build_text,
+    cluster,
+    command,
+    good,
+    quiet,
+    style_pod_name,
+    wait,
+)
 from mcs.text.tables import create_table
 
 _MAX_STUCK: Final = 20
@@ -71,7 +81,9 @@ def _heading(view: FederationStatus) -> Text:
     elif row.active:
         state = good("active")
     else:
-        state = bad(f"not active for {format_duration(row.silent_s)}: start one with `mcs scheduler`")
+        state = bad(
+            f"not active for {format_duration(row.silent_s)}: start one with `mcs scheduler`"
+        )
     more = f", term {row.term}, cycle {row.cycle}, policy {row.policy.score}" if row.term else ""
     return to_rich_text(build_text("Scheduler ", state, quiet(more)))
 
@@ -79,7 +91,9 @@ def _heading(view: FederationStatus) -> Text:
 def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
     if not rows:
         return to_rich_text(
-            build_text(wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`")
+            build_text(
+                wait("No cluster has joined yet"), ": start an agent in each with `mcs agent`"
+            )
         )
     right = ("nodes", "free cpu", "free memory", "last seen")
     table = create_table("cluster", "state", "role", *right, right=right)
@@ -99,7 +113,10 @@ def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
 
 
 def _of(row: MemberStatus, resource: str) -> Text:
-    free, total = format_amount(resource, row.free[resource]), format_amount(resource, row.total[resource])
+    free, total = (
+        format_amount(resource, row.free[resource]),
+        format_amount(resource, row.total[resource]),
+    )
     return Text.assemble((free, "magenta"), (f" / {total}", "bright_black"))
 
 
@@ -120,7 +137,9 @@ def _running(view: FederationStatus) -> Table:
 def _waiting(rows: Sequence[WaitingPod]) -> Table:
     table = create_table("pod", "requests", "reason")
     for row in rows[:MAX_WAITING]:
-        name = to_rich_text(build_text(cluster(row.source), " ", style_pod_name(row.namespace, row.name)))
+        name = to_rich_text(
+            build_text(cluster(row.source), " ", style_pod_name(row.namespace, row.name))
+        )
         table.add_row(name, to_rich_text(format_amounts(row.requests)), _reasons(row))
     if len(rows) > MAX_WAITING:
         table.add_row(Text(f"… and {len(rows) - MAX_WAITING} more (--json)", "bright_black"))
@@ -130,7 +149,10 @@ def _waiting(rows: Sequence[WaitingPod]) -> Table:
 def _reasons(row: WaitingPod) -> Text:
     if row.gates:
         return to_rich_text(build_text(wait(f"gated by {', '.join(row.gates)}")))
-    lines = [to_rich_text(build_text(cluster(name), f": {row.reasons[name]}")) for name in sorted(row.reasons)]
+    lines = [
+        to_rich_text(build_text(cluster(name), f": {row.reasons[name]}"))
+        for name in sorted(row.reasons)
+    ]
     if row.forecast is not None and (when := format_forecast(row.forecast)):
         lines.append(to_rich_text(build_text(wait(when))))
     return Text("\n").join(lines) if lines else to_rich_text(build_text(wait("not considered yet")))

@@ -66,7 +66,12 @@ def _placement(state: State, placement: Placement) -> StuckItem | None:
     target = placement.target
     why = unreachable(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
-    if not why and placement.stuck and placement.stage is PlacementStage.DECIDED and placement.wanted:
+    if (
+        not why
+        and placement.stuck
+        and placement.stage is PlacementStage.DECIDED
+        and placement.wanted
+    ):
         waits = f"{target} to create it: {placement.problem}"
         return StuckItem(what=pod, waits_for=waits, commands=(CHECK,), cluster=target)
     if not why or not placement.live or why == "removed":

@@ -23,7 +23,7 @@ from mcs.quantities import CPU, MEMORY
 from mcs.query.status.model import count_running, summarize_clusters, waiting_proxies
 from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
 from mcs.text.decision_text import describe_deferral_reasons
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 CELLS: Final = 3000  # of all clusters: more nodes than that share cells
 _NAMED: Final = 50  # pods that are listed for a reason, or on their way

@@ -12,15 +12,15 @@ import msgspec
 from rich.console import Group, RenderableType
 
 from mcs.decisions.capacity.selection import ClusterSelector
-from mcs.decisions.node_fit import find_node_exclusion, fits_empty_node, count_replicas
+from mcs.decisions.node_fit import count_replicas, find_node_exclusion, fits_empty_node
 from mcs.events.decisions import Excluded, Verdict
 from mcs.projections.placement import Placement
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.text.amounts import format_clock_time, format_iso_time
 from mcs.text.decision_text import describe_verdict
-from mcs.text.phrases import StyledText, cluster, join_texts, build_text, quiet
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import StyledText, build_text, cluster, join_texts, quiet
 from mcs.text.tables import create_table
 
 _MAX_HOLDERS: Final = 3
@@ -117,7 +117,10 @@ def dated(found: Sequence[ClusterChange], times: Mapping[int, int]) -> list[Clus
         replace(
             change,
             holders=tuple(
-                replace(each, since=format_iso_time(times[each.decision]) if times[each.decision] else "")
+                replace(
+                    each,
+                    since=format_iso_time(times[each.decision]) if times[each.decision] else "",
+                )
                 for each in change.holders
             ),
         )
@@ -129,7 +132,9 @@ def changes_view(found: Sequence[ClusterChange], time_ns: int) -> RenderableType
     """The changes since a moment as text."""
     heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
     if not found:
-        return to_rich_text(build_text(heading, quiet(" the pod is gone, so there is nothing to compare")))
+        return to_rich_text(
+            build_text(heading, quiet(" the pod is gone, so there is nothing to compare"))
+        )
     table = create_table("cluster", "nodes with room", "", right=("nodes with room",))
     for each in found:
         room = f"{each.before} → {each.now}" if each.before != each.now else str(each.now)

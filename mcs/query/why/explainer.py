@@ -124,7 +124,11 @@ class PodExplainer:
         """Return the uids of the pods with a name, and the events in the messages about them."""
         # The first pass finds the uids. Events of delegates are only indexed by uid.
         by_name, first_pass = self._cache.messages(str(key)), LogFormatter()
-        lines = [line for stored in await self._read(by_name) for line in first_pass.format_message(stored)]
+        lines = [
+            line
+            for stored in await self._read(by_name)
+            for line in first_pass.format_message(stored)
+        ]
         named = dict(first_pass.names.proxies)
         wanted = (key.namespace, key.name)
         if not self._at:
@@ -141,7 +145,9 @@ class PodExplainer:
         for stored in await self._read(self._find_messages(victims)):
             self._formatter.format_message(stored)
         messages = await self._read([*by_name, *self._find_messages(uids)])
-        return uids, [line for stored in messages for line in self._formatter.format_message(stored)]
+        return uids, [
+            line for stored in messages for line in self._formatter.format_message(stored)
+        ]
 
     async def _replay_last_decision(self, builder: ExplanationBuilder) -> None:
         """Compute the verdicts in the state before the last cycle that decided on the pod."""

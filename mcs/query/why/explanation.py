@@ -25,8 +25,19 @@ from mcs.text.amounts import format_duration
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
 from mcs.text.log_lines import LogLine
 from mcs.text.observation_text import style_phase
-from mcs.text.phrases import StyledText, TextPiece, bad, cluster, good, node, build_text, style_pod_name, quiet, wait
 from mcs.text.pod_names import ProxyName, split_placement_leniently
+from mcs.text.styled_text import (
+    StyledText,
+    TextPiece,
+    bad,
+    build_text,
+    cluster,
+    good,
+    node,
+    quiet,
+    style_pod_name,
+    wait,
+)
 
 
 class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,14 +75,20 @@ class ExplanationBuilder:
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
                 self.moment = VerdictsAtPosition(
-                    line=line, position=Position.of(state), verdicts=explain_verdicts_in_queue_order(state, self.uid)
+                    line=line,
+                    position=Position.of(state),
+                    verdicts=explain_verdicts_in_queue_order(state, self.uid),
                 )
 
 
 def displaced(line: LogLine) -> set[str]:
     """The proxies that have to make room where a pod is placed."""
     event = line.event
-    return {split_placement_leniently(id)[0] for id in event.victims} if isinstance(event, PodPlaced) else set()
+    return (
+        {split_placement_leniently(id)[0] for id in event.victims}
+        if isinstance(event, PodPlaced)
+        else set()
+    )
 
 
 class Explanation(msgspec.Struct, frozen=True, kw_only=True):
@@ -103,7 +120,9 @@ def explain(
 ) -> Explanation:
     """The explanation for a moment, up to which ``state`` was folded."""
     now = VerdictsAtPosition(
-        line=None, position=Position.of(state), verdicts=explain_verdicts_in_queue_order(state, story.uid)
+        line=None,
+        position=Position.of(state),
+        verdicts=explain_verdicts_in_queue_order(state, story.uid),
     )
     return Explanation(
         named=story.named,
@@ -177,10 +196,20 @@ def _placed(state: State, proxy: Proxy, placement: Placement) -> StyledText:
         which = format_pool(known.seen) if known is not None else f"pool {pool}"
         where = [cluster(placement.target), f" ({which})"]
         return build_text(
-            wait("it waits for a new node"), " in ", *where, f", for {format_duration(waits_s)}", *tail
+            wait("it waits for a new node"),
+            " in ",
+            *where,
+            f", for {format_duration(waits_s)}",
+            *tail,
         )
     seen = placement.seen
     assert seen is not None
-    on: tuple[TextPiece, ...] = (" on ", node(seen.node)) if seen.node else (", without a node yet",)
-    word = good("it runs") if seen.phase == "Running" else build_text("it is ", style_phase(seen.phase))
+    on: tuple[TextPiece, ...] = (
+        (" on ", node(seen.node)) if seen.node else (", without a node yet",)
+    )
+    word = (
+        good("it runs")
+        if seen.phase == "Running"
+        else build_text("it is ", style_phase(seen.phase))
+    )
     return build_text(word, *where, *on, *tail)

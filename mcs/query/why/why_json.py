@@ -12,7 +12,7 @@ from mcs.query.why.explanation import Explanation, VerdictsAtPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, log_line_to_dict
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 Behind = Mapping[tuple[Fact, Position], LogLine]
 """The lines behind facts, by fact and position."""
@@ -41,7 +41,9 @@ def lines_behind(row: ClusterVerdict, moment: VerdictsAtPosition, behind: Behind
     """The events on which a verdict is based, each once, in the order of its facts."""
     keys = ((fact, moment.position) for fact in row.basis.facts)
     lines = [behind[key] for key in keys if key in behind]
-    return list({(line.stream, line.sequence, to_plain_text(line.words)): line for line in lines}.values())
+    return list(
+        {(line.stream, line.sequence, to_plain_text(line.words)): line for line in lines}.values()
+    )
 
 
 def _decided(moment: VerdictsAtPosition, behind: Behind) -> dict[str, object]:

@@ -17,8 +17,17 @@ from mcs.query.why.why_json import Behind, lines_behind
 from mcs.text.amounts import format_amounts, format_clock_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import format_log_columns
-from mcs.text.phrases import StyledText, cluster, good, node, build_text, style_pod_name, quiet, wait
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import (
+    StyledText,
+    build_text,
+    cluster,
+    good,
+    node,
+    quiet,
+    style_pod_name,
+    wait,
+)
 from mcs.text.tables import create_table
 
 _MAX_GROUNDS: Final = 8  # lines for each cluster; --json has all
@@ -29,15 +38,23 @@ def why_view(story: Explanation, behind: Behind) -> RenderableType:
     are based.
     """
     named = story.named
-    heading = build_text(style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster))
-    parts: list[RenderableType] = [to_rich_text(build_text(heading, quiet(f"  (uid {story.uid})"))), Text()]
+    heading = build_text(
+        style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster)
+    )
+    parts: list[RenderableType] = [
+        to_rich_text(build_text(heading, quiet(f"  (uid {story.uid})"))),
+        Text(),
+    ]
     parts.append(_lines(story))
     if story.moment is not None:
         parts += [Text(), *_moment(story.moment, behind)]
     decision, observation = story.now.position
     place = f"decision {decision}, observation {observation}"
     at = quiet(f"  ({format_clock_time(story.time_ns, date=True)} UTC, {place})")
-    parts += [Text(), to_rich_text(build_text("Then " if story.past else "Now ", story.standing, ".", at))]
+    parts += [
+        Text(),
+        to_rich_text(build_text("Then " if story.past else "Now ", story.standing, ".", at)),
+    ]
     if story.forecast is not None:
         when = format_forecast(story.forecast) or NO_FORECAST
         parts.append(to_rich_text(build_text("It ", wait(when), ".")))
@@ -59,7 +76,9 @@ def _moment(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
     line = moment.line
     assert line is not None
     what = "placed" if isinstance(line.event, PodPlaced) else "deferred"
-    by = f" at {format_clock_time(line.time_ns)}, based on observation {moment.position.observation}"
+    by = (
+        f" at {format_clock_time(line.time_ns)}, based on observation {moment.position.observation}"
+    )
     heading = build_text(f"When it was last {what}, by decision {line.sequence}", quiet(by), ":")
     return [to_rich_text(heading), _verdict_table(moment.verdicts), *_basis(moment, behind)]
 
@@ -72,7 +91,11 @@ def _basis(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
         rows = [(place, words) for _, place, _, words in found]
         booked = [_booking(booking) for booking in row.basis.bookings]
         for place, words in [*rows, *booked][:_MAX_GROUNDS]:
-            table.add_row(to_rich_text(build_text(cluster(row.cluster))), to_rich_text(place), to_rich_text(words))
+            table.add_row(
+                to_rich_text(build_text(cluster(row.cluster))),
+                to_rich_text(place),
+                to_rich_text(words),
+            )
         if (more := len(rows) + len(booked) - _MAX_GROUNDS) > 0:
             rest = to_rich_text(build_text(quiet(f"and {more} more (--json)")))
             table.add_row(to_rich_text(build_text(cluster(row.cluster))), "", rest)

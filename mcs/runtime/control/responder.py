@@ -15,7 +15,9 @@ The handler must return only data that the sender is allowed to see.
 """
 
 
-async def serve_requests(requests: Requests, cluster: str, topic: str, reply: RequestHandler) -> None:
+async def serve_requests(
+    requests: Requests, cluster: str, topic: str, reply: RequestHandler
+) -> None:
     """Respond with `reply` to all requests to `cluster` on `topic`, until cancelled.
 
     Raises:

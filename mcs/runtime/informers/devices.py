@@ -14,15 +14,15 @@ from mcs.kubernetes.objects.devices import (
     DEVICE_KINDS,
     RESOURCE_CLAIMS,
     RESOURCE_SLICES,
-    DeviceId,
     ClassifiedDevice,
-    select_current_devices,
-    parse_resource_slice,
+    DeviceId,
+    classify_devices,
     count_devices_by_node,
     count_devices_by_pod,
-    classify_devices,
     parse_device_class,
     parse_resource_claim,
+    parse_resource_slice,
+    select_current_devices,
 )
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
@@ -60,9 +60,15 @@ class DeviceInformer:
         self._changed = asyncio.Event()
         # The cached device offers. None means that they must be recomputed.
         self._offers: Mapping[DeviceId, ClassifiedDevice] | None = None
-        self._classes = self._create_informer(DEVICE_CLASSES, parse_device_class, self._invalidate_offers)
-        self._slices = self._create_informer(RESOURCE_SLICES, parse_resource_slice, self._invalidate_offers)
-        self._claims = self._create_informer(RESOURCE_CLAIMS, parse_resource_claim, self._changed.set)
+        self._classes = self._create_informer(
+            DEVICE_CLASSES, parse_device_class, self._invalidate_offers
+        )
+        self._slices = self._create_informer(
+            RESOURCE_SLICES, parse_resource_slice, self._invalidate_offers
+        )
+        self._claims = self._create_informer(
+            RESOURCE_CLAIMS, parse_resource_claim, self._changed.set
+        )
 
     async def run(self) -> None:
         """Keep the device counts up to date until cancelled."""

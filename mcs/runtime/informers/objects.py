@@ -14,7 +14,7 @@ from typing import Any, Final
 from mcs.events.observations import ObjectObserved
 from mcs.kubernetes.kinds import NAMESPACES, ROLES, Kind
 from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS, observe_object
-from mcs.kubernetes.objects.results import RESULTS_ROLE
+from mcs.kubernetes.objects.task_results import RESULTS_ROLE
 from mcs.names import NAMESPACE_ENABLED, NAMESPACE_LABEL
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer

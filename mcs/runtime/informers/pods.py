@@ -24,7 +24,13 @@ from mcs.events.observations import PodObserved
 from mcs.kubernetes.admission.not_elected import requests_election
 from mcs.kubernetes.kinds import PODS, Metadata, Pod, PodSpec
 from mcs.kubernetes.observations import observe_pod
-from mcs.kubernetes.pods.ownership import DelegateOwner, PodRole, find_local_placement, find_delegate_owner, classify_pod
+from mcs.kubernetes.ownership import (
+    DelegateOwner,
+    PodRole,
+    classify_pod,
+    find_delegate_owner,
+    find_local_placement,
+)
 from mcs.names import ClusterName, Keys
 from mcs.ports import Clock, Cluster
 from mcs.quantities import Resources, interned
@@ -168,7 +174,9 @@ class PodInformer:
 
     def list_delegates_from(self, source: str) -> list[PodEvent]:
         """Return an event with equal old and new state for each delegate from cluster `source`."""
-        return [event for event in self.list_as_events() if event.owner and event.owner.source == source]
+        return [
+            event for event in self.list_as_events() if event.owner and event.owner.source == source
+        ]
 
     def _transform_or_skip(self, pod: Pod) -> ClassifiedPod | PodObserved | None:
         with skip_object_on_error(PODS, pod.metadata):
@@ -201,7 +209,9 @@ class PodInformer:
                 self._remove(uid)
         for pod in pods:
             identity = pod if isinstance(pod, PodObserved) else pod.pod.metadata
-            with skip_object_on_error(PODS, Metadata(name=identity.name, namespace=identity.namespace)):
+            with skip_object_on_error(
+                PODS, Metadata(name=identity.name, namespace=identity.namespace)
+            ):
                 self._set(pod)
         self.synced.set()
 

@@ -8,7 +8,11 @@ from typing import NamedTuple
 
 from mcs.kubernetes.kinds import SERVICES, Pod, Service, ServiceSpec
 from mcs.kubernetes.objects.shared_services import make_portable_spec
-from mcs.kubernetes.status.reachability import may_be_in_rolling_update, selects_labels, depends_on_readiness
+from mcs.kubernetes.status.reachability import (
+    depends_on_readiness,
+    may_be_in_rolling_update,
+    selects_labels,
+)
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.informer import Informer
 
@@ -25,7 +29,9 @@ class CachedService(NamedTuple):
 class ServiceInformer(Informer[Service, CachedService]):
     """A cache of the Services that have a pod selector, which calls `on_change` for each change."""
 
-    def __init__(self, cluster: Cluster, clock: Clock, on_change: Callable[[CachedService], None]) -> None:
+    def __init__(
+        self, cluster: Cluster, clock: Clock, on_change: Callable[[CachedService], None]
+    ) -> None:
         def notify(before: CachedService | None, after: CachedService | None) -> None:
             if served := after or before:
                 on_change(served)

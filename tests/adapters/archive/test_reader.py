@@ -12,7 +12,15 @@ from mcs.adapters.archive import reader
 from mcs.adapters.archive.format import MANIFEST, compute_sha256
 from mcs.adapters.archive.reader import open_folder, read_segment
 from mcs.errors import BadSettings, LogLost, Unavailable
-from tests.adapters.archive.exports import DEC, OBS, all_of, create_broker, export_to_folder, read_all, get_stored_messages
+from tests.adapters.archive.exports import (
+    DEC,
+    OBS,
+    all_of,
+    create_broker,
+    export_to_folder,
+    get_stored_messages,
+    read_all,
+)
 
 
 async def exported(folder, observations=10, decisions=4):

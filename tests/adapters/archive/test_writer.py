@@ -18,7 +18,15 @@ from mcs.errors import BadSettings, LogLost
 from mcs.events.checkpoints import Checkpoint
 from mcs.events.frames import digest, running_digest
 from mcs.ports import Stream
-from tests.adapters.archive.exports import DEC, OBS, create_broker, export_to_folder, fill, read_all, get_stored_messages
+from tests.adapters.archive.exports import (
+    DEC,
+    OBS,
+    create_broker,
+    export_to_folder,
+    fill,
+    get_stored_messages,
+    read_all,
+)
 
 
 def files_of(folder):

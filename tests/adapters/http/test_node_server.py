@@ -7,7 +7,7 @@ import ssl
 
 import pytest
 
-from mcs.adapters.certificates import CLIENT_AUTH, build_subject, issue_certificate, create_ca
+from mcs.adapters.certificates import CLIENT_AUTH, build_subject, create_ca, issue_certificate
 from mcs.adapters.http import exchange, node_server
 from mcs.adapters.http.node_server import TcpNodeServers
 from mcs.errors import BadSettings, Unavailable

@@ -10,10 +10,10 @@ import time
 import aiohttp
 import pytest
 
-from mcs.adapters.http.certificates import CertificateAuthority
+from mcs.adapters.http.webhook_certificates import CertificateAuthority
 from mcs.adapters.http.webhook_server import WebhookServer
 from mcs.errors import BadSettings
-from mcs.kubernetes.admission.review import review_pod
+from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.kubernetes.kinds import CA, CERTIFICATE, KEY
 from mcs.names import Keys
 

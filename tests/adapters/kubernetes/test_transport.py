@@ -20,7 +20,7 @@ from mcs.settings import LeaseSettings
 from tests.adapters.kubernetes.api_servers import FakeServer, lease, status
 from tests.adapters.kubernetes.plugins import Plugin
 from tools.cluster.certificates import Authority
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 
 async def test_credentials_are_reloaded_after_a_401(tmp_path):
@@ -205,7 +205,11 @@ async def test_one_stalled_read_closes_all_dead_connections(tmp_path, monkeypatc
         return response if len(server.asked) > 2 else await asyncio.Event().wait()
 
     server = FakeServer(tmp_path, answer)
-    async with server.connected(), PartitionableLink(server.port) as link, linked(server, link) as cluster:
+    async with (
+        server.connected(),
+        PartitionableLink(server.port) as link,
+        linked(server, link) as cluster,
+    ):
         async with cluster.watch(LEASES, since="1") as events:
             both = (cluster.get(LEASES, "a", namespace="n") for _ in range(2))
             # Two concurrent requests leave two idle connections in the pool.
@@ -347,7 +351,11 @@ async def test_a_leader_keeps_its_lease_when_its_connections_are_dropped_silentl
         return web.json_response(stored)
 
     server, settings = FakeServer(tmp_path, answer), LeaseSettings(retry_s=0.1)
-    async with server.connected(), PartitionableLink(server.port) as link, linked(server, link) as cluster:
+    async with (
+        server.connected(),
+        PartitionableLink(server.port) as link,
+        linked(server, link) as cluster,
+    ):
         elector = LeaderElector(cluster, SystemClock(), Keys(), settings, "me")
         await elector.acquire()
         renewing = asyncio.create_task(elector.renew())

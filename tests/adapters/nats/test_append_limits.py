@@ -5,7 +5,12 @@ The contract tests verify that both implementations of the log apply these check
 
 import pytest
 
-from mcs.adapters.nats.append_limits import HEADER_RESERVE, MAX_PAYLOAD, check_append, get_stream_for_subject
+from mcs.adapters.nats.append_limits import (
+    HEADER_RESERVE,
+    MAX_PAYLOAD,
+    check_append,
+    get_stream_for_subject,
+)
 from mcs.errors import BadSubject, TooLarge
 from mcs.ports import Stream
 

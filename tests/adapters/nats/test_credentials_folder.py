@@ -9,12 +9,16 @@ import pytest
 from cryptography import x509
 
 from mcs.adapters.certificates import is_issued_by, list_hosts
-from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder, get_default_folder
+from mcs.adapters.nats.credentials_folder import (
+    CERTIFICATE_LIFETIME,
+    CredentialsFolder,
+    get_default_folder,
+)
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.deployment.nats_server import (
     MAX_SECRET_BYTES,
-    list_initial_members,
     get_default_secret_name,
+    list_initial_members,
     render_server_configuration,
 )
 from mcs.errors import BadName, BadSettings
@@ -164,7 +168,9 @@ def test_a_missing_member_key_does_not_cause_a_new_certificate(folder):
 
 @pytest.mark.parametrize("file", ["tls.key", "tls.crt"])
 def test_a_certificate_and_a_key_that_do_not_match_are_replaced(folder, file):
-    (folder.get_member_path(C1) / file).write_bytes((folder.get_member_path(ANN) / file).read_bytes())
+    (folder.get_member_path(C1) / file).write_bytes(
+        (folder.get_member_path(ANN) / file).read_bytes()
+    )
 
     assert folder.update(NOW).issued == (C1,)
     assert folder.update(NOW).issued == ()
@@ -260,7 +266,11 @@ def test_deleting_the_folder_keeps_unrelated_files(folder):
 
 def add_unrelated_files(folder):
     """Create unrelated files next to the files of mcs, and return their paths."""
-    made = [folder.path / "clusters/notes/a", folder.get_member_path(C1) / "notes", folder.server / "notes"]
+    made = [
+        folder.path / "clusters/notes/a",
+        folder.get_member_path(C1) / "notes",
+        folder.server / "notes",
+    ]
     for file in made:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("mine")

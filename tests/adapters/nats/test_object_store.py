@@ -59,7 +59,9 @@ async def test_a_save_purges_old_chunks_without_metadata(tmp_path, monkeypatch):
         snapshots = JetStreamSnapshots(log.connection)
         await log.connection.client.jetstream().publish(CHUNK_PREFIX + "dead", b"x")
         await snapshots.save("a", b"1")
-        assert CHUNK_PREFIX + "dead" in await chunk_subjects(log), "it may belong to a save in progress"
+        assert CHUNK_PREFIX + "dead" in await chunk_subjects(log), (
+            "it may belong to a save in progress"
+        )
         monkeypatch.setattr(object_store, "_ORPHAN_AGE_NS", 0)
         await snapshots.save("a", b"2")
 

@@ -7,7 +7,11 @@ import pytest
 
 from mcs.adapters.certificates import get_days_until_expiry
 from mcs.adapters.nats.event_log import connect
-from mcs.adapters.nats.server_stats import fetch_account_space, get_server_certificate, fetch_server_stats
+from mcs.adapters.nats.server_stats import (
+    fetch_account_space,
+    fetch_server_stats,
+    get_server_certificate,
+)
 from mcs.deployment.nats_accounts import STATISTICS_SUBJECT
 from mcs.testing.nats_server import embedded_server
 from tests.attacks.federation import AUDITOR, OPERATOR, running_server

@@ -7,7 +7,13 @@ import shutil
 
 import pytest
 
-from mcs.adapters.certificates import SERVER_AUTH, build_subject, to_alternative_name, issue_certificate, load_key_pair
+from mcs.adapters.certificates import (
+    SERVER_AUTH,
+    build_subject,
+    issue_certificate,
+    load_key_pair,
+    to_alternative_name,
+)
 from mcs.adapters.nats import event_log
 from mcs.adapters.nats.credentials import Credentials
 from mcs.adapters.nats.credentials_folder import CERTIFICATE_LIFETIME, CredentialsFolder
@@ -16,7 +22,7 @@ from mcs.adapters.nats.tls import load_tls_context
 from mcs.deployment.nats_accounts import NatsMember, NatsRole
 from mcs.errors import BadSettings
 from mcs.testing.nats_server import embedded_server
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 C1, C2 = NatsMember(NatsRole.CLUSTER, "c1"), NatsMember(NatsRole.CLUSTER, "c2")
 
@@ -43,7 +49,11 @@ def test_an_expired_certificate_is_refused_before_it_is_used(tmp_path):
 
 
 def test_a_certificate_that_expires_soon_is_reported(tmp_path, caplog):
-    own = federation(tmp_path, C1, at=now() - CERTIFICATE_LIFETIME + dt.timedelta(days=20)).get_login(C1).credentials
+    own = (
+        federation(tmp_path, C1, at=now() - CERTIFICATE_LIFETIME + dt.timedelta(days=20))
+        .get_login(C1)
+        .credentials
+    )
 
     with caplog.at_level(logging.WARNING):
         load_tls_context(own.tls_ca, own.tls_cert, own.tls_key)
@@ -140,7 +150,9 @@ async def test_a_client_reconnects_after_a_network_partition(tmp_path, monkeypat
 
 
 @pytest.mark.live
-async def test_a_server_without_authentication_causes_a_warning_unless_it_is_on_loopback(tmp_path, caplog):
+async def test_a_server_without_authentication_causes_a_warning_unless_it_is_on_loopback(
+    tmp_path, caplog
+):
     async with embedded_server(tmp_path) as server:
         await (await connect(server.url)).close()
         assert "does not require authentication" not in caplog.text

@@ -16,7 +16,7 @@ from mcs.errors import LogError, TooLarge
 from mcs.ports import Stream
 from mcs.testing.nats_server import embedded_server
 from tools.polling import eventually
-from tools.servers.silent_link import PartitionableLink
+from tools.servers.partitionable_link import PartitionableLink
 
 LINES = {
     "subject": b"PUB mcs.obs.c1.\xff\xfe 2\r\n{}\r\n",

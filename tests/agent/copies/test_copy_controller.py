@@ -124,7 +124,11 @@ class Pair:
         """Return the content of the copy, or None if it does not exist."""
         copied = make_copy_name(source, name)
         try:
-            return extract_copy_content(await self.target.cluster.read(COPY_KINDS_BY_NAME[kind], copied, namespace="default"))
+            return extract_copy_content(
+                await self.target.cluster.read(
+                    COPY_KINDS_BY_NAME[kind], copied, namespace="default"
+                )
+            )
         except NotFound:
             return None
 

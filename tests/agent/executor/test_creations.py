@@ -72,7 +72,10 @@ def test_an_unanswered_request_cannot_take_effect_after_the_timeout():
 
 
 def test_finding_or_losing_the_delegate_resolves_an_unanswered_request():
-    for settle, state in (("mark_created", CreationState.MADE), ("mark_vanished", CreationState.LOST)):
+    for settle, state in (
+        ("mark_created", CreationState.MADE),
+        ("mark_vanished", CreationState.LOST),
+    ):
         requests, _ = sent()
         requests.mark_unanswered("p")
         getattr(requests, settle)("p")

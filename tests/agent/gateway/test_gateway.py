@@ -11,7 +11,11 @@ from mcs.agent.gateway import gateway
 from mcs.agent.peers.pod_streams import PodStreamRequest, TextResponse
 from mcs.errors import BadSettings, Forbidden, NoAnswer, Refused, Unavailable
 from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, SERVICES, ServicePort
-from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, build_slice_manifest, build_slice_spec
+from mcs.kubernetes.objects.gateway_slices import (
+    ENDPOINT_SLICES,
+    build_slice_manifest,
+    build_slice_spec,
+)
 from mcs.ports import HttpResponse
 from mcs.runtime.counters import COUNTERS
 from tests.agent.feedback.test_feedback import Source, condition

@@ -60,7 +60,9 @@ class Kubelet:
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
         connection = HttpConnection(reader, writer, h11.CLIENT)
         headers = (("host", "kubelet"), *select_upgrade_headers(asked.headers))
-        await connection.send_request(HttpRequest(asked.method, asked.build_path("ns", "lab"), headers))
+        await connection.send_request(
+            HttpRequest(asked.method, asked.build_path("ns", "lab"), headers)
+        )
         return connection
 
 

@@ -36,8 +36,8 @@ from mcs.log.cluster_status import ClusterStatus
 from mcs.log.placement_ledger import PlacementLedger
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 from mcs.ports import Patch, Stream
-from mcs.projections.membership import FrameAdmission, Membership
 from mcs.projections.membership import ClusterMember as FederationMember
+from mcs.projections.membership import FrameAdmission, Membership
 from mcs.runtime.informers.nodes import NodeInformer
 from mcs.runtime.informers.objects import ObjectInformer
 from mcs.runtime.informers.pods import PodInformer

@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.agent.observer.missing import RETRY_S
+from mcs.agent.observer.missing_objects import RETRY_S
 from mcs.agent.observer.throttle import BURST, INTERVAL_S
 from mcs.errors import Forbidden
 from mcs.events.constraints import Dependency

@@ -1,6 +1,6 @@
 """Tests for publishing autoscaling node pools and the nodes that they add."""
 
-from mcs.agent.reporters.karpenter import POLL_WHEN_ABSENT_S, POLL_S, KarpenterReader
+from mcs.agent.reporters.karpenter import POLL_S, POLL_WHEN_ABSENT_S, KarpenterReader
 from mcs.errors import NotFound, Unreachable
 from mcs.events.observations import (
     DelegateObserved,

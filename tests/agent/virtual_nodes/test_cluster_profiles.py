@@ -6,7 +6,7 @@ from mcs.agent.virtual_nodes.targets import TargetHeartbeats
 from mcs.events.decisions import ClusterLost, ClusterRemoved
 from mcs.events.observations import ClusterHeartbeat, ClusterJoined
 from mcs.kubernetes.kinds import NAMESPACES
-from mcs.kubernetes.objects.cluster_profiles import CLUSTER_SET_LABEL, CLUSTER_PROFILES
+from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES, CLUSTER_SET_LABEL
 from tests.support.members import Log, Member, settled
 from tools.polling import eventually
 

@@ -3,7 +3,7 @@
 import json
 
 from mcs.agent.webhook.log_budget import HOUR_S, LogBudget
-from mcs.kubernetes.admission.review import review_pod
+from mcs.kubernetes.admission.pod_review import review_pod
 from mcs.names import Keys
 from tests.support.clocks import HandClock
 

@@ -9,8 +9,8 @@ from mcs.kubernetes.admission.registration import (
     SECRET_PATHS_ANNOTATION,
     WEBHOOK,
     WebhookUrl,
-    list_registered_paths,
     find_path_secret,
+    list_registered_paths,
 )
 from mcs.kubernetes.kinds import WEBHOOKS
 from mcs.kubernetes.status.rollout import DEPLOYMENTS

@@ -8,8 +8,8 @@ import pytest
 from mcs.commands.cli_support.output import Output, echo_json
 from mcs.query.status.model import build_status
 from mcs.query.status.status_table import status_view
-from mcs.text.phrases import bad, build_text, replace_control_characters
-from mcs.text.styles import to_rich_text
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import bad, build_text, replace_control_characters
 from tests.log_builder import World, proxy
 
 NASTY = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202e\r\x00"

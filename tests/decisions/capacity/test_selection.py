@@ -2,7 +2,7 @@
 
 import pytest
 
-from mcs.decisions.capacity.selection import NodeChoice, ClusterSelector
+from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
 from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.decisions import Fits, Insufficient, Policy
 from mcs.quantities import MAX_AMOUNT

@@ -2,7 +2,7 @@
 
 from mcs.install.checks.check import CheckResult, Problem
 from mcs.install.checks.report import check_json, check_report
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 
 FINE = CheckResult(subject="NATS", check="a", title="it answers")
 SOON = CheckResult(

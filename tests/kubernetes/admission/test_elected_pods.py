@@ -356,7 +356,9 @@ def test_a_kubernetes_group_without_a_size_is_admitted_with_a_warning():
     assert "default/a" in warning
     assert "'workers-0'" in warning
     assert KEYS.group_size in warning
-    assert admit_pod(pod(annotations=ELECTED | {KEYS.group_size: "2"}, **group), KEYS).warnings == ()
+    assert (
+        admit_pod(pod(annotations=ELECTED | {KEYS.group_size: "2"}, **group), KEYS).warnings == ()
+    )
 
 
 @pytest.mark.parametrize("value", ["false", "False", " no ", "off", "0"])

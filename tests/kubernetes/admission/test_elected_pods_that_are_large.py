@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from mcs.kubernetes.admission.elected_pods import PodRefusal, admit_pod
-from mcs.kubernetes.pods.own_labels import expand_match_label_keys
+from mcs.kubernetes.pods.match_label_keys import expand_match_label_keys
 from mcs.kubernetes.pods.tolerations import (
     select_set_aside,
     to_proxy_tolerations,

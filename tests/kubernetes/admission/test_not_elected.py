@@ -1,6 +1,6 @@
 import pytest
 
-from mcs.kubernetes.admission.not_elected import requests_election, explain_not_elected
+from mcs.kubernetes.admission.not_elected import explain_not_elected, requests_election
 from mcs.kubernetes.kinds import Metadata, Namespace, OwnerReference, Pod, PodSpec
 from mcs.names import Keys
 

@@ -54,7 +54,11 @@ def test_the_webhook_is_registered_by_url_or_service():
         "caBundle": bundle,
         "service": {"namespace": "mcs-system", "name": "agent", "port": 443, "path": "/mutate"},
     }
-    assert WebhookService(namespace="n", name="s").hosts == ("s.n.svc", "s.n.svc.cluster.local", "s.n")
+    assert WebhookService(namespace="n", name="s").hosts == (
+        "s.n.svc",
+        "s.n.svc.cluster.local",
+        "s.n",
+    )
 
 
 WANTED = build_webhook_configuration(WebhookUrl("https://a"), b"PEM", KEYS)

@@ -3,7 +3,11 @@ import json
 import msgspec
 import pytest
 
-from mcs.kubernetes.admission.workload_review import WorkloadReview, list_service_warnings, decode_workload_review
+from mcs.kubernetes.admission.workload_review import (
+    WorkloadReview,
+    decode_workload_review,
+    list_service_warnings,
+)
 from mcs.kubernetes.kinds import Metadata, Service, ServicePort, ServiceSpec
 from mcs.names import Keys
 

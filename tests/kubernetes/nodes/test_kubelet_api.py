@@ -2,7 +2,12 @@
 
 import pytest
 
-from mcs.kubernetes.nodes.kubelet_api import Subresource, find_node_subresource, parse_kubelet_request, select_upgrade_headers
+from mcs.kubernetes.nodes.kubelet_api import (
+    Subresource,
+    find_node_subresource,
+    parse_kubelet_request,
+    select_upgrade_headers,
+)
 
 CASES = {
     "/containerLogs/ns/web/main?follow=true&tailLines=5&stream=Stdout": (
@@ -48,7 +53,9 @@ def test_only_upgrade_headers_are_forwarded():
         ("x-remote-user", "admin"),
     )
 
-    assert [name for name, _ in select_upgrade_headers(headers)] == [name for name, _ in headers[:4]]
+    assert [name for name, _ in select_upgrade_headers(headers)] == [
+        name for name, _ in headers[:4]
+    ]
 
 
 def test_path_traversal_in_a_pod_name_cannot_reach_another_object():

@@ -12,12 +12,12 @@ from mcs.events.observations import NodePoolObserved
 from mcs.kubernetes.nodes.node_pools import (
     KarpenterPool,
     observe_karpenter_pool,
-    sum_scale_up_capacity,
     parse_pool,
+    sum_scale_up_capacity,
 )
 from mcs.quantities import MAX_AMOUNT
 from mcs.query.why.explanation import standing
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, node, proxy
 
 GPU = "nvidia.com/gpu"

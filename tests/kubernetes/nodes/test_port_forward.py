@@ -4,7 +4,11 @@ import pytest
 
 from mcs.errors import Unavailable
 from mcs.kubernetes.nodes.kubelet_api import select_upgrade_headers
-from mcs.kubernetes.nodes.port_forward import PortForwardDecoder, encode_data_frame, build_port_forward_request
+from mcs.kubernetes.nodes.port_forward import (
+    PortForwardDecoder,
+    build_port_forward_request,
+    encode_data_frame,
+)
 
 PORT = (8888).to_bytes(2, "little")
 

@@ -4,7 +4,12 @@ import pytest
 
 from mcs.errors import BadQuantity
 from mcs.kubernetes.kinds import Metadata
-from mcs.kubernetes.nodes.resource_metrics import ContainerMetrics, UsageCounters, PodMetrics, format_resource_metrics
+from mcs.kubernetes.nodes.resource_metrics import (
+    ContainerMetrics,
+    PodMetrics,
+    UsageCounters,
+    format_resource_metrics,
+)
 
 BEGAN_S = 1767225600
 

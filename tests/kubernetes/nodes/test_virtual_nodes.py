@@ -171,7 +171,9 @@ def test_conditions_set_to_unknown_by_kubernetes_are_restored():
 
 
 def test_the_lease_is_owned_by_its_node():
-    lease = build_lease_manifest(as_node(made()), holder="agent-1", at="2026-01-01T00:00:00.000000Z")
+    lease = build_lease_manifest(
+        as_node(made()), holder="agent-1", at="2026-01-01T00:00:00.000000Z"
+    )
 
     assert (lease["metadata"]["name"], lease["metadata"]["namespace"]) == (
         "mcs-c2",

@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from mcs.events.constraints import Dependency
 from mcs.kubernetes.objects.copies import (
-    make_copy_name,
     decode_copies_annotation,
     encode_copies_annotation,
-    restore_original_names,
+    make_copy_name,
     redirect_to_copies,
+    restore_original_names,
 )
 from mcs.kubernetes.objects.dependencies import list_dependencies
 from mcs.names import Keys
@@ -162,7 +162,9 @@ def test_messages_about_a_delegate_name_the_original():
     named = encode_copies_annotation(
         (Dependency(kind="Secret", name="login"), Dependency(kind="Secret", name='a"b'))
     )
-    text = json.dumps([f"no key x in Secret {make_copy_name('c1', name)}" for name in ("login", 'a"b')])
+    text = json.dumps(
+        [f"no key x in Secret {make_copy_name('c1', name)}" for name in ("login", 'a"b')]
+    )
 
     shown = restore_original_names(text, {KEYS.copies: named}, {KEYS.source: "c1"}, KEYS)
 

@@ -7,13 +7,13 @@ from mcs.kubernetes.objects.devices import (
     DeviceClass,
     ResourceClaim,
     ResourceSlice,
-    select_current_devices,
-    parse_resource_slice,
+    classify_devices,
     count_devices_by_node,
     count_devices_by_pod,
-    classify_devices,
     parse_device_class,
     parse_resource_claim,
+    parse_resource_slice,
+    select_current_devices,
 )
 
 PREFIX = "deviceclass.resource.kubernetes.io/"

@@ -5,12 +5,12 @@ import pytest
 
 from mcs.kubernetes.kinds import ServicePort, ServiceSpec
 from mcs.kubernetes.objects.gateway_slices import (
-    list_forwardable_ports,
-    get_named_ports,
     build_slice_manifest,
     build_slice_spec,
+    get_named_ports,
+    list_forwardable_ports,
 )
-from mcs.kubernetes.pods.origin import decode_pod
+from mcs.kubernetes.pods.pod_decoding import decode_pod
 
 HTTP = ServicePort(name="http", port=80, target_port="web", protocol="TCP")
 DNS = ServicePort(name="dns", port=53, protocol="UDP")
@@ -19,7 +19,9 @@ DNS = ServicePort(name="dns", port=53, protocol="UDP")
 def test_one_slice_has_all_ports_and_is_owned_by_its_service():
     plain = ServicePort(port=8888, app_protocol="kubernetes.io/ws")
 
-    manifest = build_slice_manifest("lab", "u1", build_slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248}))
+    manifest = build_slice_manifest(
+        "lab", "u1", build_slice_spec("10.0.0.9", {HTTP: 11249, plain: 11248})
+    )
 
     assert msgspec.json.decode(msgspec.json.encode(manifest)) == {
         "metadata": {

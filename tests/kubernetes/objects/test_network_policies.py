@@ -2,7 +2,11 @@
 
 import pytest
 
-from mcs.kubernetes.objects.network_policies import IngressClient, is_ingress_allowed, select_isolating_policies
+from mcs.kubernetes.objects.network_policies import (
+    IngressClient,
+    is_ingress_allowed,
+    select_isolating_policies,
+)
 
 LAB = {"app": "lab"}
 HUB = IngressClient("10.0.0.5", "default", {"team": "a"}, {"role": "hub"})
@@ -22,7 +26,11 @@ def allowed(*policies, port=8888, names=()):
     """Return the names of the clients that may connect to the pod with the labels `LAB`."""
     limits = select_isolating_policies(policies, LAB)
     clients = {"hub": HUB, "foreign": FOREIGN, "outside": OUTSIDE}
-    return {name for name, each in clients.items() if is_ingress_allowed(limits, "default", each, port, names)}
+    return {
+        name
+        for name, each in clients.items()
+        if is_ingress_allowed(limits, "default", each, port, names)
+    }
 
 
 ALL = {"hub", "foreign", "outside"}

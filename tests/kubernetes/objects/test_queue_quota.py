@@ -54,7 +54,9 @@ def test_a_queue_gets_its_share_of_each_resource(share, expected):
 
 
 def test_an_equal_quota_in_another_notation_needs_no_patch():
-    assert build_quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
+    assert (
+        build_quota_patch(queue("100%", {"cpu": "10.5", "memory": 4 << 30}), CAPACITY, KEYS) is None
+    )
 
 
 def test_a_resource_that_no_cluster_has_gets_a_quota_of_zero():

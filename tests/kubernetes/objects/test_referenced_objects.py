@@ -12,7 +12,11 @@ from mcs.kubernetes.kinds import (
     STORAGE_CLASSES,
     Metadata,
 )
-from mcs.kubernetes.objects.referenced_objects import is_open_to, observe_object, format_label_command
+from mcs.kubernetes.objects.referenced_objects import (
+    format_label_command,
+    is_open_to,
+    observe_object,
+)
 
 ENABLED = {"multicluster-scheduler": "enabled"}
 

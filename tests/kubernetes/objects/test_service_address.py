@@ -5,9 +5,9 @@ import pytest
 from mcs.kubernetes.kinds import Metadata, Node, NodeAddress, NodeStatus
 from mcs.kubernetes.objects.service_address import (
     ServiceAddress,
-    is_load_balancer_coming,
     find_load_balancer_address,
     find_node_port_address,
+    is_load_balancer_coming,
 )
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT
 
@@ -34,7 +34,9 @@ def test_a_load_balancer_has_an_ip_address_or_a_name(ingress, host):
 
 
 def test_a_finalizer_shows_that_a_load_balancer_will_come():
-    assert is_load_balancer_coming(service(finalizers=["service.kubernetes.io/load-balancer-cleanup"]))
+    assert is_load_balancer_coming(
+        service(finalizers=["service.kubernetes.io/load-balancer-cleanup"])
+    )
     assert not is_load_balancer_coming(service())
 
 

@@ -88,4 +88,7 @@ def test_a_toleration_without_operator_means_equal():
 
 
 def test_scheduling_gates_are_read_by_name():
-    assert list_foreign_gates(spec(schedulingGates=[{"name": "kueue"}, {"name": "b"}])) == ("kueue", "b")
+    assert list_foreign_gates(spec(schedulingGates=[{"name": "kueue"}, {"name": "b"}])) == (
+        "kueue",
+        "b",
+    )

@@ -5,8 +5,8 @@ import pytest
 
 from mcs.errors import BadManifest
 from mcs.kubernetes.kinds import Pod
+from mcs.kubernetes.ownership import find_delegate_owner
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
-from mcs.kubernetes.pods.ownership import find_delegate_owner
 from mcs.names import Keys, PodKey
 
 KEYS = Keys()
@@ -89,7 +89,10 @@ def test_source_only_labels_and_annotations_are_not_copied_to_a_delegate(key):
 def test_users_cannot_override_the_ownership_labels_of_a_delegate():
     stated = {KEYS.proxy_uid: "u-9", KEYS.source: "s"}
 
-    assert find_delegate_owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == ("c1", "u-1.2")
+    assert find_delegate_owner(msgspec.convert(delegate({"labels": stated}), Pod), KEYS) == (
+        "c1",
+        "u-1.2",
+    )
 
 
 @pytest.mark.parametrize(

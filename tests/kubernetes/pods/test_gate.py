@@ -5,8 +5,13 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.pods.gate import build_relocation_patch, build_run_remote_patch, build_run_local_patch, build_cancel_relocation_patch
-from mcs.kubernetes.pods.ownership import PodRole, find_local_placement, is_proxy, classify_pod
+from mcs.kubernetes.ownership import PodRole, classify_pod, find_local_placement, is_proxy
+from mcs.kubernetes.pods.gate import (
+    build_cancel_relocation_patch,
+    build_relocation_patch,
+    build_run_local_patch,
+    build_run_remote_patch,
+)
 from mcs.kubernetes.pods.proxy import add_gate, restore_user_spec
 from mcs.names import Keys, format_placement_id
 from mcs.ports import Patch
@@ -45,7 +50,9 @@ def test_a_local_pod_keeps_the_spec_that_its_user_wrote():
     plain = waiting()
     del plain["spec"]["schedulingGates"]
 
-    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 2), KEYS))
+    after = changed(
+        waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 2), KEYS)
+    )
 
     assert after["spec"] == plain["spec"]
     assert after["metadata"]["finalizers"] == ["x/y"]
@@ -54,13 +61,17 @@ def test_a_local_pod_keeps_the_spec_that_its_user_wrote():
 
 
 def test_a_local_pod_has_its_own_name_in_the_delegate_name_annotation():
-    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    after = changed(
+        waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
+    )
 
     assert after["metadata"]["annotations"][KEYS.delegate_name] == after["metadata"]["name"]
 
 
 def test_a_copy_of_a_local_pod_is_not_treated_as_a_local_pod():
-    after = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    after = changed(
+        waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
+    )
     after["metadata"]["uid"] = "other"
 
     assert classify_pod(read(after), KEYS) is PodRole.OTHER
@@ -115,7 +126,9 @@ def test_a_remote_pod_fits_only_virtual_nodes_and_its_user_spec_can_be_restored(
     ids=["may still move", "bound to a local node first", "deleted before it was bound"],
 )
 def test_a_canceled_relocation_removes_the_finalizer(field, change, free):
-    here = changed(waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    here = changed(
+        waiting(), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
+    )
     leaving = changed(here, build_relocation_patch(read(here), KEYS))
     assert KEYS.finalizer in leaving["metadata"]["finalizers"]
 
@@ -139,7 +152,9 @@ def compute_toleration_seconds(pod):
 
 @specs
 def test_a_canceled_relocation_restores_the_unreachable_toleration_limit(stated):
-    here = changed(waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS))
+    here = changed(
+        waiting(**stated), build_run_local_patch(read(waiting()), format_placement_id("u", 1), KEYS)
+    )
     leaving = changed(here, build_relocation_patch(read(here), KEYS))
     leaving["spec"]["nodeName"] = "n1"
 

@@ -5,7 +5,7 @@ import pytest
 from mcs.decisions.taints import is_tolerated
 from mcs.events.constraints import Taint
 from mcs.kubernetes.observations import observe_proxy
-from mcs.kubernetes.pods.templates import find_pod_templates
+from mcs.kubernetes.pod_templates import find_pod_templates
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from tests.kubernetes.proxies import ELECTED, KEYS, admitted, as_read
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from mcs.kubernetes.kinds import Pod
 from mcs.kubernetes.observations import observe_delegate
 from mcs.kubernetes.pods.delegate import build_delegate_manifest
-from mcs.kubernetes.pods.delegate_patches import build_metadata_patch, build_conditions_patch
+from mcs.kubernetes.pods.delegate_patches import build_conditions_patch, build_metadata_patch
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.kubernetes.pods.user_pod import reconstruct_user_pod
 from mcs.kubernetes.status import proxy_status

@@ -13,7 +13,12 @@ from mcs.kubernetes.pods.tolerations import (
 )
 
 BLANKET = {"operator": "Exists"}
-PATIENT = {"key": NOT_READY_TAINT, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
+PATIENT = {
+    "key": NOT_READY_TAINT,
+    "operator": "Exists",
+    "effect": "NoExecute",
+    "tolerationSeconds": 7,
+}
 DEFAULTS = [
     {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300}
     for key in (NOT_READY_TAINT, UNREACHABLE_TAINT)

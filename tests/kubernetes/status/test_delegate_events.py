@@ -3,7 +3,11 @@ import pytest
 
 from mcs.events.observations import KubernetesEvent
 from mcs.kubernetes.kinds import CoreEvent
-from mcs.kubernetes.status.delegate_events import MAX_MESSAGE_LENGTH, sanitize_event, describe_event_problem
+from mcs.kubernetes.status.delegate_events import (
+    MAX_MESSAGE_LENGTH,
+    describe_event_problem,
+    sanitize_event,
+)
 
 
 def event(message="m", **fields):

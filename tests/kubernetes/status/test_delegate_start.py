@@ -3,7 +3,11 @@
 import msgspec
 import pytest
 
-from mcs.kubernetes.status.delegate_start import MAX_PROBLEM_LENGTH, has_started, describe_start_problem
+from mcs.kubernetes.status.delegate_start import (
+    MAX_PROBLEM_LENGTH,
+    describe_start_problem,
+    has_started,
+)
 from mcs.kubernetes.status.delegate_status import DelegateStatus
 
 AT = "2026-01-01T00:00:00Z"

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from mcs.kubernetes.kinds import Pod
-from mcs.kubernetes.status.delegate_status import encode_status, decode_status, extract_status
+from mcs.kubernetes.status.delegate_status import decode_status, encode_status, extract_status
 
 STATUS = {
     "phase": "Running",
@@ -55,7 +55,9 @@ def test_the_encoded_status_contains_the_fields_that_a_proxy_mirrors():
 
 
 def test_fields_valid_in_one_cluster_only_are_not_in_the_event():
-    assert encode_status(extract_status(as_read(STATUS | FOREIGN))) == encode_status(extract_status(as_read(STATUS)))
+    assert encode_status(extract_status(as_read(STATUS | FOREIGN))) == encode_status(
+        extract_status(as_read(STATUS))
+    )
 
 
 def test_resource_allocations_of_containers_are_not_in_the_event():
@@ -80,4 +82,6 @@ def test_an_invalid_status_raises():
 
 
 def test_pod_ip_is_used_if_pod_ips_is_missing():
-    assert [item.ip for item in extract_status(as_read({"podIP": "10.0.0.9"})).pod_ips] == ["10.0.0.9"]
+    assert [item.ip for item in extract_status(as_read({"podIP": "10.0.0.9"})).pod_ips] == [
+        "10.0.0.9"
+    ]

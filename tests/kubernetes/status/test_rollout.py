@@ -9,9 +9,9 @@ from mcs.kubernetes.status.rollout import (
     ReplicatedWorkload,
     WorkloadSpec,
     WorkloadStatus,
-    select_updated_pods,
     describe_pending_rollout,
     find_pod_problem,
+    select_updated_pods,
 )
 
 
@@ -39,9 +39,15 @@ def test_a_workload_is_ready_when_all_its_pods_are_of_the_newest_version_and_rea
     ready = {"replicas": 2, "updated_replicas": 2, "ready_replicas": 2}
 
     assert describe_pending_rollout(workload(**ready)) == ""
-    assert describe_pending_rollout(workload(**ready | {"ready_replicas": 1})) == "1 of 2 pods are ready"
+    assert (
+        describe_pending_rollout(workload(**ready | {"ready_replicas": 1}))
+        == "1 of 2 pods are ready"
+    )
     assert describe_pending_rollout(workload(**ready | {"replicas": 3})) == "2 of 2 pods are ready"
-    assert describe_pending_rollout(workload(**ready | {"updated_replicas": 1})) == "1 of 2 pods are ready"
+    assert (
+        describe_pending_rollout(workload(**ready | {"updated_replicas": 1}))
+        == "1 of 2 pods are ready"
+    )
     assert describe_pending_rollout(workload(2, **ready)) == "0 of 2 pods are ready"
 
 
@@ -75,7 +81,11 @@ def test_a_waiting_container_has_the_kubelets_reason(reason, image, crashes):
 def test_a_pod_without_a_node_has_the_schedulers_reason():
     condition = Condition(type="PodScheduled", status="False", message="0/1 nodes are available")
 
-    assert find_pod_problem(pod(conditions=(condition,))) == ("0/1 nodes are available", False, False)
+    assert find_pod_problem(pod(conditions=(condition,))) == (
+        "0/1 nodes are available",
+        False,
+        False,
+    )
 
 
 def test_a_starting_pod_has_no_problem():

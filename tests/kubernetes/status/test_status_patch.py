@@ -1,7 +1,7 @@
 import msgspec
 
 from mcs.kubernetes.kinds import Condition, Pod
-from mcs.kubernetes.status.status_patch import diff_conditions, build_status_patch
+from mcs.kubernetes.status.status_patch import build_status_patch, diff_conditions
 
 POD = msgspec.convert(
     {
@@ -18,7 +18,9 @@ def test_an_empty_patch_is_none():
 
 
 def test_a_patch_has_the_pods_uid_as_precondition():
-    assert build_status_patch(POD, annotations={"a": "b"}, changes={"phase": "Failed"}, let_go="f") == {
+    assert build_status_patch(
+        POD, annotations={"a": "b"}, changes={"phase": "Failed"}, let_go="f"
+    ) == {
         "metadata": {
             "uid": "u-1",
             "annotations": {"a": "b"},

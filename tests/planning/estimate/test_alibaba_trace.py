@@ -4,7 +4,7 @@ import pytest
 
 from mcs.errors import BadSettings
 from mcs.planning.estimate.alibaba_trace import GPU_MODEL_LABEL, GPU_RESOURCE, read_trace
-from mcs.planning.playback import simulate_workload
+from mcs.planning.estimate.workload_simulation import simulate_workload
 
 NODES = """\
 sn,cpu_milli,memory_mib,gpu,model

@@ -2,13 +2,13 @@
 
 from mcs.events.decisions import Insufficient
 from mcs.planning.what_if.outcome import (
-    RecordedPod,
-    SchedulingOutcome,
-    RunInterval,
     NodeLifetime,
+    RecordedPod,
+    RunInterval,
+    SchedulingOutcome,
+    build_timeline,
     compare_outcomes,
     compute_statistics,
-    build_timeline,
 )
 from tests.log_builder import node
 

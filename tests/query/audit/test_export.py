@@ -15,7 +15,15 @@ from mcs.projections.state import State
 from mcs.query.audit.export import export
 from mcs.query.audit.verify import verify
 from mcs.testing.snapshots import MemorySnapshots
-from tests.adapters.archive.exports import DEC, OBS, create_broker, export_to_folder, fill, read_all, get_stored_messages
+from tests.adapters.archive.exports import (
+    DEC,
+    OBS,
+    create_broker,
+    export_to_folder,
+    fill,
+    get_stored_messages,
+    read_all,
+)
 from tests.log_builder import World, node, proxy
 from tests.stored_log import StoredLog
 

@@ -8,7 +8,7 @@ from rich.console import Console
 from mcs.query.status.live_panels import draw
 from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.nodes import NodeGroup
-from mcs.text.phrases import build_text
+from mcs.text.styled_text import build_text
 
 
 def scene(clusters=2, nodes=3, pairs=5, **more):

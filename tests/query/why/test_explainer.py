@@ -20,7 +20,7 @@ from mcs.query.why.explanation import ExplanationBuilder, explain
 from mcs.query.why.why_json import why_data
 from mcs.testing.fork import InlineFork
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, node, proxy
 from tests.random_histories import RandomWorld
 from tests.support.logs import WorldLog

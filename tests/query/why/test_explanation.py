@@ -13,7 +13,7 @@ from mcs.projections.state import State
 from mcs.query.cache.fact_sources import FactSources, Position, facts_of
 from mcs.query.why.explanation import ExplanationBuilder, explain, standing
 from mcs.text.log_lines import LogFormatter
-from mcs.text.phrases import to_plain_text
+from mcs.text.styled_text import to_plain_text
 from tests.log_builder import World, delegate, deleted, node, proxy
 
 

@@ -7,7 +7,7 @@ import msgspec
 
 from mcs.events.observations import PodObserved
 from mcs.kubernetes.kinds import PODS, Container
-from mcs.kubernetes.pods.ownership import PodRole
+from mcs.kubernetes.ownership import PodRole
 from mcs.kubernetes.pods.tolerations import PROXY_TOLERATIONS
 from mcs.runtime.counters import COUNTERS
 from mcs.runtime.informers.pods import PodInformer

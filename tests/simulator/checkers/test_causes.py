@@ -21,7 +21,7 @@ from mcs.events.observations import (
     Verb,
 )
 from tests.log_builder import delegate, deleted, node, proxy
-from tests.simulator.checkers.watched import CheckedWorld
+from tests.simulator.checkers.checked_world import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"uid": "u1", "source": "c1", "namespace": "default", "name": "pod-u1"}

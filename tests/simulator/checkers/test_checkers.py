@@ -12,7 +12,7 @@ from simulator.checkers import Checkers, Violation
 from simulator.plan import Burst, ClusterPlan, DeletePod, Plan
 from simulator.runner import run
 from simulator.world import World
-from tests.simulator.checkers.watched import KEYS
+from tests.simulator.checkers.checked_world import KEYS
 
 CLUSTERS = (
     ClusterPlan(name="c1", nodes=(1000,)),

@@ -4,7 +4,7 @@ import pytest
 
 from mcs.kubernetes.kinds import PODS, SECRETS
 from mcs.testing.api_server.registry import Request
-from tests.simulator.checkers.watched import AGENT, KEYS, CheckedWorld
+from tests.simulator.checkers.checked_world import AGENT, KEYS, CheckedWorld
 
 
 async def create_secret(world, cluster, name, data, **annotations):

@@ -9,7 +9,7 @@ from mcs.kubernetes.kinds import NODES, PODS
 from simulator.checkers import Violation
 from simulator.checkers.free_capacity import compute_effective_requests
 from tests.log_builder import delegate, node
-from tests.simulator.checkers.watched import KEYS, CheckedWorld, container
+from tests.simulator.checkers.checked_world import KEYS, CheckedWorld, container
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
@@ -286,4 +286,6 @@ def test_effective_requests():
     }
 
     assert compute_effective_requests(spec) == {"cpu": 950}
-    assert compute_effective_requests({**spec, "initContainers": [side, container("500m")]}) == {"cpu": 650}
+    assert compute_effective_requests({**spec, "initContainers": [side, container("500m")]}) == {
+        "cpu": 650
+    }

@@ -7,7 +7,7 @@ from mcs.events.constraints import Group
 from mcs.events.decisions import ClusterRemoved, PodPlaced
 from mcs.events.observations import DelegateRejected, ResyncStarted
 from tests.log_builder import deleted, node, proxy
-from tests.simulator.checkers.watched import CheckedWorld
+from tests.simulator.checkers.checked_world import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 

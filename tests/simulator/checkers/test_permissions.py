@@ -8,7 +8,7 @@ from mcs.events import subjects
 from mcs.kubernetes.kinds import EVENTS, SECRETS
 from mcs.ports import Stream
 from simulator.checkers.permissions import includes_subject
-from tests.simulator.checkers.watched import CheckedWorld
+from tests.simulator.checkers.checked_world import CheckedWorld
 
 SECRET = "hunter2-hunter2"
 

@@ -12,7 +12,7 @@ from mcs.ports import Stream
 from mcs.projections.membership import FrameAdmission, Membership
 from simulator.checkers import Violation
 from tests.log_builder import delegate, deleted, node, pod, proxy
-from tests.simulator.checkers.watched import CheckedWorld
+from tests.simulator.checkers.checked_world import CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 

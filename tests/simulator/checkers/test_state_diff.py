@@ -11,7 +11,7 @@ from mcs.projections.state import State
 from simulator.checkers.checkers import CHECKS_PER_DIGEST_CHECK
 from simulator.checkers.state_diff import copy_state, find_differences, find_digest_defects
 from tests.log_builder import delegate, node, pod, proxy
-from tests.simulator.checkers.watched import CheckedWorld
+from tests.simulator.checkers.checked_world import CheckedWorld
 
 
 def populated_world():

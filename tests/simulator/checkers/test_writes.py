@@ -18,7 +18,7 @@ from mcs.kubernetes.kinds import NODES, PODS, SECRETS
 from mcs.names import PROVIDER, VIRTUAL_NODE_TAINT, format_virtual_node_name
 from mcs.testing.api_server.registry import Request
 from tests.log_builder import delegate
-from tests.simulator.checkers.watched import AGENT, CheckedWorld
+from tests.simulator.checkers.checked_world import AGENT, CheckedWorld
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}

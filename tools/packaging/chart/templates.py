@@ -8,13 +8,13 @@ import yaml
 from mcs.deployment.manifests import (
     SCHEDULER_APP,
     UI_APP,
-    render_agent_manifests,
     build_scheduler_objects,
-    to_yaml,
     build_ui_objects,
+    render_agent_manifests,
+    to_yaml,
 )
+from mcs.deployment.permissions import AGENT_APP
 from mcs.deployment.rbac import CERT_CONTROLLER, SOURCE_AND_TARGET
-from mcs.deployment.rights import AGENT_APP
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.kubernetes.json_data import Json
 from mcs.settings import SOURCE, TARGET

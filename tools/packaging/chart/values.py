@@ -81,7 +81,12 @@ def values() -> list[Value]:
         "roles",
         "source: pods are created here; target: pods run here.",
         list(SOURCE_AND_TARGET),
-        {"type": "array", "items": {"enum": list(SOURCE_AND_TARGET)}, "minItems": 1, "uniqueItems": True},
+        {
+            "type": "array",
+            "items": {"enum": list(SOURCE_AND_TARGET)},
+            "minItems": 1,
+            "uniqueItems": True,
+        },
     )
     own = ("cluster", "foreign-certificate", "refuse-while-away", "api-server")
     return [
@@ -117,7 +122,9 @@ def _process(name: str, own: list[Value]) -> Value:
     parts = (
         _switch("enabled", "")._replace(default=name == "agent"),
         *own,
-        secret._replace(default=get_default_secret_name(name), help="Secret that `mcs nats` wrote; '': none."),
+        secret._replace(
+            default=get_default_secret_name(name), help="Secret that `mcs nats` wrote; '': none."
+        ),
         *([replicas] if name != "ui" else []),
         Value("resources", "", container["resources"], {"type": "object"}),
         Value("options", f"Other options of `mcs {name}`.", {}, parts=tuple(options)),

@@ -8,15 +8,15 @@ import binascii
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, cast
 
-from mcs.deployment.rights import WEBHOOK_SECRET
+from mcs.deployment.permissions import WEBHOOK_SECRET
 from mcs.deployment.workloads import RESTRICTED_CONTAINER_CONTEXT, RESTRICTED_POD_CONTEXT
 from mcs.errors import ClusterError, Forbidden, Invalid, NotFound
 from mcs.install.checks.cluster_facts import Refusal, Webhook
 from mcs.kubernetes.admission.registration import WEBHOOK, build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import CA, CERTIFICATE, PODS, SECRETS, WEBHOOKS, Pod
-from mcs.kubernetes.objects.gateway_slices import SERVICE_NAME_LABEL, ENDPOINT_SLICES
-from mcs.kubernetes.pods.ownership import is_proxy
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES, SERVICE_NAME_LABEL
+from mcs.kubernetes.ownership import is_proxy
 from mcs.names import NO_CLUSTER, Keys
 from mcs.ports import Cluster
 

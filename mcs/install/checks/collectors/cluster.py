@@ -11,7 +11,7 @@ import msgspec
 
 from mcs.deployment.manifests import build_agent_objects
 from mcs.deployment.rbac import SOURCE_AND_TARGET
-from mcs.deployment.results import build_result_objects
+from mcs.deployment.task_results import build_result_objects
 from mcs.deployment.workloads import DeploymentSettings
 from mcs.errors import ClusterError
 from mcs.install.checks.cluster_facts import ClusterFacts

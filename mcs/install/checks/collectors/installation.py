@@ -13,7 +13,7 @@ from mcs.kubernetes.admission.registration import build_drift_patch
 from mcs.kubernetes.json_data import Json
 from mcs.kubernetes.kinds import LEASES, PODS
 from mcs.kubernetes.status import rollout
-from mcs.kubernetes.status.delegate_start import has_started, describe_start_problem
+from mcs.kubernetes.status.delegate_start import describe_start_problem, has_started
 from mcs.kubernetes.status.delegate_status import extract_status
 from mcs.ports import Cluster
 from mcs.settings import LeaseSettings

@@ -75,7 +75,10 @@ async def preflight(
 async def identify(cluster: Cluster, clock: Clock) -> Identity:
     """Ask the API server who we are, and read its clock from the answer. Raises ClusterError."""
     before_s = clock.now()
-    review = await cluster.create(SELF_SUBJECT_REVIEWS, {"apiVersion": SELF_SUBJECT_REVIEWS.api, "kind": SELF_SUBJECT_REVIEWS.name})
+    review = await cluster.create(
+        SELF_SUBJECT_REVIEWS,
+        {"apiVersion": SELF_SUBJECT_REVIEWS.api, "kind": SELF_SUBJECT_REVIEWS.name},
+    )
     here_s = (before_s + clock.now()) / 2
     at = review.metadata.creation_timestamp
     # Kubernetes cuts off the fraction of a second: half a second on average.

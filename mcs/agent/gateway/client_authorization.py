@@ -1,0 +1,85 @@
+"""Enforcement of the source's NetworkPolicies for connections through the gateway.
+
+The network plugins cannot enforce them. The source sees only a connection to the agent, and the pod
+sees only a connection from its own node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from mcs.agent.context import AgentContext
+from mcs.errors import ClusterError
+from mcs.kubernetes.kinds import NETWORK_POLICIES, PODS, NetworkPolicy, Pod
+from mcs.kubernetes.objects.network_policies import (
+    IngressClient,
+    is_ingress_allowed,
+    select_isolating_policies,
+)
+from mcs.runtime.informers.informer import Informer
+
+# How long the pod behind a client address is cached. A browser opens several connections in quick
+# succession, but the address can later be assigned to another pod.
+CACHE_TTL_S: Final = 10.0
+MAX_CACHE_ENTRIES: Final = 1024
+# A field selector for the pods that have an IP address of their own.
+_HAS_ADDRESS: Final = "spec.hostNetwork!=true,status.phase!=Succeeded,status.phase!=Failed"
+
+
+class ClientAuthorizer:
+    """A check of gateway clients against the NetworkPolicies that select a proxy.
+
+    Wait for `synced` before using it.
+    """
+
+    def __init__(self, context: AgentContext) -> None:
+        self._cluster = context.cluster
+        self._clock = context.clock
+        self._namespaces = context.namespaces
+        self._policies: Informer[NetworkPolicy, dict[str, Any]] = Informer(
+            context.cluster, NETWORK_POLICIES, context.clock, keep=lambda policy: policy.spec
+        )
+        self.synced = self._policies.synced
+        # The expiry time and the lookup task for each client address.
+        self._cache: dict[str, tuple[float, asyncio.Task[IngressClient]]] = {}
+
+    async def run(self) -> None:
+        """Watch the NetworkPolicies until cancelled."""
+        await self._policies.run()
+
+    async def is_allowed(self, address: str, proxy: Pod, port: int, *names: str) -> bool:
+        """Return whether the client at `address` may connect to a pod's port with these `names`."""
+        meta = proxy.metadata
+        policies = self._policies.objects.get(meta.namespace, {}).values()
+        applicable = select_isolating_policies(policies, meta.labels or {})
+        if not applicable:
+            return True
+        return is_ingress_allowed(
+            applicable, meta.namespace, await self._get_client(address), port, names
+        )
+
+    async def _get_client(self, address: str) -> IngressClient:
+        """Return the client behind an address. Concurrent connections share one lookup."""
+        now_s = self._clock.monotonic()
+        entry = self._cache.get(address)
+        if entry is None or entry[0] <= now_s:
+            if len(self._cache) >= MAX_CACHE_ENTRIES:
+                self._cache.clear()
+            entry = now_s + CACHE_TTL_S, asyncio.create_task(self._look_up_client(address))
+            self._cache[address] = entry
+        return await asyncio.shield(entry[1])
+
+    async def _look_up_client(self, address: str) -> IngressClient:
+        """Look up the pod with this address. If that fails, treat the client as external."""
+        try:
+            listed = await self._cluster.list(PODS, fields=f"status.podIP={address},{_HAS_ADDRESS}")
+        except ClusterError:
+            self._cache.pop(address, None)
+            return IngressClient(address)
+        if len(listed.items) != 1:
+            return IngressClient(address)
+        meta = listed.items[0].metadata
+        namespace = self._namespaces.get(meta.namespace)
+        namespace_labels = (namespace.metadata.labels if namespace else None) or {}
+        return IngressClient(address, meta.namespace, namespace_labels, meta.labels or {})

@@ -1,0 +1,146 @@
+"""The filters that determine in which clusters a pod may run, regardless of free capacity."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from mcs.decisions.capacity.shapes import PassFlags
+from mcs.decisions.reference_filter import (
+    check_default_class,
+    find_unmet_reference,
+    requires_source_cluster,
+)
+from mcs.events.decisions import Excluded, Exclusion, Fits, Verdict
+from mcs.events.object_values import ReportedPriorityClass, find_default_class_name
+from mcs.projections.backoff import TargetKey
+from mcs.projections.equivalence import EquivalenceKey
+from mcs.projections.membership import ClusterMember
+from mcs.projections.state import State
+
+
+class ClusterFilter:
+    """The cluster filters for one cycle.
+
+    Attributes:
+        members: The target clusters, sorted by name.
+        clusters: Their names.
+        key: A value that stays equal between cycles as long as all filter results do.
+        passing: The cached flags of the clusters that pass, for each distinct filter input.
+    """
+
+    def __init__(self, state: State) -> None:
+        members = state.membership.members
+        self.members = [
+            members[name]
+            for name in sorted(members)
+            if not members[name].removed and "target" in members[name].roles
+        ]
+        self.clusters = tuple(member.name for member in self.members)
+        self._members = members
+        self._objects = state.objects
+        self._default_classes: dict[str, tuple[str, ReportedPriorityClass] | None] = {}
+        self._exclusions = [_find_exclusion(member) for member in self.members]
+        self._backoffs = state.rests.get_active(state.elapsed_ms)
+        self.key = (
+            self.clusters,
+            self._exclusions,
+            [member.removing for member in self.members],
+            {place: backoff.reason for place, backoff in self._backoffs.items()},
+            state.objects.version,
+            [name for name in members if self.is_reachable(name)],
+            [(name, dict(each.cordons)) for name, each in sorted(members.items()) if each.cordons],
+        )
+        self.passing: dict[object, PassFlags] = {}
+
+    def is_reachable(self, source: str) -> bool:
+        """Return whether a source's agent is alive, which is required to place its pods."""
+        member = self._members.get(source)
+        return member is not None and not (member.lost or member.removed or member.removing)
+
+    def passes(self, pods: EquivalenceKey) -> PassFlags:
+        """Return one flag per target that says whether a class of pods may run there."""
+        # This cache key must contain every field of the class key that can exclude a cluster.
+        key = (
+            *(pods.source, pods.pin, pods.namespace, pods.blocked),
+            *(pods.needs, pods.missing, pods.problem),
+        )
+        passing = self.passing.get(key)
+        if passing is None:
+            flags = [
+                not self.find_exclusion(pods, number) and not member.removing
+                for number, member in enumerate(self.members)
+            ]
+            passing = self.passing[key] = np.array(flags, np.bool_)
+        return passing
+
+    def find_exclusion(self, pods: EquivalenceKey, number: int) -> Excluded | None:
+        """Return the reason why the target at an index is excluded for a class of pods, or None."""
+        name = self.clusters[number]
+        if pods.problem:
+            return Excluded(reason=Exclusion.INVALID_POD, detail=pods.problem)
+        if pods.pin and pods.pin != name:
+            reason = Exclusion.GROUP_ELSEWHERE if pods.led else Exclusion.PINNED_ELSEWHERE
+            return Excluded(reason=reason, detail=pods.pin)
+        if excluded := self._exclusions[number]:
+            return excluded
+        if self._members[pods.source].cordons.get(name):
+            return Excluded(reason=Exclusion.VIRTUAL_NODE_CORDONED)
+        unmet = find_unmet_reference(self._objects, pods, name) or self._check_default_class(
+            pods, name
+        )
+        if unmet:
+            return unmet
+        for cluster, backoff_reason, known_objects in pods.blocked:
+            if (
+                cluster == name
+                and self._objects.get_last_change(name, pods.namespace) <= known_objects
+            ):
+                return Excluded(reason=Exclusion.BACKOFF, detail=backoff_reason)
+        backoff = (
+            self._backoffs.get(TargetKey(name, pods.source, pods.namespace))
+            if self._backoffs
+            else None
+        )
+        # A pinned pod has no alternative, so it is tried anyway and reveals at once when the target
+        # has recovered.
+        if backoff is not None and not pods.pin:
+            return Excluded(reason=Exclusion.BACKOFF, detail=backoff.reason)
+        return None
+
+    def _check_default_class(self, pods: EquivalenceKey, target: str) -> Excluded | None:
+        if target not in self._default_classes:
+            classes = self._objects.list_priority_classes(target)
+            name = find_default_class_name(classes)
+            self._default_classes[target] = None if name is None else (name, classes[name])
+        default = self._default_classes[target]
+        return check_default_class(pods, *default) if default and target != pods.source else None
+
+    def get_non_target_verdicts(self, pods: EquivalenceKey) -> dict[str, Excluded]:
+        """Return verdicts for clusters that a class of pods requires, but that are not targets."""
+        verdicts = {}
+        if requires_source_cluster(pods) and pods.source not in self.clusters:
+            verdicts[pods.source] = Excluded(reason=Exclusion.NOT_A_TARGET)
+        if pods.pin and pods.pin not in self.clusters:
+            verdicts[pods.pin] = Excluded(reason=Exclusion.NO_SUCH_TARGET)
+        return verdicts
+
+    def verdict(self, number: int, capacity_verdict: Verdict) -> Verdict:
+        """Return the final verdict for a target that passes, given the verdict on its capacity."""
+        # The removal of this cluster is decided in the same cycle.
+        removing = self.members[number].removing
+        if removing and capacity_verdict == Fits():
+            return Excluded(reason=Exclusion.CLUSTER_REMOVED)
+        return capacity_verdict
+
+
+def _find_exclusion(member: ClusterMember) -> Excluded | None:
+    """Return the reason why a cluster is excluded for every pod, or None."""
+    for excluded, reason in (
+        (member.lost, Exclusion.CLUSTER_LOST),
+        (member.left, Exclusion.AGENT_STOPPED),
+        (member.cordoned, Exclusion.CLUSTER_CORDONED),
+        (not member.is_capacity_known, Exclusion.CAPACITY_UNKNOWN),
+    ):
+        if excluded:
+            return Excluded(reason=reason)
+    return None

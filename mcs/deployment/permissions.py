@@ -1,0 +1,431 @@
+"""The table of the agent's RBAC permissions, each with its reason and its restrictions.
+
+`docs/rights.md` shows the same table. RBAC restricts a permission to names and namespaces where it
+can. The admission policies in `mcs.kubernetes.admission.agent_policies` restrict the remaining
+permissions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum
+from typing import Final, NamedTuple
+
+from mcs.kubernetes.admission.agent_policies import COPIES_ROLE
+from mcs.kubernetes.admission.registration import WEBHOOK
+from mcs.kubernetes.cluster_labels import CLUSTER_PROPERTY_KINDS
+from mcs.kubernetes.kinds import CLAIMS, ROLES, SERVICE_ACCOUNTS
+from mcs.kubernetes.nodes.node_pools import KARPENTER_POOLS
+from mcs.kubernetes.nodes.virtual_nodes import AUTHENTICATION_CONFIG_MAP
+from mcs.kubernetes.objects.claim_templates import CLAIM_TEMPLATES
+from mcs.kubernetes.objects.cluster_profiles import CLUSTER_PROFILES
+from mcs.kubernetes.objects.devices import DEVICE_KINDS
+from mcs.kubernetes.objects.gateway_slices import ENDPOINT_SLICES
+from mcs.kubernetes.objects.referenced_objects import REPORTED_KINDS
+from mcs.kubernetes.objects.task_results import RESULTS_ROLE, TASK_RESULTS
+from mcs.kubernetes.pods.delegate_sets import get_delegate_set_kind
+from mcs.names import Keys
+from mcs.settings import SOURCE, TARGET
+
+AGENT_APP: Final = "mcs-agent"
+WEBHOOK_SECRET: Final = "mcs-webhook"  # noqa: S105 (a Secret's name)
+RBAC_GROUP: Final = "rbac.authorization.k8s.io"
+ADMISSION_GROUP: Final = "admissionregistration.k8s.io"
+COORDINATION_GROUP: Final = "coordination.k8s.io"
+
+_WATCH: Final = ("list", "watch")
+
+
+class PermissionScope(Enum):
+    """The namespaces in which a permission applies. The values are headings in `docs/rights.md`."""
+
+    CLUSTER = "the whole cluster"
+    OPTED_IN = "namespaces that opted in"
+    ADMIN_BOUND = "namespaces where an administrator binds it"
+    OWN_NAMESPACE = "its own namespace"
+    NODE_LEASES = "kube-node-lease"
+
+
+class Permission(NamedTuple):
+    """An RBAC rule of the agent, with its documentation.
+
+    Attributes:
+        scope: The namespaces in which the permission applies.
+        resources: The resources, which all belong to `group`.
+        verbs: The allowed verbs.
+        reason: The purpose for which the agent needs the permission.
+        limited_by: The admission policies that restrict the permission, separated by commas.
+        group: The API group of the resources.
+        names: If not empty, the permission applies only to objects with these names.
+        roles: A cluster needs the permission only if it has all of these roles.
+    """
+
+    scope: PermissionScope
+    resources: Sequence[str]
+    verbs: Sequence[str]
+    reason: str
+    limited_by: str = ""
+    group: str = ""
+    names: Sequence[str] = ()
+    roles: Sequence[str] = ()
+
+
+# Namespaces, which come first in the list, and Roles have their own entries in the table.
+_REPORTED: Final = [kind for kind in REPORTED_KINDS[1:] if kind is not ROLES]
+
+PERMISSIONS: Final = (
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods"],
+        ["get", *_WATCH],
+        "track the pods of mcs, and the resources that all other pods use",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods"],
+        ["create", "patch"],
+        "create delegates, and update them when their proxies change",
+        "mcs-agent-pods",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods"],
+        ["delete"],
+        "delete delegates, proxies, and DaemonSet pods on virtual nodes",
+        "mcs-agent-pods",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods/status"],
+        ["patch"],
+        "copy status to proxies, release proxies, and set conditions on delegates",
+        "mcs-agent-pods",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods/binding"],
+        ["create"],
+        "bind proxies and DaemonSet pods to virtual nodes",
+        "mcs-agent-bindings, mcs-agent-daemon-pods",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["pods/eviction"],
+        ["create"],
+        "evict a proxy when its delegate is evicted",
+        "mcs-agent-evictions",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["events"],
+        ["create"],
+        "report what happens to a pod, or why it is not elected",
+        "mcs-agent-events",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["events"],
+        ["patch"],
+        "increase the count of a repeated Event",
+        "mcs-agent-events",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER, ["events"], _WATCH, "report Events about delegates", roles=[TARGET]
+    ),
+    Permission(
+        PermissionScope.CLUSTER, ["nodes"], ["get", *_WATCH], "report the capacity of nodes"
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [kind.plural for kind in DEVICE_KINDS],
+        _WATCH,
+        "count the devices that are available to claims",
+        group=DEVICE_KINDS[0].group,
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [CLUSTER_PROPERTY_KINDS[0].plural],
+        ["list"],
+        "read the cluster labels that pods can select",
+        group=CLUSTER_PROPERTY_KINDS[0].group,
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [KARPENTER_POOLS.plural],
+        ["list"],
+        "report how much capacity Karpenter can still add, if it is installed",
+        group=KARPENTER_POOLS.group,
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["nodes"],
+        ["create", "patch", "delete"],
+        "maintain a virtual node for each target",
+        "mcs-agent-nodes",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["nodes/status"],
+        ["patch"],
+        "show whether a target is lost",
+        "mcs-agent-nodes",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["namespaces"],
+        ["get", *_WATCH],
+        "find the namespaces that opted in",
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["services"],
+        _WATCH,
+        "find Services that select remote pods, and check for name conflicts in the target",
+    ),
+    *(
+        Permission(
+            PermissionScope.CLUSTER,
+            [kind.plural for kind in _REPORTED if kind.group == group],
+            _WATCH,
+            "reject pods early that refer to a missing object, and retry rejected pods",
+            group=group,
+            roles=[TARGET],
+        )
+        for group in sorted({kind.group for kind in _REPORTED})
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [SERVICE_ACCOUNTS.plural, CLAIMS.plural],
+        ["get"],
+        "check that a pod's source cluster may use them",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ROLES.plural],
+        _WATCH,
+        "check that Argo Workflows steps may write their results",
+        group=ROLES.group,
+        names=[RESULTS_ROLE],
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["networkpolicies"],
+        _WATCH,
+        "check which clients may connect to remote pods",
+        group="networking.k8s.io",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        [ENDPOINT_SLICES.plural],
+        _WATCH,
+        "find the EndpointSlices that the agent wrote",
+        group=ENDPOINT_SLICES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["mutatingwebhookconfigurations"],
+        ["get"],
+        "check that API servers trust the webhook",
+        group=ADMISSION_GROUP,
+        names=[WEBHOOK],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["rolebindings"],
+        ["create"],
+        f"bind itself to the role {COPIES_ROLE}",
+        "mcs-agent-roles",
+        group=RBAC_GROUP,
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["rolebindings"],
+        ["list", "delete"],
+        "remove its binding from namespaces that opted out",
+        group=RBAC_GROUP,
+        names=[COPIES_ROLE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["clusterroles"],
+        ["bind"],
+        "bind this role, and no other role",
+        group=RBAC_GROUP,
+        names=[COPIES_ROLE],
+    ),
+    *(
+        Permission(PermissionScope.OPTED_IN, plurals, verbs, reason, group=group, roles=roles)
+        for group, plurals in (
+            ("", ["configmaps", "secrets"]),
+            (CLAIM_TEMPLATES.group, [CLAIM_TEMPLATES.plural]),
+        )
+        for verbs, reason, roles in (
+            (["get", "list"], "send targets the objects that a pod refers to, and find copies", []),
+            (["create", "patch", "delete"], "write copies for delegates", [TARGET]),
+        )
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        ["services"],
+        ["create", "patch", "delete"],
+        "let delegates find each other through the Services that select them",
+        "mcs-agent-services",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [ENDPOINT_SLICES.plural],
+        ["create", "patch", "delete"],
+        "let Services reach remote pods through the agent",
+        "mcs-agent-endpoints",
+        group=ENDPOINT_SLICES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        [f"{ENDPOINT_SLICES.plural}/restricted"],
+        ["create"],
+        "create EndpointSlices that contain a pod's address on OpenShift",
+        group=ENDPOINT_SLICES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        ["persistentvolumeclaims"],
+        ["get"],
+        "report that a pod refers to a missing claim",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        ["pods/log"],
+        ["get"],
+        "serve kubectl logs for delegates",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.OPTED_IN,
+        ["pods"],
+        ["list"],
+        "serve metrics of delegates to kubectl top and autoscalers",
+        group="metrics.k8s.io",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.ADMIN_BOUND,
+        ["pods/exec", "pods/attach", "pods/portforward"],
+        ["get", "create"],
+        "serve kubectl exec, attach, cp and port-forward for delegates",
+        roles=[TARGET],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["tokenreviews"],
+        ["create"],
+        "authenticate clients that request logs or metrics from a virtual node",
+        group="authentication.k8s.io",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["subjectaccessreviews"],
+        ["create"],
+        "authorize the clients of a virtual node",
+        group="authorization.k8s.io",
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.CLUSTER,
+        ["configmaps"],
+        ["get"],
+        "read the CA that signs the client certificates of API servers",
+        names=[AUTHENTICATION_CONFIG_MAP],
+        roles=[SOURCE],
+    ),
+    *(
+        Permission(
+            PermissionScope.OPTED_IN,
+            [TASK_RESULTS.plural],
+            verbs,
+            reason,
+            group=TASK_RESULTS.group,
+            roles=[role],
+        )
+        for role, verbs, reason in (
+            (TARGET, ["get"], "read the Argo task result that a delegate wrote"),
+            (SOURCE, ["create", "patch"], "write that task result to the source cluster"),
+        )
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["secrets"],
+        ["get"],
+        "serve the webhook with this certificate",
+        names=[WEBHOOK_SECRET],
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["leases"],
+        ["get", "patch"],
+        "elect a leader among the agents",
+        group=COORDINATION_GROUP,
+        names=[AGENT_APP],
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        ["leases"],
+        ["create"],
+        "create the Lease for leader election",
+        group=COORDINATION_GROUP,
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        [CLUSTER_PROFILES.plural],
+        ["list", "create", "delete"],
+        "publish the members of the federation",
+        group=CLUSTER_PROFILES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.OWN_NAMESPACE,
+        [f"{CLUSTER_PROFILES.plural}/status"],
+        ["patch"],
+        "publish the free capacity of each member",
+        group=CLUSTER_PROFILES.group,
+        roles=[SOURCE],
+    ),
+    Permission(
+        PermissionScope.NODE_LEASES,
+        ["leases"],
+        ["create", "patch"],
+        "keep virtual nodes ready",
+        "mcs-agent-leases",
+        group=COORDINATION_GROUP,
+        roles=[SOURCE],
+    ),
+)
+
+
+def list_agent_permissions(keys: Keys) -> tuple[Permission, ...]:
+    """Return all permissions of the agent, including the permission for DelegateSets.
+
+    The API group of DelegateSets depends on the domain of `keys`.
+    """
+    kind = get_delegate_set_kind(keys)
+    verbs = ["get", "list", "create", "patch", "delete"]
+    reason = "give delegates a controller, so that PodDisruptionBudgets count them"
+    for_delegate_sets = Permission(
+        PermissionScope.CLUSTER, [kind.plural], verbs, reason, group=kind.group, roles=[TARGET]
+    )
+    return (*PERMISSIONS, for_delegate_sets)

@@ -1,0 +1,54 @@
+"""Pod decoding that keeps the raw JSON of the pods for which a delegate may be created.
+
+These are proxies, and local pods that are still waiting for a node and may move to another cluster.
+For the thousands of other pods, only the few fields of `Pod` are kept in memory.
+"""
+
+from __future__ import annotations
+
+from typing import Final, TypeVar
+
+import msgspec
+
+from mcs.kubernetes.kinds import NOTHING, Camel, Origin, Pod, Raw
+from mcs.kubernetes.ownership import is_proxy
+from mcs.names import PLACEMENT
+
+
+class _Metadata(Camel, frozen=True, kw_only=True):
+    managed_fields: Raw = NOTHING
+
+
+class _RawPod(Camel, frozen=True, kw_only=True):
+    metadata: _Metadata = _Metadata()
+    spec: Raw = NOTHING
+
+
+P = TypeVar("P", bound=Pod)
+
+_pods: Final = msgspec.json.Decoder(Pod)
+_raw_pods: Final = msgspec.json.Decoder(_RawPod)
+
+
+def decode_pod(data: bytes | Raw) -> Pod:
+    """Decode a pod from JSON, and attach its `Origin` if a delegate may be created for it.
+
+    Raises:
+        msgspec.DecodeError: The data is not a valid pod.
+    """
+    return attach_origin(_pods.decode(data), data)
+
+
+def needs_origin(pod: Pod) -> bool:
+    """Return whether a delegate may be created for this pod, which requires its raw JSON."""
+    annotations = () if pod.spec.node_name else pod.metadata.annotations or ()
+    return is_proxy(pod) or any(key.endswith(f"/{PLACEMENT}") for key in annotations)
+
+
+def attach_origin(pod: P, data: bytes | Raw) -> P:
+    """Return the pod with its `Origin` taken from the JSON `data`, if the pod needs one."""
+    if not needs_origin(pod):
+        return pod
+    raw = _raw_pods.decode(data)
+    origin = Origin(spec=raw.spec.copy(), managed_fields=raw.metadata.managed_fields.copy())
+    return msgspec.structs.replace(pod, origin=origin)

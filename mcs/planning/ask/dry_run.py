@@ -1,0 +1,247 @@
+"""Dry run of new pods against a state of the federation, to see whether they would start now.
+
+The scheduler's own cycle decides, and queues the new pods with the pods that are already waiting.
+The functions in this module modify the state, so callers must pass a private copy.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from itertools import count, islice
+from typing import Final
+
+import msgspec
+
+from mcs.decisions.capacity.selection import ClusterSelector, NodeChoice
+from mcs.decisions.node_fit import fits_empty_node
+from mcs.errors import BadSettings
+from mcs.events.decisions import (
+    Excluded,
+    Exclusion,
+    GroupVerdict,
+    Insufficient,
+    PodPlaced,
+)
+from mcs.events.forecasts import Forecast
+from mcs.events.observations import ObjectObserved, ProxyObserved
+from mcs.kubernetes.objects.dependencies import SERVICE_ACCOUNT
+from mcs.kubernetes.pod_templates import PodTemplate, find_objects_of_kind
+from mcs.names import Keys, get_prospective_pool
+from mcs.planning.engine import decide_until_stable
+from mcs.planning.forecast import forecast_if_quick
+from mcs.projections.prospective_nodes import build_prospective_node
+from mcs.projections.proxy import Proxy
+from mcs.projections.state import State
+from mcs.quantities import CPU, MEMORY, Resources
+from mcs.text.amounts import format_iso_time
+from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts
+
+_SUGGESTION_STEPS: Final = {CPU: 100, MEMORY: 64 * 2**20}
+"""Granularity of suggested requests. Other resources are suggested in whole units."""
+
+_TEMPORARY_EXCLUSIONS: Final = {
+    Exclusion.CLUSTER_LOST,
+    Exclusion.CLUSTER_CORDONED,
+    Exclusion.AGENT_STOPPED,
+    Exclusion.CAPACITY_UNKNOWN,
+    Exclusion.VIRTUAL_NODE_CORDONED,
+    Exclusion.BACKOFF,
+    Exclusion.NODE_NOT_READY,
+    Exclusion.NODE_CORDONED,
+}
+"""Reasons to exclude a cluster that can end without any change to the pod or the nodes."""
+
+
+class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
+    """Predicted scheduling result for the pods of one template.
+
+    Attributes:
+        starts: The number of pods that would start now, by cluster.
+        preempts: The number of lower-priority pods that they would preempt, by cluster.
+        scale_ups: The number of pods that would wait for a new node, by cluster and node pool.
+        verdicts: Each cluster's verdict on the first pod that could not be placed.
+        group: The verdict on that pod's group as a whole, if there is one.
+        could_ever_run: Whether some cluster could run that pod if nothing else were running there.
+        suggested_requests: Smaller requests with which all pods would start now, if there are any.
+        forecast: When the last pod would be placed, if the pods only have to wait for capacity.
+    """
+
+    template: PodTemplate
+    requests: Resources
+    starts: Mapping[str, int]
+    preempts: Mapping[str, int] = {}
+    scale_ups: Mapping[tuple[str, str], int] = {}
+    verdicts: tuple[ClusterVerdict, ...] = ()
+    group: GroupVerdict | None = None
+    could_ever_run: bool = True
+    suggested_requests: Resources | None = None
+    forecast: Forecast | None = None
+
+    @property
+    def waiting(self) -> int:
+        """The number of pods that would not start now."""
+        return self.template.pods - sum(self.starts.values())
+
+
+def dry_run_pods(
+    state: State, templates: Sequence[PodTemplate], source: str, keys: Keys
+) -> list[DryRunResult]:
+    """Predict the result for each template if its pods were created now in cluster `source`.
+
+    Raises:
+        BadManifest, BadGroup, BadQuantity: The pods would be rejected.
+    """
+    created = format_iso_time(state.now_ns)
+    # Pods are numbered across all templates, because two templates may have the same name.
+    numbers = count()
+    proxies_by_template = [
+        template.observe_proxies(
+            keys, numbers=islice(numbers, template.pods), source=source, created=created
+        )
+        for template in templates
+    ]
+    for pods in proxies_by_template:
+        for pod in pods:
+            state.backlog.observe(source, pod, 0)
+    placed = {
+        event.uid: event for event in decide_until_stable(state) if isinstance(event, PodPlaced)
+    }
+    answers = [
+        (_build_result(state, template, pods, placed), pods)
+        for template, pods in zip(templates, proxies_by_template, strict=True)
+        if pods
+    ]
+    last_uids = [_find_last_waiting_pod(state, answer, pods) for answer, pods in answers]
+    forecasts = forecast_if_quick(state, [uid for uid in last_uids if uid])
+    return [
+        msgspec.structs.replace(answer, forecast=forecasts.get(uid))
+        for (answer, _), uid in zip(answers, last_uids, strict=True)
+    ]
+
+
+def create_service_accounts(
+    state: State, documents: Sequence[object], source: str, namespace: str
+) -> None:
+    """Add the ServiceAccounts among the documents to the state of cluster `source`.
+
+    Pods from the same manifests can then use them. `namespace` is the default for documents that
+    declare no namespace.
+    """
+    for _, (account_namespace, name) in find_objects_of_kind(documents, SERVICE_ACCOUNT, namespace):
+        if state.objects.get(source, SERVICE_ACCOUNT, name, account_namespace) is None:
+            account = ObjectObserved(kind=SERVICE_ACCOUNT, name=name, namespace=account_namespace)
+            state.objects.observe(source, account, 0, state.observed.sequence)
+
+
+def resolve_source_cluster(state: State, asked: str) -> str:
+    """Validate the source cluster `asked`, or choose the first source cluster if it is empty.
+
+    Raises:
+        BadSettings: There is no such source cluster.
+    """
+    sources = sorted(
+        name
+        for name, member in state.membership.members.items()
+        if "source" in member.roles and not member.removed
+    )
+    if not sources:
+        raise BadSettings("no cluster has joined the federation: see `mcs status`")
+    if asked and asked not in sources:
+        raise BadSettings(f"{asked!r} is not a source cluster: use one of {', '.join(sources)}")
+    return asked or sources[0]
+
+
+def _build_result(
+    state: State,
+    template: PodTemplate,
+    pods: Sequence[ProxyObserved],
+    placed: Mapping[str, PodPlaced],
+) -> DryRunResult:
+    started = [placed[pod.uid] for pod in pods if pod.uid in placed]
+    victims = {(event.target, id) for event in started for id in event.victims}
+    answer = DryRunResult(
+        template=template,
+        requests=pods[0].requests,
+        starts=Counter(event.target for event in started if not get_prospective_pool(event.node)),
+        preempts=Counter(cluster for cluster, _ in victims),
+        scale_ups=Counter(
+            (event.target, pool) for event in started if (pool := get_prospective_pool(event.node))
+        ),
+    )
+    first_waiting = next((pod for pod in pods if pod.uid not in placed), None)
+    if first_waiting is None:
+        return answer
+    proxy, selection = state.backlog.proxies[first_waiting.uid], ClusterSelector(state, apart=True)
+    verdicts = explain_verdicts(state, selection, proxy)
+    lacking = {row.verdict.resource for row in verdicts if isinstance(row.verdict, Insufficient)}
+    if proxy.deferred_group is not None:
+        # The group is waiting for more members, so smaller requests would not help.
+        lacking.clear()
+    elif proxy.group is not None:
+        # Each member may fit on its own, so the group as a whole can lack any resource.
+        lacking |= proxy.requests.keys()
+    open_to = selection.list_allowed_clusters(state.backlog.queue.classify(proxy))
+    # The suggestion is for all pods of the template, so release the pods that were placed.
+    for event in started:
+        selection.cancel_reservation(NodeChoice(event.target, event.node), proxy.requests)
+    return msgspec.structs.replace(
+        answer,
+        verdicts=verdicts,
+        group=proxy.deferred_group,
+        could_ever_run=any(
+            _is_temporarily_excluded(row)
+            or (row.cluster in open_to and _could_run_on_empty_node(state, proxy, row.cluster))
+            for row in verdicts
+        ),
+        suggested_requests=_suggest_smaller_requests(state, selection, proxy, len(pods), lacking),
+    )
+
+
+def _find_last_waiting_pod(
+    state: State, answer: DryRunResult, pods: Sequence[ProxyObserved]
+) -> str:
+    """Return the uid of the pod that would be placed last, or "" if no forecast applies."""
+    waiting = [proxy for pod in pods if (proxy := state.backlog.proxies[pod.uid]).waits]
+    if not waiting or not answer.could_ever_run or answer.group is not None:
+        return ""
+    return max(waiting, key=lambda proxy: proxy.order).uid
+
+
+def _is_temporarily_excluded(row: ClusterVerdict) -> bool:
+    return isinstance(row.verdict, Excluded) and row.verdict.reason in _TEMPORARY_EXCLUSIONS
+
+
+def _could_run_on_empty_node(state: State, proxy: Proxy, cluster: str) -> bool:
+    """Return whether the pod fits on an empty node that the cluster has or can add."""
+    nodes = list(state.inventory.nodes.get(cluster, {}).values())
+    for (name, _), pool in state.inventory.prospects.pools.items():
+        if name == cluster:
+            nodes.append(build_prospective_node(cluster, pool.seen, ""))
+    return any(fits_empty_node(proxy.requests, proxy.constraints, node) for node in nodes)
+
+
+def _suggest_smaller_requests(
+    state: State, selection: ClusterSelector, proxy: Proxy, count: int, lacking: set[str]
+) -> Resources | None:
+    """Return the largest requests with which `count` pods fit, reducing only one resource."""
+
+    def count_fitting(requests: Resources) -> int:
+        pods = state.backlog.queue.classify(msgspec.structs.replace(proxy, requests=requests))
+        free = [
+            selection.count_replicas(pods, name) for name in selection.list_allowed_clusters(pods)
+        ]
+        return sum(free) if proxy.group is None or proxy.group.spread else max(free, default=0)
+
+    best, share = None, 0.0
+    for name in sorted(lacking & proxy.requests.keys()):
+        requested, step = proxy.requests[name], _SUGGESTION_STEPS.get(name, 1)
+        fitting = bisect_left(
+            range((requested - 1) // step),
+            True,
+            key=lambda steps: count_fitting({**proxy.requests, name: (steps + 1) * step}) < count,
+        )
+        if fitting * step / requested > share:
+            best, share = {**proxy.requests, name: fitting * step}, fitting * step / requested
+    return best

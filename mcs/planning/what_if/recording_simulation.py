@@ -1,0 +1,219 @@
+"""Simulation of a recording, optionally with another policy or other nodes, for `mcs what-if`.
+
+The recorded facts occur again at their recorded times, and the scheduler reacts with its recorded
+delays. Each pod runs for its recorded duration. The same recording always gives the same result.
+Time is measured in milliseconds since the start of the recording.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from itertools import cycle, islice
+from operator import attrgetter, itemgetter
+from typing import Final
+
+import msgspec
+
+from mcs.events.decisions import ClusterLost, ClusterRecovered, Policy, PolicyActivated
+from mcs.events.event import LogPosition
+from mcs.events.frames import ObservationFrame
+from mcs.events.observations import ClusterJoined, End, NodeObserved, OperatorCommanded
+from mcs.names import get_prospective_pool
+from mcs.planning.engine import UNLIMITED, Engine, ProgressCallback, remove_limits
+from mcs.planning.what_if.outcome import NodeLifetime, RunInterval, SchedulingOutcome
+from mcs.planning.what_if.recording import UNTIL_DONE, RecordedBinding, RecordedFact, Recording
+from mcs.projections.membership import ChannelProgress, ClusterMember
+from mcs.projections.observation_folds import OBSERVATION_FOLDS
+from mcs.projections.serialization import restore
+
+_AFTER_ALL_RESYNCS: Final = 1 << 62
+"""Resync number for added nodes. It is so high that no recorded resync removes them as stale."""
+
+_Input = RecordedFact | str | None
+"""A recorded fact, the uid of a pod that was deleted, or None to only run the scheduler."""
+
+
+class WhatIfChange(msgspec.Struct, frozen=True, kw_only=True):
+    """Differences between a what-if simulation and the recording.
+
+    Attributes:
+        policy: The placement policy to use, or an empty string for the recorded policy.
+        without: The clusters that lose all their nodes.
+        added: The number of nodes to add, by cluster. They are copies of the cluster's nodes.
+    """
+
+    policy: str = ""
+    without: tuple[str, ...] = ()
+    added: Mapping[str, int] = {}
+
+
+def simulate_recording(
+    recording: Recording, change: WhatIfChange, progress: ProgressCallback | None = None
+) -> SchedulingOutcome:
+    """Simulate a recording with a change, and return where and when its pods ran."""
+    simulation = _RecordingSimulation(recording, change)
+    simulation.run(until=recording.outcome.length_ms, progress=progress)
+    return simulation.build_outcome()
+
+
+def _clone_nodes(nodes: list[NodeLifetime], counts: Mapping[str, int]) -> list[NodeLifetime]:
+    """Return copies of each cluster's nodes, which exist for as long as it has any node."""
+    clones = []
+    for cluster, count in counts.items():
+        originals = [lifetime for lifetime in nodes if lifetime.cluster == cluster]
+        begin_ms = min(lifetime.begin_ms for lifetime in originals)
+        end_ms = max(lifetime.end_ms for lifetime in originals)
+        templates = sorted((lifetime.node for lifetime in originals), key=attrgetter("name"))
+        for number, node in enumerate(islice(cycle(templates), count), 1):
+            clone = msgspec.structs.replace(node, name=f"added-{number}")
+            clones.append(NodeLifetime(cluster, clone, begin_ms, end_ms))
+    return clones
+
+
+def _list_inputs(recording: Recording) -> list[tuple[int, _Input]]:
+    """Return the inputs of a simulation with their times, in the order in which they apply."""
+    inputs: list[tuple[int, _Input]] = [(0, None)]
+    inputs += ((fact.at_ms, fact) for fact in recording.facts)
+    inputs += ((at_ms, uid) for uid, at_ms in recording.deleted_at_ms.items())
+    inputs += ((end_ms, None) for _, end_ms in recording.scheduler_lags)
+    inputs.sort(key=itemgetter(0))
+    return inputs
+
+
+class _RecordingSimulation(Engine[int]):
+    """Simulation that takes arrivals, durations and changes of the clusters from a recording."""
+
+    ms_per_time_unit = 1
+    reports_delegates = False
+
+    def __init__(self, recording: Recording, change: WhatIfChange) -> None:
+        super().__init__(restore(recording.initial_state))
+        self._recorded = recording.outcome
+        self._change = change
+        self._lags = deque(recording.scheduler_lags)
+        self._added_nodes = _clone_nodes(self._recorded.nodes, change.added)
+        self._apply_change()
+        self._adopt_running_pods()
+        # Facts come first, because a pod can be bound in the millisecond in which it finishes.
+        self.add_inputs(_list_inputs(recording), self._apply_input, first=True)
+
+    def build_outcome(self) -> SchedulingOutcome:
+        """Return the outcome of the finished simulation."""
+        recorded, without = self._recorded, self._change.without
+        nodes = [lifetime for lifetime in recorded.nodes if lifetime.cluster not in without]
+        nodes += self._added_nodes
+        length_ms = recorded.length_ms
+        if length_ms == UNTIL_DONE:
+            length_ms = self.now
+            nodes = [msgspec.structs.replace(lifetime, end_ms=length_ms) for lifetime in nodes]
+        return SchedulingOutcome(
+            length_ms=length_ms,
+            pods=recorded.pods,
+            nodes=nodes,
+            runs=[
+                RunInterval(
+                    run.uid,
+                    run.target,
+                    run.node,
+                    run.begin,
+                    length_ms if run.end is None else run.end,
+                )
+                for run in self.runs
+            ],
+            waiting=self.get_waiting_reasons(recorded.pods),
+        )
+
+    def get_duration(self, uid: str) -> int | None:
+        """Return the pod's recorded duration, or None if it runs until it is deleted."""
+        return self._recorded.pods[uid].duration_ms
+
+    def schedule_pods(self) -> None:
+        """Run the scheduler, unless the recorded scheduler was lagging at this time."""
+        lags = self._lags
+        while lags and lags[0][1] <= self.now:
+            lags.popleft()
+        if not lags or self.now < lags[0][0]:
+            super().schedule_pods()
+
+    def _apply_change(self) -> None:
+        """Set the policy, and remove and add nodes in the initial state."""
+        state = self.state
+        self._activate_policy(state.policy)
+        for member in state.membership.members.values():
+            # No autoscaler is simulated. Nodes appear at their recorded times instead.
+            state.inventory.prospects.forget(member.name)
+            self._set_last_heartbeat(member, lost=member.lost)
+        for cluster in self._change.without:
+            for node in list(state.inventory.nodes.get(cluster, {})):
+                state.inventory.drop_node(cluster, node)
+        for added in self._added_nodes:
+            state.inventory.observe_node(added.cluster, added.node, _AFTER_ALL_RESYNCS)
+
+    def _adopt_running_pods(self) -> None:
+        """Start the pods that hold capacity in the initial state."""
+        state, without = self.state, self._change.without
+        holding = [
+            placement for placement in state.ledger.placements.values() if placement.holds_capacity
+        ]
+        for placement in holding:
+            charge = state.inventory.placed.get(placement.id)
+            if placement.uid not in self._recorded.pods:
+                # The pod was already leaving when the recording began.
+                self.end_pod(placement.uid, End.DELETED)
+            elif charge is None or get_prospective_pool(charge.node) or placement.target in without:
+                # The pod's node does not exist in this simulation, so the pod waits again.
+                self.remove_delegate(placement, End.NEVER_CREATED)
+            else:
+                self.start_pod(placement.uid, placement.id, placement.target, charge.node)
+
+    def _apply_input(self, item: _Input) -> None:
+        if item is None:
+            return
+        if isinstance(item, str):
+            pod = self._recorded.pods.get(item)
+            self.delete_pod(item, pod.grace_ms if pod is not None else 0)
+            return
+        membership = self.state.membership
+        match item.event:
+            case ObservationFrame() as frame:
+                self._fold_frame(frame, item.sequence)
+            case RecordedBinding() as binding:
+                self._apply_binding(binding)
+            case OperatorCommanded() as command:
+                membership.command(command)
+            case PolicyActivated() as activated:
+                self._activate_policy(activated.policy)
+            case ClusterLost() | ClusterRecovered() as decision:
+                membership.decide(decision)
+                member = membership.members[decision.cluster]
+                self._set_last_heartbeat(member, lost=isinstance(decision, ClusterLost))
+
+    def _fold_frame(self, frame: ObservationFrame, sequence: int) -> None:
+        state = self.state
+        state.observed = LogPosition(sequence=sequence)
+        if isinstance(frame.events[0], ClusterJoined):
+            state.membership.admit(frame, sequence, "", state.elapsed_ms)
+        member = state.membership.members[frame.cluster]
+        channel = member.channels.setdefault(frame.channel, ChannelProgress())
+        for event in frame.events:
+            if not (isinstance(event, NodeObserved) and frame.cluster in self._change.without):
+                OBSERVATION_FOLDS[type(event)](state, frame, channel.resync, event)
+
+    def _activate_policy(self, recorded: Policy) -> None:
+        score = self._change.policy or recorded.score
+        self.state.policy = remove_limits(msgspec.structs.replace(recorded, score=score))
+
+    def _set_last_heartbeat(self, member: ClusterMember, *, lost: bool) -> None:
+        """Set a cluster's last heartbeat so that the scheduler agrees on whether it is lost."""
+        # The timeout is UNLIMITED seconds, so a lost cluster gets a heartbeat twice that old.
+        member.last_seen_ms = -2000 * UNLIMITED if lost else self.state.elapsed_ms
+
+    def _apply_binding(self, binding: RecordedBinding) -> None:
+        """Move a pod to the node that kube-scheduler chose, if it was placed as recorded."""
+        run, placement = self.running.get(binding.uid), self.state.ledger.get_live(binding.uid)
+        if run is None or placement is None:
+            return
+        if (run.begin, run.target, run.node) == binding.reservation:
+            run.node = binding.node
+            self.state.inventory.charge(placement.id, run.target, run.node, binding.requests)

@@ -1,0 +1,112 @@
+"""Report of `mcs what-if`, with one column for each recorded or simulated outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import msgspec
+from rich.console import Group, RenderableType
+from rich.table import Table
+
+from mcs.planning.statistics import format_wait, shorten_resource_name
+from mcs.planning.what_if.outcome import ClusterStatistics, OutcomeDifference, OutcomeStatistics
+from mcs.projections.timeline import Sample
+from mcs.text.rich_text import to_rich_text
+from mcs.text.styled_text import StyledText, build_text, cluster, join_texts, quiet, verb
+from mcs.text.tables import create_table
+
+_MAX_LISTED_MOVES: Final = 6
+_WAIT_TITLES: Final = ("no wait", "mean wait", "p50", "p90", "p99", "max")
+_EMPTY_CLUSTER: Final = ClusterStatistics(pods=0, nodes=0, unused=0)
+
+
+class OutcomeColumn(msgspec.Struct, frozen=True, kw_only=True):
+    """One outcome in the report of `mcs what-if`.
+
+    Attributes:
+        name: The column title, which describes what was changed.
+        figures: The statistics of the outcome.
+        line: The numbers of running and waiting pods over time. Times are Unix milliseconds for a
+            log, and milliseconds since the start for a trace.
+        compared: The difference from the baseline outcome, or None for the first column.
+    """
+
+    name: str
+    figures: OutcomeStatistics
+    line: list[Sample]
+    compared: OutcomeDifference | None = None
+
+
+class WhatIfReport(msgspec.Struct, frozen=True, kw_only=True):
+    """Result of `mcs what-if`. The RFC 3339 times `begin` and `end` are empty for a trace."""
+
+    begin: str
+    end: str
+    pods: int
+    notes: list[str]
+    outcomes: list[OutcomeColumn]
+
+
+def render_what_if_report(answer: WhatIfReport) -> RenderableType:
+    """Render the result of `mcs what-if` for the terminal."""
+    return Group(
+        *(to_rich_text(build_text(quiet(note))) for note in answer.notes),
+        _build_statistics_table(answer.outcomes),
+        _build_cluster_table(answer.outcomes),
+        *(
+            to_rich_text(_describe_difference(column.name, column.compared))
+            for column in answer.outcomes
+            if column.compared is not None
+        ),
+    )
+
+
+def _build_statistics_table(columns: Sequence[OutcomeColumn]) -> Table:
+    statistics = [column.figures for column in columns]
+    names = [column.name for column in columns]
+    table = create_table("pods", *names, right=names)
+
+    def add_row(title: str, cells: Iterable[str]) -> None:
+        table.add_row(to_rich_text(build_text(title)), *cells)
+
+    add_row("ran", [f"{stats.ran:,}" for stats in statistics])
+    add_row("still waiting", [f"{stats.waiting:,}" for stats in statistics])
+    wait_columns = (stats.waits.format_cells() for stats in statistics)
+    for title, *cells in zip(_WAIT_TITLES, *wait_columns, strict=True):
+        add_row(title, cells)
+    add_row("remote", [f"{stats.remote / max(1, stats.ran):.0%}" for stats in statistics])
+    for resource in dict.fromkeys(name for stats in statistics for name in stats.used):
+        fractions = [f"{stats.used.get(resource, 0):.1%}" for stats in statistics]
+        add_row(f"{shorten_resource_name(resource)} used", fractions)
+    if any(stats.price is not None for stats in statistics):
+        add_row("price", [f"{stats.price or 0:,.2f}" for stats in statistics])
+    return table
+
+
+def _build_cluster_table(columns: Sequence[OutcomeColumn]) -> Table:
+    """Build the table of how many pods ran in each cluster and how many nodes ran no pod."""
+    names = [column.name for column in columns]
+    table = create_table("cluster", *names, right=names)
+    for name in sorted({name for column in columns for name in column.figures.clusters}):
+        cells = []
+        for column in columns:
+            stats = column.figures.clusters.get(name, _EMPTY_CLUSTER)
+            unused = f", {stats.unused} of {stats.nodes} nodes unused" if stats.unused else ""
+            cells.append(f"{stats.pods:,}{unused}")
+        table.add_row(to_rich_text(build_text(cluster(name))), *cells)
+    return table
+
+
+def _describe_difference(name: str, difference: OutcomeDifference) -> StyledText:
+    """Describe how many pods changed their cluster compared with the baseline, and their waits."""
+    same = f"{difference.same:,} of {difference.both:,} pods run in the same cluster"
+    waits = f"waits differ by {format_wait(difference.waits_differ_s)} on average"
+    moves = [
+        build_text(f"{count:,} ", cluster(old), " → ", cluster(new))
+        for old, new, count in difference.moved[:_MAX_LISTED_MOVES]
+    ]
+    if unlisted := sum(count for *_, count in difference.moved[_MAX_LISTED_MOVES:]):
+        moves.append(build_text(f"{unlisted:,} others"))
+    moved = build_text(", the others move (", join_texts(moves), ")") if moves else ""
+    return build_text(verb(name), f": {same}", moved, f"; {waits}")

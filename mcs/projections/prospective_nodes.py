@@ -1,0 +1,154 @@
+"""Prospective nodes, which autoscalers can still add to the node pools of their clusters.
+
+Placement considers these nodes after it found no free capacity on real nodes. Reservations on them
+are kept in the inventory's usage tables, under the names of the prospective nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from collections.abc import Set as AbstractSet
+from typing import Final
+
+import msgspec
+
+from mcs.events.observations import NodePoolObserved
+from mcs.names import PROSPECTIVE_NODE_PREFIX, format_prospective_node_name
+from mcs.projections.added_fields import always_hashed
+from mcs.projections.digest import TableDigest
+from mcs.projections.node_usage import NodeUsageTable
+from mcs.projections.nodes import NodeState
+from mcs.quantities import EPHEMERAL_STORAGE, Resources
+
+MAX_NODES: Final = 100
+"""The most prospective nodes per pool. More are offered as these become real nodes."""
+
+_LINUX: Final = {"kubernetes.io/os": "linux"}
+_DISK: Final = {EPHEMERAL_STORAGE: 1 << 50}
+"""The disk size assumed for a pool that declares none, so that any pod's request fits."""
+
+
+@always_hashed("resync")
+class PoolState(msgspec.Struct, gc=False):
+    """A scalable node pool as last observed, with the last `resync` that listed it."""
+
+    cluster: str
+    seen: NodePoolObserved
+    resync: int = 0
+
+
+def is_prospective(node: str) -> bool:
+    """Return whether a node name belongs to a prospective node instead of a real one."""
+    return node[:1] == PROSPECTIVE_NODE_PREFIX
+
+
+def build_prospective_node(cluster: str, pool: NodePoolObserved, name: str) -> NodeState:
+    """Return the node that a pool would get if it scaled up."""
+    return NodeState(
+        cluster=cluster,
+        name=name,
+        allocatable=_DISK | pool.allocatable,
+        labels=_LINUX | pool.labels,
+        taints=pool.taints,
+        ready=True,
+        cordoned=False,
+        pool=pool.name,
+    )
+
+
+class ProspectiveNodes:
+    """The nodes that autoscalers can still add. It implements `NodeTable`.
+
+    The constructor takes the inventory's usage tables, and a function that creates a missing one.
+
+    Attributes:
+        pools: The node pools that can scale up, by cluster and name.
+        nodes: The prospective nodes, by cluster and name.
+    """
+
+    packs = True
+
+    def __init__(
+        self, usage: dict[str, NodeUsageTable], usage_of: Callable[[str], NodeUsageTable]
+    ) -> None:
+        self.pools: dict[tuple[str, str], PoolState] = {}
+        self.nodes: dict[str, dict[str, NodeState]] = {}
+        self.usage = usage
+        self.cache: object | None = None
+        self._usage_of = usage_of
+        self._backed_off: AbstractSet[tuple[str, str]] = frozenset()
+        self._digest: TableDigest[tuple[str, str]] = TableDigest()
+
+    def observe(self, cluster: str, event: NodePoolObserved, resync: int) -> None:
+        """Add or update a node pool, or drop it if it cannot scale up."""
+        if not event.allocatable:
+            self.drop(cluster, event.name)
+            return
+        self.pools[cluster, event.name] = PoolState(cluster, event, resync)
+        self.update_nodes(cluster, event.name)
+
+    def drop(self, cluster: str, name: str) -> None:
+        """Remove a node pool. Reservations on its nodes remain until their delegates are bound."""
+        if self.pools.pop((cluster, name), None) is not None:
+            self.update_nodes(cluster, name)
+
+    def forget(self, cluster: str) -> None:
+        """Remove all node pools of a cluster, or of every cluster if the name is empty."""
+        for key in list(self.pools):
+            if cluster in {"", key[0]}:
+                self.drop(*key)
+
+    def sweep(self, cluster: str, resync: int) -> None:
+        """Remove the node pools of a cluster that a full resync did not list."""
+        for key, pool in list(self.pools.items()):
+            if key[0] == cluster and pool.resync < resync:
+                self.drop(*key)
+
+    def set_backed_off(self, pools: AbstractSet[tuple[str, str]]) -> None:
+        """Set the pools that are backed off, as (cluster, name) pairs, and hide their nodes."""
+        changed, self._backed_off = pools ^ self._backed_off, pools
+        for key in sorted(changed):
+            self.update_nodes(*key)
+
+    def get_used(self, cluster: str, node: str) -> Resources:
+        """Return the non-zero amounts reserved on a node, with the pod count under `pods`."""
+        return self.usage[cluster].get_used(node)
+
+    def list_overcommitments(self, _cluster: str) -> list[Resources]:
+        """Return an empty list, because only real nodes can be overcommitted."""
+        return []
+
+    def digest(self) -> tuple[str, ...]:
+        """Return the digest of the node pools as a tuple, which is empty if there are no pools."""
+        digest = self._digest.compute(self.pools.get)
+        # Versions before schema 4 have no such digest, and their state digests must stay valid.
+        return (digest,) if self.pools else ()
+
+    def update_nodes(self, cluster: str, name: str) -> None:
+        """Recompute a pool's prospective nodes from its limit and its reservations."""
+        self._digest.touch((cluster, name))
+        nodes, usage = self.nodes.setdefault(cluster, {}), self._usage_of(cluster)
+        offered = self._build_nodes(cluster, name, usage)
+        for old in [old for old, node in nodes.items() if node.pool == name]:
+            if old not in offered:
+                del nodes[old]
+                usage.observe(old, exists=False)
+        for node_name, node in offered.items():
+            if nodes.get(node_name) != node:
+                nodes[node_name] = node
+                usage.observe(node_name, exists=True)
+
+    def _build_nodes(self, cluster: str, name: str, usage: NodeUsageTable) -> dict[str, NodeState]:
+        """Return the nodes that a pool can currently add, by name."""
+        pool = self.pools.get((cluster, name))
+        if pool is None or (cluster, name) in self._backed_off:
+            return {}
+        seen = pool.seen
+        names = [format_prospective_node_name(name, number) for number in range(1, MAX_NODES + 1)]
+        # Nodes with reservations come first, because the autoscaler is already adding them.
+        names.sort(key=lambda node_name: not usage.get_used(node_name))
+        count = max(0, seen.limit - seen.nodes) if seen.limit else 1
+        return {
+            node_name: build_prospective_node(cluster, seen, node_name)
+            for node_name in names[:count]
+        }

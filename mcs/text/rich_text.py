@@ -1,0 +1,15 @@
+"""Conversion of styled text to `rich.text.Text` for terminal output."""
+
+from __future__ import annotations
+
+from rich.text import Text
+
+from mcs.text.styled_text import StyledText
+
+
+def to_rich_text(words: StyledText, *, cut: bool = False) -> Text:
+    """Convert styled text to a `rich` Text, which is truncated to one line if `cut` is set."""
+    text = Text(no_wrap=cut, overflow="ellipsis" if cut else "fold")
+    for span in words:
+        text.append(*span)
+    return text

@@ -1,0 +1,140 @@
+"""Cycles are recomputed, claims are checked, and cycles under other rules are skipped."""
+
+import msgspec
+import pytest
+
+from mcs.decisions.recomputation import (
+    Reproducibility,
+    find_claim_problem,
+    get_reproducibility,
+    recompute_cycle,
+)
+from mcs.events.decisions import Policy, PolicyActivated, SchedulerClaimed, SchedulerHeartbeat
+from mcs.events.frames import SCHEMA, DecisionFrame
+from mcs.projections.decision_folds import fold_decision
+from mcs.projections.state import RULES, State
+from tests.log_builder import World, node, proxy
+
+
+def world(score="most-replicas"):
+    made = World(Policy(score=score))
+    made.join("c1", node("n1"))
+    made.join("c2", node("n1", cpu=9000))
+    made.proxies("c1", proxy("u1"))
+    return made
+
+
+def claim(*events, term=2):
+    return DecisionFrame(
+        term=term,
+        cycle=2,
+        based_on=0,
+        previous="",
+        observations_digest="",
+        state_digest="",
+        events=(SchedulerClaimed(term=term, id="x"), *events),
+    )
+
+
+def activated(**fields):
+    fields = {"rules": RULES, "schema": SCHEMA, "version": "t", "policy": Policy(), **fields}
+    return PolicyActivated(**fields)
+
+
+@pytest.mark.parametrize(
+    ("score", "target"), [("most-replicas", "c2"), ("prefer-home", "c1"), ("prefer:c2", "c2")]
+)
+def test_a_cycle_is_recomputed_byte_for_byte(score, target):
+    made = world(score)
+    before = made.replay()
+    made.cycle()
+    _, subject, data, frame = made.decisions[-1]
+
+    assert frame.events[0].target == target
+    assert get_reproducibility(before, frame) is Reproducibility.DECIDED
+    assert recompute_cycle(before, frame).messages == ((subject, data),)
+
+
+def test_cycles_of_a_scheduler_that_replaced_a_newer_one_are_not_recomputed():
+    made = world()
+    made.mark()
+    _, _, _, frame = made.decisions[-1]
+    older = PolicyActivated(rules=RULES, schema=2, version="t", policy=Policy())
+    fold_decision(made.state, older, made.state.decided.sequence)
+    assert get_reproducibility(made.state, frame) is Reproducibility.FOREIGN_RULES
+
+    fold_decision(made.state, activated(), made.state.decided.sequence)
+    assert get_reproducibility(made.state, frame) is Reproducibility.DECIDED
+
+
+def test_a_cycle_without_decisions_is_recomputed_as_a_heartbeat():
+    made = World()
+    before = made.replay()
+    made.mark()
+
+    (message,) = recompute_cycle(before, made.decisions[-1][3]).messages
+
+    assert message == made.decisions[-1][1:3]
+
+
+def test_the_frame_of_a_claim_is_recomputed_except_for_the_claim():
+    _, subject, data, frame = World().decisions[0]
+
+    assert get_reproducibility(State(), frame) is Reproducibility.CLAIMED
+    assert recompute_cycle(State(), frame).messages == ((subject, data),)
+
+
+@pytest.mark.parametrize("newer", [{"rules": RULES + 1}, {"schema": SCHEMA + 1}])
+def test_decisions_by_newer_rules_cannot_be_recomputed(newer):
+    state = world().state
+    frame = claim(activated(**newer))
+    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
+
+    state.rules, state.schema = newer.get("rules", RULES), newer.get("schema", SCHEMA)
+    mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
+    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
+
+
+def test_decisions_under_a_newer_versions_policy_cannot_be_recomputed():
+    state, greenest = world().state, Policy(score="greenest")
+    frame = claim(activated(policy=greenest))
+    assert get_reproducibility(state, frame) is Reproducibility.FOREIGN_RULES
+
+    state.policy = greenest
+    mark = msgspec.structs.replace(frame, events=(SchedulerHeartbeat(),))
+    assert get_reproducibility(state, mark) is Reproducibility.FOREIGN_RULES
+    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
+
+
+def test_a_claim_that_reactivates_the_current_rules_is_recomputed():
+    state = world().state
+    state.rules = RULES + 1
+
+    assert get_reproducibility(state, claim(activated())) is Reproducibility.CLAIMED
+
+
+@pytest.mark.parametrize(
+    ("frame", "problem"),
+    [
+        (claim(), ""),
+        (claim(activated(policy=Policy(backoff_s=1))), ""),
+        (claim(term=3), "a claim of term 3 follows term 1"),
+        (claim(activated()), "a claim activates the policy that is active already"),
+        (
+            claim(SchedulerHeartbeat()),
+            "the cycle of a claim has decisions other than a single policy activation",
+        ),
+        (
+            msgspec.structs.replace(
+                claim(), events=(SchedulerHeartbeat(), SchedulerClaimed(term=2, id="x"))
+            ),
+            "a claim follows another decision in its cycle",
+        ),
+    ],
+)
+def test_invalid_claims_are_reported(frame, problem):
+    assert find_claim_problem(world().state, frame) == problem
+
+
+def test_the_first_claim_must_activate_a_policy():
+    assert find_claim_problem(State(), claim(term=1)) == "the first claim activates no policy"

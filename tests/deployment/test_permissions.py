@@ -1,0 +1,84 @@
+"""The documented table of permissions matches the manifests."""
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from mcs.deployment.manifests import render_agent_manifests
+from mcs.deployment.permissions import PermissionScope, list_agent_permissions
+from mcs.deployment.rbac import build_agent_rbac
+from mcs.deployment.workloads import DeploymentSettings
+from mcs.names import Keys
+
+RIGHTS_PAGE = Path(__file__).parents[2] / "docs" / "rights.md"
+KEYS = Keys()
+PERMISSIONS = list_agent_permissions(KEYS)
+READS = {"get", "list", "watch"}
+
+
+def row(permission):
+    named = f" `{'`, `'.join(permission.names)}`" if permission.names else ""
+    roles = " and ".join(permission.roles) or "any"
+    cells = [
+        ", ".join(permission.verbs),
+        ", ".join(permission.resources) + named,
+        roles,
+        permission.reason,
+        permission.limited_by,
+    ]
+    return f"| {' | '.join(cells)} |".replace("|  |", "| |")
+
+
+@pytest.mark.parametrize("scope", PermissionScope, ids=lambda each: each.name)
+def test_the_documentation_lists_every_permission_of_the_agent(scope):
+    _, _, after = RIGHTS_PAGE.read_text().partition(f"\n### In {scope.value}\n")
+    listed = [line for line in after.partition("\n#")[0].splitlines() if line.startswith("| ")]
+
+    assert listed[1:] == [
+        row(permission) for permission in PERMISSIONS if permission.scope is scope
+    ]
+
+
+def test_the_manifests_grant_exactly_the_permissions_in_the_table():
+    granted = {
+        (group, resource, verb, tuple(rule.get("resourceNames", ())))
+        for role in build_agent_rbac("mcs-system", KEYS)
+        for rule in role.get("rules", ())
+        for group in rule["apiGroups"]
+        for resource in rule["resources"]
+        for verb in rule["verbs"]
+    }
+    assert granted == {
+        (permission.group, resource, verb, tuple(permission.names))
+        for permission in PERMISSIONS
+        for resource in permission.resources
+        for verb in permission.verbs
+    }
+    assert "*" not in json.dumps(build_agent_rbac("mcs-system", KEYS))
+
+
+def test_every_write_permission_outside_opted_in_namespaces_is_restricted():
+    settings = DeploymentSettings(image="i", namespace="mcs-system", nats="n")
+    manifests = yaml.safe_load_all(render_agent_manifests(settings, cluster="c1"))
+    policies = {
+        each["metadata"]["name"]: each["spec"]["matchConstraints"]["resourceRules"]
+        for each in manifests
+        if each["kind"] == "ValidatingAdmissionPolicy"
+    }
+    for permission in PERMISSIONS:
+        stores = not all(each.endswith("reviews") for each in permission.resources)
+        limited = permission.scope in {
+            PermissionScope.OPTED_IN,
+            PermissionScope.ADMIN_BOUND,
+            PermissionScope.OWN_NAMESPACE,
+        }
+        if limited or READS.issuperset(permission.verbs) or not stores:
+            continue
+        assert permission.names or permission.limited_by or permission.group == KEYS.domain, (
+            permission
+        )
+        for name in filter(None, permission.limited_by.split(", ")):
+            covered = {resource for rule in policies[name] for resource in rule["resources"]}
+            assert covered.issuperset(permission.resources)

@@ -1,0 +1,142 @@
+"""Tests of the search for the minimum number of nodes, on workloads with a known answer."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from mcs.planning.estimate.minimum_nodes import (
+    ClusterNode,
+    bisect_node_count,
+    find_minimum_nodes,
+    find_peak_pods,
+)
+from mcs.planning.workload import create_random
+from tests.planning.workloads import GPU, cluster, node, pod, workload
+
+POLICY = "most-replicas"
+
+
+def count_nodes(simulated, **options):
+    return find_minimum_nodes(simulated, POLICY, seed=0, trials=3, **options)
+
+
+def node_filling_pods(source, at, count):
+    """Build `count` pods that each need a whole node."""
+    return [pod(f"{source}-{at}-{each}", source, at=at, cpu=4000) for each in range(count)]
+
+
+def clusters(*sizes):
+    return [
+        cluster(f"c{number}", *(node(f"n{each}") for each in range(size)))
+        for number, size in enumerate(sizes, 1)
+    ]
+
+
+def test_peaks_at_different_times_share_nodes_only_in_a_federation():
+    simulated = workload(
+        *node_filling_pods("c1", 0, 3), *node_filling_pods("c2", 50, 3), clusters=clusters(4, 4)
+    )
+
+    counts = count_nodes(simulated)
+
+    assert (counts.separate, counts.federation) == (6, 3)
+    assert (counts.nodes, counts.left_out) == (8, 0)
+
+
+def test_a_federation_saves_no_nodes_if_peaks_coincide():
+    simulated = workload(
+        *node_filling_pods("c1", 0, 3), *node_filling_pods("c2", 0, 3), clusters=clusters(4, 4)
+    )
+
+    counts = count_nodes(simulated)
+
+    assert (counts.separate, counts.federation) == (6, 6)
+
+
+def test_the_nodes_of_a_cluster_that_is_too_small_are_cloned():
+    simulated = workload(*node_filling_pods("c1", 0, 5), clusters=clusters(2, 4))
+
+    counts = count_nodes(simulated)
+
+    assert (counts.separate, counts.federation) == (5, 5)
+
+
+def test_a_federation_of_one_cluster_saves_no_nodes():
+    nodes = [node("a", cpu=9000), node("b"), node("c", memory=9)]
+    pods = [pod("x", cpu=9000), pod("y", memory=9), *node_filling_pods("c1", 0, 3)]
+
+    counts = count_nodes(workload(*pods, clusters=[cluster("c1", *nodes)]))
+
+    assert counts.federation == counts.separate
+
+
+def test_a_pod_that_fits_on_no_node_of_its_source_is_ignored_in_both_counts():
+    both = [cluster("c1", node()), cluster("c2", node(**{GPU: 1}))]
+    simulated = workload(pod("a", "c1", **{GPU: 1}), pod("b", "c1"), clusters=both)
+
+    counts = count_nodes(simulated)
+
+    assert (counts.separate, counts.federation, counts.left_out) == (1, 1, 1)
+
+
+def test_peak_demand_is_found_for_each_resource():
+    cpu, memory = pod("cpu", at=0, cpu=4000), pod("memory", at=50, cpu=100, memory=8)
+    short = pod("between", at=20, cpu=100)
+
+    assert find_peak_pods(workload(cpu, short, memory)) == ((cpu,), (memory,))
+    assert find_peak_pods(workload(cpu, pod("same", memory=1))) == ((cpu, pod("same", memory=1)),)
+
+
+def test_the_nodes_must_suffice_for_both_the_cpu_and_the_memory_peak():
+    nodes = [node("a", cpu=4000, memory=1), node("b", cpu=1000, memory=9)]
+    pods = [pod("cpu", at=0, cpu=4000), pod("memory", at=50, cpu=1000, memory=9)]
+
+    assert count_nodes(workload(*pods, clusters=[cluster("c1", *nodes)])).federation == 2
+
+
+def test_a_pod_may_start_in_the_second_in_which_another_ends():
+    assert find_peak_pods(workload(pod("a", lasts=10), pod("b", at=10, lasts=10))) == ((pod("a"),),)
+
+
+def test_an_empty_workload_needs_no_node():
+    counts = count_nodes(workload(clusters=clusters(2, 2)))
+
+    assert (counts.separate, counts.federation) == (0, 0)
+
+
+def test_progress_is_reported_for_every_attempt():
+    attempts = []
+    simulated = workload(*node_filling_pods("c1", 0, 2), clusters=clusters(4))
+    count_nodes(simulated, progress=lambda: attempts.append(1))
+
+    assert len(attempts) > 3
+
+
+@given(st.integers(1, 40), st.integers(1, 60), st.integers(0, 5))
+def test_bisection_finds_the_smallest_number_that_is_enough(count, needed, seed):
+    places = [ClusterNode("c1", node(f"n{number}")) for number in range(count)]
+
+    counts = bisect_node_count(
+        places,
+        lambda some: len(some) >= needed,
+        create_random("x", seed),
+        trials=3,
+        max_copies=needed,
+    )
+
+    assert counts == [needed] * 3
+
+
+@given(st.sets(st.integers(0, 19), min_size=1), st.integers(0, 5))
+def test_each_trial_shuffles_the_nodes(needed, seed):
+    places = [ClusterNode("c1", node(f"n{number}")) for number in range(20)]
+    names = {f"n{number}" for number in needed}
+
+    counts = bisect_node_count(
+        places,
+        lambda some: names <= {place.node.name for place in some},
+        create_random("x", seed),
+        trials=5,
+        max_copies=1,
+    )
+
+    assert all(len(needed) <= each <= 20 for each in counts)

@@ -1,0 +1,254 @@
+"""Tests of simulating a recorded log, both unchanged and with changes."""
+
+import msgspec
+import pytest
+
+from mcs.events.constraints import Dependency
+from mcs.events.decisions import Policy
+from mcs.events.observations import (
+    DelegateGone,
+    End,
+    NodePoolObserved,
+    ObjectObserved,
+    Phase,
+    ProxyDeleting,
+    ProxyGone,
+)
+from mcs.log.moments import find, parse_moment
+from mcs.log.reader import Ends, fold
+from mcs.planning.estimate.metrics import compute_metrics
+from mcs.planning.estimate.synthetic import MODELS, WorkloadSize, generate_workload
+from mcs.planning.estimate.workload_simulation import simulate_workload
+from mcs.planning.what_if.outcome import compare_outcomes, compute_statistics
+from mcs.planning.what_if.recorder import Recorder
+from mcs.planning.what_if.recording import Recording, create_recording, speed_up_recording
+from mcs.planning.what_if.recording_simulation import WhatIfChange, simulate_recording
+from mcs.projections.state import State
+from tests.log_builder import World, delegate, deleted, node, proxy
+from tests.planning.histories import LaggingWorld, RunningPodsWorld, generate_busy_log
+from tests.random_histories import RandomWorld
+from tests.stored_log import StoredLog
+
+
+async def record(world, at="") -> Recording:
+    """Create a recording of a log, from its first message or from the point in time `at`."""
+    log, state = StoredLog.of(world), State()
+    ends, begin_ms = await Ends.of(log), world.observations[0][2] // 1_000_000
+    if at:
+        moment = await find(log, parse_moment(at, 0.0), ends, 0.0)
+        await fold(log, state, moment.ends)
+        begin_ms = moment.time_ns // 1_000_000
+    recorder = Recorder(begin_ms)
+    state.add_listener(recorder)
+    await fold(log, state, ends)
+    return recorder.recording(world.now_ns // 1_000_000)
+
+
+@pytest.mark.parametrize("at", ["", "dec:70"])
+async def test_an_unchanged_simulation_reproduces_the_recorded_outcome(at):
+    recording = await record(generate_busy_log(2, pods=100), at)
+    again = simulate_recording(recording, WhatIfChange())
+    assert len(again.runs) > 40
+    assert compute_statistics(again).waits.max_s > 20
+    assert sorted(again.runs, key=str) == sorted(recording.outcome.runs, key=str)
+    assert again.waiting.keys() == recording.outcome.waiting.keys()
+
+
+@pytest.mark.parametrize("at", ["", "dec:40"])
+# With seed 18, a pod finishes in the millisecond in which it is bound.
+@pytest.mark.parametrize("seed", [*range(5), 18])
+@pytest.mark.e2e
+async def test_the_recorded_outcome_is_reproduced_despite_lags_and_other_bindings(seed, at):
+    recording = await record(LaggingWorld(seed, pods=120), at)
+    again = simulate_recording(recording, WhatIfChange())
+    assert len(again.runs) > 60
+    assert sorted(again.runs, key=str) == sorted(recording.outcome.runs, key=str)
+
+
+async def test_node_usage_follows_the_binding_and_not_the_reservation():
+    world = World()
+    world.join("c1", node("n1"), node("n2"))
+    world.proxies("c1", proxy("u1"), proxy("u2"))
+    booked = world.cycle()
+    running = (delegate(each.placement, phase=Phase.RUNNING, node="n2") for each in booked)
+    world.delegates("c1", "c1", *running)
+    recording = await record(world)
+    assert {each.node for each in booked} == {"n1", "n2"}
+    assert compute_statistics(recording.outcome).clusters["c1"].unused == 1
+    assert (
+        compute_statistics(simulate_recording(recording, WhatIfChange())).clusters["c1"].unused == 1
+    )
+
+
+async def test_simulated_pods_wait_during_a_recorded_scheduler_outage():
+    world = RunningPodsWorld()
+    world.join("c1", node("n1"))
+    world.lasts["u1"] = 10
+    world.proxies("c1", proxy("u1"))
+    world.wait(30)
+    world.settle()
+    world.wait(20)
+    recording = await record(world)
+    for change in (WhatIfChange(), WhatIfChange(added={"c1": 1})):
+        assert compute_statistics(simulate_recording(recording, change)).waits.max_s == 30
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_simulating_a_random_log_is_deterministic(seed):
+    world = RandomWorld(seed).run(200)
+    for at in ("", f"dec:{len(world.decisions) // 2}"):
+        recording = await record(world, at)
+        for change in (WhatIfChange(), WhatIfChange(policy="binpack", without=("c1",))):
+            first, second = (
+                msgspec.json.encode(simulate_recording(recording, change)) for _ in range(2)
+            )
+            assert first == second
+
+
+async def test_pods_move_to_other_clusters_when_a_cluster_loses_its_nodes():
+    world = RunningPodsWorld()
+    world.join("c1", node("n1", cpu=4000))
+    world.join("c2", node("n2", cpu=1000))
+    world.submit("c1", ("early", 60, 500))
+    world.wait(10)
+    world.submit("c1", ("late", 60, 500), ("large", 60, 2000))
+    world.wait(100)
+    recording = await record(world, "dec:3")
+
+    without = simulate_recording(recording, WhatIfChange(without=("c1",)))
+    assert {stay.uid: stay.target for stay in without.runs} == {"early": "c2", "late": "c2"}
+    assert without.waiting.keys() == {"large"}
+    assert compare_outcomes(recording.outcome, without).moved == [("c1", "c2", 2)]
+
+    more = simulate_recording(recording, WhatIfChange(without=("c1",), added={"c2": 1}))
+    assert compute_statistics(more).clusters["c2"].nodes == 2
+    # The added node is a copy of the existing node, so it is also too small.
+    assert more.waiting.keys() == {"large"}
+
+
+async def test_a_pod_that_never_ran_gets_the_duration_of_other_pods():
+    world = RunningPodsWorld()
+    world.join("c1", node("n1", cpu=1000))
+    world.submit("c1", ("short", 10, 1000))
+    world.wait(20)
+    world.submit("c1", ("long", 10_000, 1000))
+    world.submit("c1", ("next", 99, 1000), ("then", 99, 1000))
+    world.wait(30)
+    more = simulate_recording(await record(world), WhatIfChange(added={"c1": 1}))
+    begun = {stay.uid: stay.begin_ms // 1000 for stay in more.runs}
+    assert begun == {"short": 0, "long": 20, "next": 20, "then": 30}
+
+
+async def test_added_nodes_count_only_from_when_their_cluster_joined():
+    world = RunningPodsWorld()
+    world.join("c1", node("n1", cpu=1000))
+    world.wait(1000)
+    world.join("c2", node("n2", cpu=1000))
+    world.submit("c2", ("first", 100, 1000), ("second", 100, 1000))
+    world.wait(100)
+    more = simulate_recording(await record(world), WhatIfChange(without=("c1",), added={"c2": 1}))
+    assert compute_statistics(more).used["cpu"] == pytest.approx(1, abs=0.01)
+
+
+async def test_a_deleted_pod_leaves_at_its_recorded_deletion_time():
+    world = RunningPodsWorld()
+    world.join("c1", node("n1", cpu=1000))
+    world.submit("c1", ("web", 10_000, 1000))
+    world.submit("c1", ("waits", 5, 1000), ("given-up", 5, 1000))
+    world.wait(30)
+    named = [
+        {"uid": uid, "namespace": "default", "name": f"pod-{uid}"} for uid in ("given-up", "web")
+    ]
+    world.proxies("c1", *(ProxyDeleting(**each, grace_s=0) for each in named))
+    world.proxies("c1", *(ProxyGone(**each) for each in named))
+    recording = await record(world)
+    again = simulate_recording(recording, WhatIfChange())
+    (web, waits) = again.runs
+    assert (web.uid, web.end_ms // 1000) == ("web", 30)
+    assert (waits.uid, waits.begin_ms // 1000) == ("waits", 30)
+    assert not again.waiting
+
+
+@pytest.mark.parametrize(("lost", "ends_s"), [(False, 90), (True, 60)])
+async def test_the_recorded_termination_time_applies_unless_the_cluster_was_lost(lost, ends_s):
+    world = RunningPodsWorld(Policy(lost_after_s=40 if lost else 1000))
+    world.join("c1", node("n1", cpu=1000))
+    world.join("c2", node("n2", cpu=2000))
+    world.submit("c1", ("web", 10_000, 1000))
+    for second in range(1, 91):
+        world.heartbeat("c1")
+        world.wait(1)
+        if second == 60:
+            world.proxies("c1", deleted("web"))
+        world.settle()
+    gone = DelegateGone(placement="web.1", namespace="default", name="d", end=End.DELETED)
+    world.delegates("c2", "c1", gone)
+    world.wait(10)
+    (stay,) = simulate_recording(await record(world), WhatIfChange(without=("c2",))).runs
+    assert (stay.target, stay.end_ms // 1000) == ("c1", ends_s)
+
+
+async def test_a_preempted_pod_restarts_with_its_full_duration():
+    classes = [
+        ObjectObserved(kind="PriorityClass", name=name, value=value)
+        for name, value in (("urgent", "1000"), ("batch", "-10"))
+    ]
+    world = RunningPodsWorld()
+    world.join("c1", node("n1", cpu=1000), *classes)
+    for uid, lasts_s in (("batch", 30), ("urgent", 20)):
+        world.lasts[uid] = lasts_s
+        needs = (Dependency(kind="PriorityClass", name=uid),)
+        world.proxies("c1", proxy(uid, cpu=1000, dependencies=needs))
+        world.settle()
+        world.wait(10)
+    world.wait(90)
+    again = simulate_recording(await record(world), WhatIfChange())
+    seconds = [(s.uid, s.begin_ms // 1000, s.end_ms // 1000) for s in again.runs]
+    assert seconds == [("batch", 0, 10), ("urgent", 10, 30), ("batch", 30, 60)]
+    assert (compute_statistics(again).ran, compute_statistics(again).waits.max_s) == (2, 0)
+
+
+async def test_autoscaled_nodes_appear_at_their_recorded_time():
+    world = RunningPodsWorld()
+    pool = NodePoolObserved(name="big", nodes=0, limit=1, allocatable={"cpu": 4000, "pods": 9})
+    world.join("c1", node("n1", cpu=100), pool)
+    world.proxies("c1")
+    world.submit("c1", ("u1", 10, 2000))
+    world.wait(60)
+    world.capacity("c1", node("new", cpu=4000))
+    world.wait(1)
+    (stay,) = simulate_recording(await record(world), WhatIfChange()).runs
+    assert (stay.node, stay.begin_ms // 1000) == ("new", 60)
+
+
+@pytest.mark.parametrize("policy", ["most-replicas", "binpack"])
+@pytest.mark.parametrize("model", MODELS)
+def test_what_if_and_estimate_report_the_same_waits(model, policy):
+    workload = generate_workload(model, WorkloadSize(clusters=2, nodes=1, pods=80), 1).speed_up(3)
+
+    estimated = compute_metrics(simulate_workload(workload, policy))
+    simulated = compute_statistics(
+        simulate_recording(create_recording(workload), WhatIfChange(policy=policy))
+    )
+
+    assert estimated.waits.max_s > 0
+    assert simulated.waits == estimated.waits
+    assert (simulated.ran, simulated.remote) == (estimated.ran, estimated.remote)
+
+
+def test_what_if_and_estimate_start_each_pod_at_the_same_time_and_node():
+    workload = generate_workload("bursts", WorkloadSize(clusters=3, nodes=2, pods=200), 1).speed_up(
+        2
+    )
+    estimate = simulate_workload(workload, Policy().score)
+    outcome = simulate_recording(create_recording(workload), WhatIfChange())
+    starts = {stay.uid: (stay.target, stay.node, stay.begin_ms) for stay in outcome.runs}
+    assert starts == {
+        run.pod.name: (run.target, run.node, run.begin_s * 1000) for run in estimate.runs
+    }
+    assert (
+        compute_statistics(
+            simulate_recording(speed_up_recording(create_recording(workload), 4), WhatIfChange())
+        ).waits.mean_s
+        > compute_statistics(outcome).waits.mean_s
+    )

@@ -1,0 +1,103 @@
+"""The durations of past pods are recorded by workload, for forecasts."""
+
+import msgspec
+import pytest
+
+from mcs.events.observations import Phase
+from mcs.projections.run_history import (
+    MAX_RUNS,
+    MAX_WORKLOADS,
+    WorkloadKey,
+    guess_owner_name,
+    parse_timestamp,
+)
+from mcs.projections.serialization import dump, restore
+from mcs.runtime.timestamps import format_meta_time
+from tests.log_builder import World, delegate, deleted, node, proxy
+
+
+def kind(owner="pod", cpu=200):
+    return WorkloadKey("c1", "default", owner, (("cpu", cpu),))
+
+
+def ran(world, uid, for_s, *, before=Phase.RUNNING, end=Phase.SUCCEEDED, start=""):
+    """Create a pod, let it run for the given time, and end it."""
+    world.proxies("c1", proxy(uid, created=format_meta_time(world.now_ns // 10**9)))
+    (placed,) = world.cycle()
+    start = start or format_meta_time(world.now_ns // 10**9)
+    status = msgspec.Raw(msgspec.json.encode({"startTime": start}))
+    world.delegates("c1", "c1", delegate(placed.placement, phase=before, status=status))
+    world.tick(for_s)
+    world.delegates("c1", "c1", delegate(placed.placement, phase=end, status=status))
+    return placed, status
+
+
+@pytest.fixture
+def world():
+    made = World()
+    made.join("c1", node("n1", cpu=1_000_000))
+    return made
+
+
+def test_a_run_is_recorded_once_with_the_time_from_its_start_to_its_end(world):
+    placed, status = ran(world, "1", 60)
+    world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.SUCCEEDED, status=status))
+    ran(world, "2", 90, end=Phase.FAILED)
+    runs = world.state.history.kinds[kind()]
+    assert runs.lengths_s == [60, 90]
+    assert runs.created_s[1] - runs.created_s[0] == 60
+
+
+def test_the_duration_of_a_deleted_pod_is_not_recorded(world):
+    world.proxies("c1", proxy("1"))
+    (placed,) = world.cycle()
+    world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.RUNNING))
+    world.proxies("c1", deleted("1"))
+    world.delegates("c1", "c1", delegate(placed.placement, phase=Phase.SUCCEEDED))
+    assert world.state.history.kinds == {}
+
+
+def test_a_status_without_a_time_is_left_out(world):
+    ran(world, "1", 60, start="yesterday")
+    assert world.state.history.kinds == {}
+    assert parse_timestamp("9999999999-01-01") is None
+
+
+def test_only_the_latest_runs_of_the_latest_workloads_are_kept(world):
+    for number in range(MAX_RUNS + 3):
+        ran(world, str(number), 10 + number)
+    history = world.state.history
+    assert history.kinds[kind()].lengths_s == list(range(13, MAX_RUNS + 13))
+    pod, (placed,) = world.state.backlog.proxies["1"], world.state.ledger.list_attempts("1")
+    for cpu in range(MAX_WORKLOADS):
+        another = msgspec.structs.replace(pod, requests={"cpu": 1000 + cpu})
+        history.record_run(another, placed, world.now_ns // 10**9)
+    assert len(history.kinds) == MAX_WORKLOADS
+    assert kind() not in history.kinds
+
+
+def test_snapshots_contain_the_run_history_and_older_ones_load_without_it(world):
+    ran(world, "1", 60)
+    again = restore(dump(world.state))
+    assert again.history.kinds == world.state.history.kinds
+    assert again.digest() == world.state.digest()
+    older = msgspec.json.decode(dump(world.state))
+    del older["history"]
+    assert restore(msgspec.json.encode(older)).history.kinds == {}
+
+
+@pytest.mark.parametrize(
+    ("pod", "owner"),
+    [
+        ("train-x7k2p", "train"),
+        ("train-3", "train"),
+        ("train-28391820-x7k2p", "train"),
+        ("web-7d9f8b6c5d-x7k2p", "web"),
+        ("mnist-large", "mnist-large"),
+        ("12345", "12345"),
+        ("a" + "-22222" * 40 + "-x", "a" + "-22222" * 40 + "-x"),  # took a regex exponential time
+        ("a" + "-22222" * 40, "a"),
+    ],
+)
+def test_the_owner_name_is_derived_from_the_pod_name(pod, owner):
+    assert guess_owner_name(pod) == owner
