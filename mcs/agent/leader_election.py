@@ -5,8 +5,9 @@ Lease has not changed for its full duration. The leader gives up earlier, counti
 it sent its last successful renewal. Each write carries the resourceVersion that was read, so only
 one of two competing candidates wins.
 
-An annotation of the Lease also stores the last known position in both streams (`StreamFingerprint`). With
-it, the next leader detects a log that was replaced or has lost messages.
+An annotation of the Lease also stores the last known position in both streams
+(`StreamFingerprint`). With it, the next leader detects a log that was replaced or has lost
+messages.
 """
 
 from __future__ import annotations

@@ -74,7 +74,10 @@ class Questions:
         made: Mapping[str, Forecast] = {}
         unknown = NO_FORECAST
         if len(state.ledger.placements) > MAX_PLACEMENTS_FOR_QUICK_FORECAST:
-            unknown = f"`mcs why` says when it starts: more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods run"
+            unknown = (
+                "`mcs why` says when it starts: "
+                f"more than {MAX_PLACEMENTS_FOR_QUICK_FORECAST:,} pods run"
+            )
         elif uids:
             made, made_ms = await self._forecasts.of(state, uids, uid)
         pods = {each: format_forecast(made.get(each, Forecast())) for each in uids}

@@ -5,8 +5,9 @@ I4  Each cycle is what ``schedule`` returns in that state, byte for byte. A clai
     and operators; its content is checked by its own rule.
 I9  An accepted frame is on its own cluster's subject.
 
-``ReferenceState`` checks which frames count and what is free (I1, I5, I6), ``CauseChecker`` why something
-ends or is tried again (I1, I7), ``GangPlacementChecker`` which pods are placed together (I5).
+``ReferenceState`` checks which frames count and what is free (I1, I5, I6), ``CauseChecker`` why
+something ends or is tried again (I1, I7), ``GangPlacementChecker`` which pods are placed together
+(I5).
 """
 
 from __future__ import annotations

@@ -22,12 +22,12 @@ from mcs.kubernetes.kinds import Node, Pod
 from mcs.kubernetes.objects.claim_templates import add_claim_requests
 from mcs.kubernetes.objects.dependencies import CLAIM_TEMPLATE
 from mcs.kubernetes.observations import (
-    get_phase,
     observe_proxy,
     observe_proxy_deletion,
     observe_virtual_node,
 )
 from mcs.kubernetes.ownership import PodRole
+from mcs.kubernetes.pod_phase import get_phase
 from mcs.names import Keys
 from mcs.ports import Clock, Cluster
 from mcs.runtime.informers.pods import PodEvent, PodInformer

@@ -1,8 +1,8 @@
 """Transfer of the result objects that a finished delegate wrote to the source of its proxy.
 
-The results arrive before the proxy finishes (see `mcs.kubernetes.objects.task_results`). No agent stores
-them. They exist in the target for as long as the delegate does, so they can be requested again
-after any restart. Their content may be confidential and never enters the log.
+The results arrive before the proxy finishes (see `mcs.kubernetes.objects.task_results`). No agent
+stores them. They exist in the target for as long as the delegate does, so they can be requested
+again after any restart. Their content may be confidential and never enters the log.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A minimal kubelet for other pods on virtual nodes, such as those of DaemonSets.
 
-See `mcs.kubernetes.status.foreign_pods` for the rules. Each pod takes one binding, one status update
-and one deletion. A pod that is shown as running causes no requests until it changes.
+See `mcs.kubernetes.status.foreign_pods` for the rules. Each pod takes one binding, one status
+update and one deletion. A pod that is shown as running causes no requests until it changes.
 """
 
 from __future__ import annotations

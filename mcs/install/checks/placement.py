@@ -81,14 +81,16 @@ def _reachable(facts: ClusterFacts) -> Iterator[Problem]:
     for target, node in sorted(facts.virtual_nodes.items()):
         if not node.address:
             yield Problem(
-                f"node {format_virtual_node_name(target)} has no address: kubectl logs, exec and top do not "
+                f"node {format_virtual_node_name(target)} has no address: "
+                "kubectl logs, exec and top do not "
                 f"work for pods in {target}",
                 "start the agent with --node-address, as `mcs manifests agent` does",
                 warning=True,
             )
         elif node.error:
             yield Problem(
-                f"the API server does not reach node {format_virtual_node_name(target)} at {node.address}, for "
+                f"the API server does not reach node {format_virtual_node_name(target)} "
+                f"at {node.address}, for "
                 f"kubectl logs, exec and top: {node.error}",
                 "let API servers connect to the agent's pods, ports 10250 to 11249 (firewall)",
                 warning=True,

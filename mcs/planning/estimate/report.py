@@ -34,7 +34,8 @@ def print_estimate_report(workload: SimulatedWorkload, report: EstimateReport) -
     )
     console.print(
         f"[bold]{workload.name}[/]: {_pluralize(len(workload.pods), 'pod')} in "
-        f"{format_duration(workload.arrival_span_s)} for {_pluralize(len(workload.clusters), 'cluster')} "
+        f"{format_duration(workload.arrival_span_s)} "
+        f"for {_pluralize(len(workload.clusters), 'cluster')} "
         f"with {_pluralize(workload.node_count, 'node')}; average demand: {', '.join(demand)}"
     )
     for note in workload.notes:

@@ -31,8 +31,9 @@ spec:
   variables: []
   validations:
   - expression: 'false'
-    message: 'mcs runs no pods of this namespace: label it multicluster-scheduler=enabled, or remove spec.schedulerName,
-      the scheduling gate multicluster-scheduler/placement and the toleration of virtual-kubelet.io/provider'
+    message: this pod looks like a proxy, but mcs is not enabled in its namespace. Label the namespace
+      with multicluster-scheduler=enabled, or remove spec.schedulerName, the scheduling gate multicluster-scheduler/placement
+      and the toleration of virtual-kubelet.io/provider from the pod
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -72,8 +73,9 @@ spec:
   variables: []
   validations:
   - expression: 'false'
-    message: 'only mcs writes the labels {{ .Values.domain }}/proxy-uid, {{ .Values.domain }}/attempt, {{ .Values.domain }}/source,
-      which tie a pod to one of another cluster: leave them as they are, and out of copies'
+    message: only mcs writes the labels {{ .Values.domain }}/proxy-uid, {{ .Values.domain }}/attempt, {{ .Values.domain }}/source,
+      which link a delegate to its proxy. Leave them unchanged on an existing pod, and remove them from
+      the manifest of a new pod
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -109,9 +111,9 @@ spec:
   variables: []
   validations:
   - expression: 'false'
-    message: without this node, Kubernetes deletes the pods that it shows, though they may run well in
-      another cluster. It is ready again once the agent of mcs runs here and hears from that cluster.
-      To delete it all the same, add --force
+    message: deleting this virtual node would delete its pods, which may still be running in the target
+      cluster. The node becomes ready again when the agent of mcs is running and receives heartbeats from
+      that cluster. To delete the node anyway, add --force
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -166,19 +168,20 @@ spec:
       ? request.subResource : '''') : ''election'''
   validations:
   - expression: variables.change != 'ephemeralcontainers'
-    message: 'an elected pod takes no debug containers here: its Event Placed names cluster and pod where
-      it runs; add them to that pod'
+    message: cannot add a debug container to a proxy pod. Add it to the delegate instead, whose cluster
+      and name are in the Placed Event of this pod
     reason: Forbidden
   - expression: variables.change != 'resize'
-    message: 'the resources of an elected pod cannot be changed: delete it, and create it again with the
-      new ones'
+    message: the resources of an elected pod cannot be changed. Delete the pod, and create it again with
+      the new resources
     reason: Forbidden
   - expression: variables.change != 'election'
-    message: 'pods are elected when they are created: delete it, and create it again'
+    message: pods are elected when they are created, so an existing pod cannot become a proxy. Delete
+      the pod, and create it again
     reason: Forbidden
   - expression: variables.change != ''
-    message: 'an elected pod that has a node stays in its cluster: delete it, and create it again with
-      the new annotation'
+    message: an elected pod that has a node stays in its cluster. Delete the pod, and create it again
+      with the new annotation
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -463,8 +466,8 @@ spec:
       || oldObject.spec.?schedulingGates.orValue([]).exists(g, g.name == ''multicluster-scheduler/placement'')
       || oldObject.spec.?nodeSelector[?''virtual-kubelet.io/provider''].orValue('''') != '''' || ''{{ .Values.domain }}/delegate''
       in oldObject.metadata.?finalizers.orValue([])))'
-    message: 'not a right of the agent of mcs: it creates delegates, in namespaces that opted in, and
-      writes to no pod but elected ones, delegates and those on virtual nodes'
+    message: the agent of mcs may create only delegates, in namespaces that opted in, and may change only
+      elected pods, delegates and pods on virtual nodes
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -498,8 +501,7 @@ spec:
   validations:
   - expression: object.target.name.startsWith('mcs-') && (namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('')
       == 'enabled' || object.metadata.?labels[?'virtual-kubelet.io/provider'].orValue('') == 'mcs')
-    message: 'not a right of the agent of mcs: it binds pods to virtual nodes only, in namespaces that
-      opted in'
+    message: the agent of mcs may bind pods only to virtual nodes, in namespaces that opted in
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -538,8 +540,7 @@ spec:
   variables: []
   validations:
   - expression: params.metadata.name != object.metadata.name
-    message: 'not a right of the agent of mcs: in namespaces that did not opt in, it binds only pods of
-      DaemonSets'
+    message: the agent of mcs may bind only DaemonSet pods in namespaces that did not opt in
     reason: Forbidden
   paramKind:
     apiVersion: v1
@@ -581,7 +582,7 @@ spec:
   variables: []
   validations:
   - expression: namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled'
-    message: 'not a right of the agent of mcs: it evicts pods only where the namespace has multicluster-scheduler=enabled'
+    message: the agent of mcs may evict pods only in namespaces with the label multicluster-scheduler=enabled
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -615,8 +616,7 @@ spec:
   validations:
   - expression: namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled' ||
       object.reason == 'NotElected'
-    message: 'not a right of the agent of mcs: outside of namespaces that opted in, its Events say why
-      a pod is not elected'
+    message: the agent of mcs may write only NotElected Events in namespaces that did not opt in
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -652,8 +652,8 @@ spec:
       == ''mcs'' : oldObject.metadata.?labels[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'')
       && (request.operation == ''DELETE'' || (object.spec.?taints.orValue([]).exists(t, t.key == ''virtual-kubelet.io/provider''
       && t.effect == ''NoSchedule'') && object.status.?allocatable[?''pods''].orValue(''0'') == ''0''))'
-    message: 'not a right of the agent of mcs: it writes to virtual nodes only, and they keep their taint
-      and have no room for pods'
+    message: the agent of mcs may write only virtual nodes, which must keep their taint and have no allocatable
+      pods
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -689,8 +689,8 @@ spec:
       != '') && (request.operation == 'DELETE' || (object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
       != '' && object.spec.?selector[?'{{ .Values.domain }}/source'].orValue('') == object.metadata.?labels[?'{{ .Values.domain }}/source'].orValue('')
       && object.spec.type == 'ClusterIP' && !has(object.spec.externalIPs)))
-    message: 'not a right of the agent of mcs: it writes only to its copies of Services, which select
-      delegates of one cluster'
+    message: the agent of mcs may write only its copies of Services, which must select the delegates of
+      one source cluster
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -725,7 +725,7 @@ spec:
   - expression: (request.operation == 'CREATE' || oldObject.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
       == 'mcs-gateway') && (request.operation == 'DELETE' || object.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('')
       == 'mcs-gateway')
-    message: 'not a right of the agent of mcs: it writes only the EndpointSlices that lead to itself'
+    message: the agent of mcs may write only the EndpointSlices of its gateway
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -761,7 +761,7 @@ spec:
   validations:
   - expression: 'request.operation == ''CREATE'' ? object.metadata.name.startsWith(''mcs-'') && object.metadata.?labels[?''virtual-kubelet.io/provider''].orValue('''')
       == ''mcs'' : oldObject.metadata.?labels[?''virtual-kubelet.io/provider''].orValue('''') == ''mcs'''
-    message: 'not a right of the agent of mcs: it renews the Leases of virtual nodes only'
+    message: the agent of mcs may write only the Leases of virtual nodes in this namespace
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -796,8 +796,8 @@ spec:
   - expression: namespaceObject.metadata.?labels[?'multicluster-scheduler'].orValue('') == 'enabled' &&
       request.namespace != '{{ .Release.Namespace }}' && object.roleRef.name == 'mcs-copies' && object.subjects.all(s,
       s.kind == 'User' && s.name == 'system:serviceaccount:{{ .Release.Namespace }}:mcs-agent')
-    message: 'not a right of the agent of mcs: it binds the role mcs-copies to itself only, in namespaces
-      with the label multicluster-scheduler=enabled'
+    message: the agent of mcs may bind only the role mcs-copies, only to itself, and only in namespaces
+      with the label multicluster-scheduler=enabled
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -20,8 +20,8 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: Pods that run here for a workload of another cluster. mcs maintains it, for PodDisruptionBudgets
-          that select these pods.
+        description: The pods that run in this cluster for a workload of another cluster. mcs maintains
+          this object so that PodDisruptionBudgets can count these pods.
         properties:
           spec:
             type: object
@@ -53,14 +53,14 @@ spec:
     - name: Workload
       type: string
       jsonPath: .spec.workload
-      description: What controls the pods there
+      description: The workload in the source cluster
     - name: Replicas
       type: integer
       jsonPath: .spec.replicas
-      description: How many of them should run here
+      description: The desired number of pods in this cluster
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
-      description: Since when some run here
+      description: The age of the DelegateSet
 {{- end }}
 {{- end }}
