@@ -8,7 +8,7 @@ import contextlib
 from collections.abc import AsyncGenerator
 
 from mcs.adapters.nats.credentials_folder import CredentialsFolder
-from mcs.adapters.nats.event_log import JetStream, connect
+from mcs.adapters.nats.event_log import CredentialsRejected, JetStream, connect
 from mcs.adapters.nats.server_reload import reload_server
 from mcs.adapters.nats.server_stats import ServerStats, fetch_server_stats
 from mcs.app.log_source import reached
@@ -77,10 +77,8 @@ async def _logged_in(
         raise BadSettings(f"{folder.path} has no {role}: run `mcs nats add default --role {role}`")
     try:
         log = await connect(url, credentials=folder.get_login(member).credentials, name="mcs nats")
-    except BadSettings as error:
-        if "does not know" in str(error):
-            raise BadSettings(f"{folder.url} has another list of members") from error
-        raise
+    except CredentialsRejected as error:
+        raise BadSettings(f"{folder.url} has another list of members") from error
     try:
         yield log
     finally:

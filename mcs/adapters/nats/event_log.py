@@ -119,6 +119,10 @@ async def connect(
     return JetStream(connection)
 
 
+class CredentialsRejected(BadSettings):
+    """The NATS server does not accept the credentials of this connection."""
+
+
 class JetStream:
     """An implementation of the `EventLog`, `Storage` and `Requests` ports on a NATS connection."""
 
@@ -325,7 +329,7 @@ class _FirstConnectGuard:
                 f"NATS at {url} rejected the credentials: check them, or run `mcs nats add` to "
                 "add this cluster and reload the server"
             )
-            self._fatal.set_result(BadSettings(remedy))
+            self._fatal.set_result(CredentialsRejected(remedy))
 
     async def wait(self, attempt: asyncio.Task[None], timeout_s: float) -> None:
         """Wait for the connection attempt to succeed, and abort it if it cannot.
