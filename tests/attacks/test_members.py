@@ -49,7 +49,7 @@ async def test_who_may_not_read_hears_of_it(tmp_path, caplog):
             lambda: [each for each in caplog.records if each.levelname == "WARNING"]
         )
 
-    assert "reading DECISIONS: " in warnings[0].getMessage()
+    assert "cannot read stream DECISIONS: " in warnings[0].getMessage()
     assert "has no responders" in warnings[0].getMessage()
 
 

@@ -287,7 +287,7 @@ async def test_other_pods_fall_back_while_the_webhook_is_down(source, rule):
 
 
 async def test_only_pods_with_a_cluster_rule_wait_while_the_scheduler_is_down(source, monkeypatch):
-    monkeypatch.setattr(source.webhook, "away", "no scheduler of mcs is active")
+    monkeypatch.setattr(source.webhook, "away", "no mcs scheduler is active")
 
     for rules, scheduler in ((CLUSTER_RULES, "mcs"), (OTHER_RULES, "default-scheduler")):
         for name, rule in rules.items():

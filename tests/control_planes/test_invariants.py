@@ -59,9 +59,12 @@ def test_a_correct_log_passes():
 @pytest.mark.parametrize(
     ("decided", "broken"),
     [
-        ([placement("u1.1"), placement("u1.2")], "I1: .* u1.2 .* while u1.1 lives"),
-        ([placement("u1.1", cpu=600), placement("u2.1", cpu=600)], "I5: .* books u2.1 .* cpu"),
-        ([placement("u1.1", cpu=1001)], "I5: .* books u1.1 .* cpu"),
+        ([placement("u1.1"), placement("u1.2")], "I1: .* u1.2 .* while u1.1 is live"),
+        (
+            [placement("u1.1", cpu=600), placement("u2.1", cpu=600)],
+            "I5: .* reserves .* for u2.1: .* cpu",
+        ),
+        ([placement("u1.1", cpu=1001)], "I5: .* reserves .* for u1.1: .* cpu"),
     ],
 )
 def test_a_cycle_that_breaks_an_invariant_is_found(decided, broken):
@@ -79,7 +82,7 @@ def test_a_second_placement_in_a_later_cycle_is_found():
     made.cycle()
     made._append([placement("u1.2")])
 
-    with pytest.raises(AssertionError, match=r"I1: .* u1\.2 .* while u1\.1 lives"):
+    with pytest.raises(AssertionError, match=r"I1: .* u1\.2 .* while u1\.1 is live"):
         audit(made)
 
 

@@ -146,7 +146,7 @@ async def test_a_pod_too_large_to_elect_is_rejected_by_name(plane, webhook):
     selector = {f"example.org/label-{number}": "x" * 60 for number in range(10_000)}
     large = pod("large-", annotations=ELECTED, nodeSelector=selector, generate=True)
 
-    with pytest.raises(ApiError, match=r"elected/large-\*: .*: state fewer") as caught:
+    with pytest.raises(ApiError, match=r"elected/large-\*: .* Remove some of them") as caught:
         await plane.api.create(pods("elected"), large)
 
     assert caught.value.status == 413

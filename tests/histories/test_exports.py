@@ -7,6 +7,7 @@ output of ``mcs status --json`` and a digest of all events.
 import hashlib
 import json
 import re
+import re
 import shutil
 from pathlib import Path
 
@@ -42,6 +43,19 @@ def holds(new, old):
     return new == old
 
 
+def without_wording(status):
+    """Reduce the sentences of a status to their facts, because a release may reword them.
+
+    The facts are the cause before the colon, and all words that contain a digit.
+    """
+    for pod in status["waiting"]:
+        pod["reasons"] = {
+            cluster: [text.partition(":")[0], *re.findall(r"\S*\d\S*", text)]
+            for cluster, text in pod["reasons"].items()
+        }
+    return status
+
+
 @every
 @pytest.mark.parametrize(("name", "by"), [("RULES", 0), ("RULES", 1), ("RULES", 2), ("SCHEMA", 10)])
 def test_an_export_shows_in_every_later_version_what_it_showed(export, name, by, monkeypatch):
@@ -50,7 +64,7 @@ def test_an_export_shows_in_every_later_version_what_it_showed(export, name, by,
     before = json.loads(export.with_name(f"{export.name}.status.json").read_text())
     status = run("status", "--json", "--log", str(export))
     assert status.exit_code == 0, status.output
-    assert holds(json.loads(status.stdout), before), status.stdout
+    assert holds(without_wording(json.loads(status.stdout)), without_wording(before)), status.stdout
     verified = json.loads(run("verify", "--json", "--log", str(export)).stdout)
     assert verified["differences"] == []
     assert (verified["verdict"] == "clean") is (name != "RULES" or RULES + by == 1)

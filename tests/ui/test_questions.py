@@ -143,7 +143,7 @@ async def test_what_ifs_run_one_at_a_time(log, monkeypatch):
     ("options", "message"),
     [
         ({"policy": "best"}, "^there is no policy"),
-        ({"policy": "\0"}, "no policy"),
+        ({"policy": "\0"}, "not a valid policy"),
         ({"load": "nan"}, "^load 'nan' is invalid"),
         ({"load": "fast"}, "^load 'fast' is invalid"),
         ({"without": "c9"}, "^no cluster 'c9' had nodes"),

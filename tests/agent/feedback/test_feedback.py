@@ -197,7 +197,7 @@ async def test_debug_messages_name_the_proxy_that_was_bound_patched_and_deleted(
         await eventually(lambda: "deleted proxy default/a" in caplog.messages)
 
     assert f"bound proxy default/a to node {NODE}" in caplog.messages
-    assert "patched proxy default/a (Show): Running" in caplog.messages
+    assert "patched proxy default/a (ShowDelegateStatus): Running" in caplog.messages
 
 
 async def test_a_proxy_stays_unbound_until_its_delegate_has_started():

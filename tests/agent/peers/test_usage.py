@@ -18,7 +18,7 @@ class Cluster:
     def __init__(self, error):
         self.error = error
 
-    def delegates_of(self, _source):
+    def list_delegates_from(self, _source):
         return [SimpleNamespace(pod=Pod(metadata=Metadata(name="d", namespace="n")), owner=None)]
 
     async def list(self, *_, **__):
