@@ -14,7 +14,7 @@ demo/           demos on real control planes
 import importlib
 import sys
 from importlib.machinery import ModuleSpec
-from types import ModuleType
+from types import CodeType, ModuleType
 
 # Scripts outside of this repository import these modules directly from `tools`.
 _ALIASES = {
@@ -38,6 +38,11 @@ class _AliasImporter:
 
     def create_module(self, _spec: ModuleSpec) -> None:
         return None
+
+    def get_code(self, name: str) -> CodeType:
+        """Return the code that `python -m` runs for an alias."""
+        source = f"import runpy; runpy.run_module({_ALIASES[name]!r}, run_name='__main__')"
+        return compile(source, name, "exec")
 
     def exec_module(self, module: ModuleType) -> None:
         # Both names must refer to one object, because scripts replace attributes of the module.
