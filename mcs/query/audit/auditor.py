@@ -1,8 +1,9 @@
-"""Verifies a log message by message (``mcs verify``).
+"""Verifies a log message by message, for `mcs verify`.
 
-It checks the digest chains of every frame and, where the state is known, derives each cycle again
-and compares. A broken chain ends the verification, since all later differences would follow from
-the first. Observations that no agent can have written are only reported: the log itself is intact.
+The auditor checks the digest chains of every frame. Where the scheduler's state is known, it also
+recomputes each cycle and compares the result with the stored frames. A broken chain ends the
+verification, because all later differences would follow from the first one. An observation that no
+agent can have written is reported, but verification continues, because the log itself is intact.
 """
 
 from __future__ import annotations
@@ -28,18 +29,20 @@ from mcs.names import CLOCK, OPERATOR
 from mcs.ports import Stored, Stream
 from mcs.projections.frame_origins import FrameOrigin, FrameOriginChecker
 from mcs.projections.state import DecodedObservation, Listener, State
-from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
+from mcs.query.audit.findings import CheckpointCheck, Flaw, LogDifference, VerificationFindings
 from mcs.query.audit.frame_chain import FrameChain, FrameError
 
-_LISTED: Final = 20  # differences that are shown; the others are only counted
-_REMEMBERED: Final = 100_000  # decisions whose digests are kept for heartbeats that name them
+# Further differences are only counted.
+_MAX_LISTED_DIFFERENCES: Final = 20
+# Heartbeats report the last decision that an agent has read, so recent digests are kept to compare.
+_MAX_KEPT_DIGESTS: Final = 100_000
 
 
 class VerificationFailed(Exception):
-    """The log is damaged; verification ends here."""
+    """The log has a difference after which verification cannot continue."""
 
     def __init__(self, difference: LogDifference) -> None:
-        super().__init__(difference.words)
+        super().__init__(difference.message)
         self.difference = difference
 
 
@@ -50,17 +53,20 @@ class _FrameForwarder(Listener):
         self._auditor = auditor
 
     def before_observation(self, _state: State, message: DecodedObservation) -> None:
-        """Have the auditor check the frame if an agent wrote it."""
+        """Pass the frame to the auditor, unless the clock or an operator wrote it."""
         if message.frame.cluster not in {CLOCK, OPERATOR}:
-            self._auditor.meet(message.frame, message.sequence, message.digest)
+            self._auditor.check_origin(message.frame, message.sequence, message.digest)
 
 
 class Auditor:
-    """Takes each message once, in the order in which schedulers fold them; collects ``findings``.
+    """A checker that receives each message once, in the order in which schedulers fold them.
 
-    ``heads``: the first sequences of DECISIONS and OBSERVATIONS; ``end``: the last of the latter.
-    ``start`` is a snapshot's state: decisions after it can be derived although earlier observations
-    were trimmed.
+    Attributes:
+        findings: The counts and the differences so far.
+        chain: The digest chain of the DECISIONS stream.
+        observed: The position of the last observation that was checked.
+        reported_ahead: The decisions that heartbeats report but that were not read yet. Maps each
+            sequence to the reported digest and the heartbeat's message.
     """
 
     def __init__(
@@ -71,27 +77,39 @@ class Auditor:
         expected: Checkpoint | None = None,
         start: State | None = None,
     ) -> None:
+        """Prepare to verify a log from its first messages.
+
+        Args:
+            heads: The first sequences of DECISIONS and OBSERVATIONS.
+            end: The last sequence of OBSERVATIONS.
+            expected: A checkpoint that the log must contain.
+            start: The state of a snapshot. It allows the cycles after it to be recomputed even
+                though earlier observations were trimmed.
+        """
         check = CheckpointCheck.NOT_ASKED if expected is None else CheckpointCheck.AGREES
-        self.findings = Findings(checkpoint_check=check)
+        self.findings = VerificationFindings(checkpoint_check=check)
         self.chain = FrameChain(heads[0])
         self.observed = LogPosition(sequence=heads[1] - 1)
-        self.named: dict[int, tuple[str, Stored]] = {}  # decisions ahead that heartbeats name
+        self.reported_ahead: dict[int, tuple[str, Stored]] = {}
         self._heads = heads
         self._end = end
         self._expected = expected or Checkpoint()
         self._start = start
         self._state: State | None = State(_FrameForwarder(self)) if heads == (1, 1) else None
-        self._anchored = heads[1] == 1  # whether the running digest is known
-        self._lineage = FrameOriginChecker(heads[1])
-        self._suspects: list[
-            LogDifference
-        ] = []  # the last messages, if they do not continue the chain
+        # After a trim, the running digest of observations is unknown until a cycle provides it.
+        self._is_digest_known = heads[1] == 1
+        self._origins = FrameOriginChecker(heads[1])
+        # These are the latest messages of DECISIONS, if they did not continue the chain.
+        self._suspects: list[LogDifference] = []
         self._digests: dict[int, str] = {}
-        self._due: tuple[tuple[str, bytes], ...] | None = None  # the open cycle, derived
-        self._kind = Reproducibility.FOREIGN_RULES  # of the open cycle
-        self._unknown = False  # the open frame holds decisions that this version cannot read
-        self._tainted = False  # after such a frame the state is a guess
-        self._now = Stored(sequence=0, subject="", time_ns=0, data=b"")
+        # These two attributes describe the cycle that is being verified.
+        self._recomputed: tuple[tuple[str, bytes], ...] | None = None
+        self._reproducibility = Reproducibility.FOREIGN_RULES
+        # After a frame with decisions that this version cannot read, the folded state may differ
+        # from the scheduler's state, so later cycles are not recomputed.
+        self._has_unknown_events = False
+        self._is_state_unreliable = False
+        self._current = Stored(sequence=0, subject="", time_ns=0, data=b"")
 
     @property
     def checkpoint(self) -> Checkpoint:
@@ -99,104 +117,132 @@ class Auditor:
         return Checkpoint(decided=self.chain.decided, observed=self.observed)
 
     def observe(self, stored: Stored) -> None:
-        """The next message of OBSERVATIONS. Raises VerificationFailed."""
-        self._now = stored
+        """Check and fold the next message of OBSERVATIONS.
+
+        Raises:
+            VerificationFailed: A message is missing, or the expected checkpoint differs.
+        """
+        self._current = stored
         sequence = self.observed.sequence + 1
         if stored.sequence != sequence:
-            raise self._differs(_missing(Stream.OBSERVATIONS, sequence, stored))
+            raise self._build_failure(_build_gap_error(Stream.OBSERVATIONS, sequence, stored))
         if self._state is not None:
             self._state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
             self.observed = self._state.observed
         else:
-            self._pass(stored)
-            self._judge(stored)
+            self._advance_without_state(stored)
+            self._check_without_state(stored)
         self.findings.counts.observations += 1
         if sequence == self._expected.observed.sequence:
-            self._hold(Stream.OBSERVATIONS, self.observed, self._expected.observed)
+            self._compare_checkpoint(Stream.OBSERVATIONS, self.observed, self._expected.observed)
 
     def open(self, stored: Stored) -> DecisionFrame | None:
-        """Check the chains of the next message of DECISIONS; then call ``observe`` up to its
-        ``based_on``, and ``decide``. None: it may be foreign, which the next message shows. Raises
-        VerificationFailed.
+        """Decode the next message of DECISIONS, and check that it continues the digest chains.
+
+        Afterwards, call `observe` up to the frame's `based_on`, and then call `decide`.
+
+        Returns:
+            The frame, or None if the message does not continue the chain. Later messages show
+            whether such a message is a harmless foreign write or a sign of damage.
+
+        Raises:
+            VerificationFailed: The log is damaged.
         """
-        self._now = stored
+        self._current = stored
         sequence = self.chain.decided.sequence + 1
         frame: DecisionFrame | None = None
         unknown: tuple[Unknown, ...] = ()
         try:
             if stored.sequence != sequence:
-                raise _missing(Stream.DECISIONS, sequence, stored)
+                raise _build_gap_error(Stream.DECISIONS, sequence, stored)
             try:
                 subjects.parse_decision(stored.subject)
                 frame, unknown = codec.decode_decision(stored.subject, stored.data)
             except (BadFrame, BadSubject) as error:
-                words = f"decision frame {sequence} cannot be read: {error}"
-                raise FrameError(Flaw.UNREADABLE, words) from error
+                message = f"decision frame {sequence} cannot be read: {error}"
+                raise FrameError(Flaw.UNREADABLE, message) from error
             self.chain.check(stored, frame, end=self._end)
-        except FrameError as broken:
-            if broken.flaw not in {Flaw.UNREADABLE, Flaw.CHAIN}:
-                raise self._differs(broken) from broken
-            self._suspect(stored, frame, self._difference(broken))
+        except FrameError as error:
+            if error.flaw not in {Flaw.UNREADABLE, Flaw.CHAIN}:
+                raise self._build_failure(error) from error
+            self._add_suspect(stored, frame, self._build_difference(error))
             return None
+        # This frame continues the chain without the suspects, so the scheduler ignored them too.
         for difference in self._suspects:
-            words = f"decision {difference.sequence} is no scheduler's, and has no effect: "
-            words += difference.words
-            self.note(msgspec.structs.replace(difference, flaw=Flaw.FOREIGN, words=words))
+            message = f"decision {difference.sequence} was not written by a scheduler "
+            message += "and has no effect: "
+            message += difference.message
+            self.add_difference(
+                msgspec.structs.replace(difference, flaw=Flaw.FOREIGN, message=message)
+            )
         self._suspects.clear()
         if self._state is not None and unknown:
             self._state.open(stored.sequence, stored.subject, stored.data)
-        self._unknown = bool(unknown)
+        self._has_unknown_events = bool(unknown)
         return frame
 
     def decide(self, stored: Stored, frame: DecisionFrame) -> None:
-        """Derive and compare the frame that was opened. Raises VerificationFailed."""
-        self._now = stored
+        """Compare the frame that `open` returned with the recomputed frame, and fold it.
+
+        Raises:
+            VerificationFailed: The frame or the expected checkpoint differs.
+        """
+        self._current = stored
         try:
             if frame.index == 0:
-                self._begin(frame)
-            if self._due is not None:
-                self._compare(stored, frame, self._due)
-        except FrameError as broken:
-            raise self._differs(broken) from broken
+                self._begin_cycle(frame)
+            if self._recomputed is not None:
+                self._compare(stored, frame, self._recomputed)
+        except FrameError as error:
+            raise self._build_failure(error) from error
         if self._state is not None:
             self._state.decide(stored.sequence, stored.subject, stored.data, frame)
-        self._tainted = self._tainted or self._unknown
+        self._is_state_unreliable = self._is_state_unreliable or self._has_unknown_events
         self.chain.add(stored, frame)
-        self._passed(stored)
+        self._check_references(stored)
         self._count(frame)
 
     def finish(self) -> None:
-        """Both logs were read to their ends. Raises VerificationFailed."""
+        """Check that nothing is missing at the end, after both streams were read.
+
+        Raises:
+            VerificationFailed: The log ends with an invalid frame, inside a cycle, or before the
+                expected checkpoint.
+        """
         if self._suspects:
             raise VerificationFailed(self._suspects[0])
-        if problem := self.chain.whole():
-            words = f"DECISIONS ends inside a cycle: {problem}; its end is missing"
-            raise self._at_end(Flaw.INCOMPLETE, Stream.DECISIONS, words)
-        self._reach(Stream.DECISIONS, self.chain.decided, self._expected.decided, self._heads[0])
-        self._reach(Stream.OBSERVATIONS, self.observed, self._expected.observed, self._heads[1])
+        if problem := self.chain.describe_incomplete_cycle():
+            message = f"DECISIONS ends inside a cycle: {problem}; its end is missing"
+            raise self._build_failure_at_end(Flaw.INCOMPLETE, Stream.DECISIONS, message)
+        self._check_checkpoint_range(
+            Stream.DECISIONS, self.chain.decided, self._expected.decided, self._heads[0]
+        )
+        self._check_checkpoint_range(
+            Stream.OBSERVATIONS, self.observed, self._expected.observed, self._heads[1]
+        )
 
-    def settle(self) -> Findings:
-        """The findings up to the end, or up to the first difference."""
+    def collect_findings(self) -> VerificationFindings:
+        """Return the findings up to the end of the log, or up to where verification stopped."""
         if self._state is not None:
             skipped = self._state.skipped.items()
             self.findings.counts.skipped = {name: each.count for name, each in sorted(skipped)}
         findings, expected = self.findings, self._expected
         findings.checkpoint = self.checkpoint
-        findings.cycle = self.chain.whole_cycles
+        findings.cycle = self.chain.last_complete_cycle
         reached = self.observed.sequence >= expected.observed.sequence
         reached = reached and self.chain.decided.sequence >= expected.decided.sequence
         if findings.checkpoint_check is CheckpointCheck.AGREES and not reached:
             findings.checkpoint_check = CheckpointCheck.NOT_REACHED
         return findings
 
-    def meet(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
-        """Check that an agent wrote a cluster's frame, and in which order."""
+    def check_origin(self, frame: ObservationFrame, sequence: int, frame_digest: str) -> None:
+        """Check that an agent wrote an observation frame, and count retries and gaps."""
         judgement, counts = (
-            self._lineage.classify(frame, sequence, frame_digest),
+            self._origins.classify(frame, sequence, frame_digest),
             self.findings.counts,
         )
         match judgement.origin:
-            case FrameOrigin.NEXT:  # nearly always
+            case FrameOrigin.NEXT:
                 pass
             case FrameOrigin.RETRIED:
                 counts.retried += 1
@@ -205,25 +251,30 @@ class Auditor:
             case FrameOrigin.GAP:
                 counts.gaps += 1
             case FrameOrigin.FOREIGN:
-                words = f"observation {sequence} is no agent's: it {judgement.problem}"
-                self._note(Flaw.FOREIGN, words)
+                message = (
+                    f"observation {sequence} was not written by an agent: it {judgement.problem}"
+                )
+                self._report(Flaw.FOREIGN, message)
         if frame.channel == subjects.CLUSTER:
             for event in frame.events:
                 if isinstance(event, ClusterHeartbeat) and event.decision.sequence:
-                    self._hear(frame.cluster, event.decision)
+                    self._check_heartbeat(frame.cluster, event.decision)
 
-    def note(self, difference: LogDifference) -> None:
-        """Add a difference; after the first few they are only counted."""
-        if len(self.findings.differences) < _LISTED:
+    def add_difference(self, difference: LogDifference) -> None:
+        """Record a difference, or only count it if the list of differences is full."""
+        if len(self.findings.differences) < _MAX_LISTED_DIFFERENCES:
             self.findings.differences.append(difference)
         else:
             self.findings.more += 1
 
-    def _suspect(
+    def _add_suspect(
         self, stored: Stored, frame: DecisionFrame | None, difference: LogDifference
     ) -> None:
-        """Pass a message of DECISIONS that does not continue the chain. If the next one follows it
-        nevertheless, the log was changed before it. Raises VerificationFailed.
+        """Skip a message of DECISIONS that does not continue the chain, and keep it as a suspect.
+
+        Raises:
+            VerificationFailed: The message is chained to the previous suspect. A scheduler
+                therefore wrote that suspect, and the log was changed before it.
         """
         if self._suspects and frame is not None and frame.previous == self.chain.decided.digest:
             raise VerificationFailed(self._suspects[0])
@@ -231,46 +282,46 @@ class Auditor:
         if self._state is not None:
             self._state.open(stored.sequence, stored.subject, stored.data)
         self.chain.skip(stored)
-        self._passed(stored)
+        self._check_references(stored)
 
-    def _passed(self, stored: Stored) -> None:
-        """Compare a message of DECISIONS with heartbeats and the checkpoint that name it."""
-        self._remember()
+    def _check_references(self, stored: Stored) -> None:
+        """Compare a decision's digest with the heartbeats and the checkpoint that refer to it."""
+        self._record_digest()
         if stored.sequence == self._expected.decided.sequence:
-            self._hold(Stream.DECISIONS, self.chain.decided, self._expected.decided)
+            self._compare_checkpoint(Stream.DECISIONS, self.chain.decided, self._expected.decided)
 
-    def _pass(self, stored: Stored) -> None:
-        """Take an observation while the state is not known."""
+    def _advance_without_state(self, stored: Stored) -> None:
+        """Advance the position and the running digest of OBSERVATIONS without a state."""
         seen = ""
-        if self._anchored:
+        if self._is_digest_known:
             message = (stored.sequence, stored.subject, stored.time_ns, stored.data)
             seen = running_digest(self.observed.digest, *message)
         self.observed = LogPosition(sequence=stored.sequence, digest=seen)
 
-    def _judge(self, stored: Stored) -> None:
-        """Decode and check an observation that no state was given."""
+    def _check_without_state(self, stored: Stored) -> None:
+        """Decode an observation and check its origin while there is no state to fold it into."""
         try:
             frame, _ = codec.decode_observation(stored.subject, stored.data)
         except BadFrame:
             return
         if frame.cluster not in {CLOCK, OPERATOR}:
-            self.meet(frame, stored.sequence, digest(stored.subject, stored.data))
+            self.check_origin(frame, stored.sequence, digest(stored.subject, stored.data))
 
-    def _begin(self, frame: DecisionFrame) -> None:
-        """Derive the cycle whose first frame this is."""
-        self._due = None
+    def _begin_cycle(self, frame: DecisionFrame) -> None:
+        """Recompute the cycle that begins with this frame, if that is possible."""
+        self._recomputed = None
         counts = self.findings.counts
         counts.cycles += 1
         if self.observed.sequence == frame.based_on:
             self._check_observed(frame)
-        self._arrive(frame)
+        self._adopt_snapshot(frame)
         if self._state is None:
             counts.chain_only += 1
             return
-        self._kind = get_reproducibility(self._state, frame)
-        if self._tainted:
-            self._kind = Reproducibility.FOREIGN_RULES
-        match self._kind:
+        self._reproducibility = get_reproducibility(self._state, frame)
+        if self._is_state_unreliable:
+            self._reproducibility = Reproducibility.FOREIGN_RULES
+        match self._reproducibility:
             case Reproducibility.FOREIGN_RULES:
                 rules, _ = get_cycle_versions(self._state, frame)
                 counts.other_rules[rules] = counts.other_rules.get(rules, 0) + 1
@@ -280,143 +331,156 @@ class Auditor:
                     raise FrameError(Flaw.CLAIM, f"cycle {frame.cycle}: {problem}")
             case Reproducibility.DECIDED:
                 pass
-        self._due = recompute_cycle(self._state, frame).messages
+        self._recomputed = recompute_cycle(self._state, frame).messages
 
     def _check_observed(self, frame: DecisionFrame) -> None:
-        """Check that the cycle was based on the observations that the log holds."""
-        if not self._anchored:  # after a trimmed head, the first cycle's digest is taken
+        """Check that the cycle was based on the same observations that the log contains."""
+        if not self._is_digest_known:
+            # The digest of trimmed observations cannot be recomputed, so trust the first cycle.
             self.observed = LogPosition(sequence=frame.based_on, digest=frame.observations_digest)
-            self._anchored = True
+            self._is_digest_known = True
         elif frame.observations_digest != self.observed.digest:
             since = self.chain.based_on
-            words = (
-                f"cycle {frame.cycle} was based on other observations: of those here, "
-                f"{_span(since, frame.based_on)}, one was removed, changed, swapped or added"
+            message = (
+                f"cycle {frame.cycle} was based on different observations than the log contains "
+                f"({_format_range(since, frame.based_on)}): "
+                "one was removed, changed, swapped or added"
             )
             expected = msgspec.structs.replace(frame, observations_digest=self.observed.digest)
-            raise FrameError(Flaw.OBSERVED, words, codec.encode(expected))
+            raise FrameError(Flaw.OBSERVED, message, codec.encode(expected))
 
-    def _arrive(self, frame: DecisionFrame) -> None:
-        """Continue from the snapshot once its cycle is reached, if its digests are the log's."""
-        start, here = self._start, self.chain.decided
-        if not here.digest:  # the log begins here: this frame names the digest of the one before
-            here = LogPosition(sequence=here.sequence, digest=frame.previous)
-        if self._state is not None or start is None or start.decided != here:
+    def _adopt_snapshot(self, frame: DecisionFrame) -> None:
+        """Switch to the snapshot's state if it is the state in which this cycle was decided."""
+        start, position = self._start, self.chain.decided
+        if not position.digest:
+            # This is the first frame after a trim, so only it has the digest of its predecessor.
+            position = LogPosition(sequence=position.sequence, digest=frame.previous)
+        if self._state is not None or start is None or start.decided != position:
             return
         if start.observed == self.observed and start.digest() == frame.state_digest:
             self._state = start
             start.add_listener(_FrameForwarder(self))
 
     def _compare(
-        self, stored: Stored, frame: DecisionFrame, due: tuple[tuple[str, bytes], ...]
+        self, stored: Stored, frame: DecisionFrame, recomputed: tuple[tuple[str, bytes], ...]
     ) -> None:
-        subject, data = due[frame.index] if frame.index < len(due) else ("", None)
+        """Raise `FrameError` unless a stored frame equals the recomputed one byte for byte."""
+        subject, data = recomputed[frame.index] if frame.index < len(recomputed) else ("", None)
         if (subject, data) == (stored.subject, stored.data):
             return
         expected = None if data is None else codec.decode_decision(subject, data)[0]
         if expected is not None and _only_state_differs(expected, frame):
-            flaw, words = (
+            flaw, message = (
                 Flaw.STATE,
-                "was decided in another state than the log's",
+                "was decided in a state that differs from the replayed state",
             )
-        elif self._kind is Reproducibility.DECIDED:
-            flaw, words = Flaw.DECISION, "has other decisions than those derived from the log"
+        elif self._reproducibility is Reproducibility.DECIDED:
+            flaw, message = Flaw.DECISION, "has decisions that differ from the recomputed ones"
         else:
-            flaw, words = Flaw.CLAIM, "is not the first cycle of a term as schedulers write it"
+            flaw, message = Flaw.CLAIM, "is not a valid first cycle of a term"
         if data is not None and subject != stored.subject:
-            words += f" (expected on {subject}, found on {stored.subject})"
-        raise FrameError(flaw, f"cycle {frame.cycle} {words}", data)
+            message += f" (expected on {subject}, found on {stored.subject})"
+        raise FrameError(flaw, f"cycle {frame.cycle} {message}", data)
 
-    def _hear(self, source: str, decision: LogPosition) -> None:
-        """Check that the log holds the decision that a heartbeat names."""
+    def _check_heartbeat(self, source: str, decision: LogPosition) -> None:
+        """Check that the log contains the decision that a heartbeat reports as read."""
         if decision.sequence > self.chain.decided.sequence:
-            self.named.setdefault(decision.sequence, (decision.digest, self._now))
+            self.reported_ahead.setdefault(decision.sequence, (decision.digest, self._current))
             return
         known = self._digests.get(decision.sequence)
         if known is not None and known != decision.digest:
-            words = f"the agent of {source} read decision {decision.sequence} with the digest "
-            self._note(Flaw.LOST, f"{words}{decision.digest}, the log has {known}")
+            message = f"the agent of {source} read decision {decision.sequence} with the digest "
+            self._report(Flaw.LOST, f"{message}{decision.digest}, but the log has {known}")
 
-    def _remember(self) -> None:
-        sequence, found = self.chain.decided.sequence, self.chain.decided.digest
-        self._digests[sequence] = found
-        self._digests.pop(sequence - _REMEMBERED, None)
-        named = self.named.pop(sequence, None)
-        if named is not None and named[0] != found:
-            words = f"observation {named[1].sequence} names decision {sequence} with the digest "
-            self._note(Flaw.LOST, f"{words}{named[0]}, the log has {found}")
+    def _record_digest(self) -> None:
+        """Record the last decision's digest, and compare it with an earlier heartbeat's report."""
+        sequence, stored_digest = self.chain.decided.sequence, self.chain.decided.digest
+        self._digests[sequence] = stored_digest
+        self._digests.pop(sequence - _MAX_KEPT_DIGESTS, None)
+        reported = self.reported_ahead.pop(sequence, None)
+        if reported is not None and reported[0] != stored_digest:
+            message = (
+                f"observation {reported[1].sequence} reports decision {sequence} with the digest "
+            )
+            self._report(Flaw.LOST, f"{message}{reported[0]}, but the log has {stored_digest}")
 
     def _count(self, frame: DecisionFrame) -> None:
-        """Count a frame without differences, and its cycle with the last frame."""
+        """Count a verified frame, and also its cycle if this is the cycle's last frame."""
         counts = self.findings.counts
         counts.decision_frames += 1
         counts.decisions += len(frame.events)
-        if self._due is None:
+        if self._recomputed is None:
             return
-        whole = frame.index + 1 == frame.count
-        if self._kind is Reproducibility.DECIDED:
+        is_last_frame = frame.index + 1 == frame.count
+        if self._reproducibility is Reproducibility.DECIDED:
             counts.derived_decisions += len(frame.events)
-            counts.derived += whole
+            counts.derived += is_last_frame
         else:
-            counts.claims += whole
+            counts.claims += is_last_frame
 
-    def _hold(self, stream: Stream, here: LogPosition, wanted: LogPosition) -> None:
-        """Compare a stream with the expected checkpoint, at the checkpoint's position."""
-        if here == wanted:
+    def _compare_checkpoint(
+        self, stream: Stream, position: LogPosition, wanted: LogPosition
+    ) -> None:
+        """Compare a stream's digest with the expected checkpoint at the checkpoint's position."""
+        if position == wanted:
             return
-        if not here.digest:
+        if not position.digest:
             self.findings.checkpoint_check = CheckpointCheck.OUT_OF_REACH
             return
         self.findings.checkpoint_check = CheckpointCheck.DIFFERS
-        words = f"{stream} differs from the expected checkpoint at or before {here.sequence}: "
-        words += f"expected digest {wanted.digest}, found {here.digest}"
-        raise self._differs(FrameError(Flaw.CHECKPOINT, words))
+        message = (
+            f"{stream} differs from the expected checkpoint at or before {position.sequence}: "
+        )
+        message += f"expected digest {wanted.digest}, found {position.digest}"
+        raise self._build_failure(FrameError(Flaw.CHECKPOINT, message))
 
-    def _reach(self, stream: Stream, here: LogPosition, wanted: LogPosition, head: int) -> None:
-        """Whether a stream begins before the expected checkpoint and ends after it."""
-        if wanted.sequence > here.sequence:
+    def _check_checkpoint_range(
+        self, stream: Stream, position: LogPosition, wanted: LogPosition, head: int
+    ) -> None:
+        """Check that the expected checkpoint lies between a stream's first and last message."""
+        if wanted.sequence > position.sequence:
             self.findings.checkpoint_check = CheckpointCheck.DIFFERS
-            words = f"{stream} ends at {here.sequence}, before the expected checkpoint at "
-            words += f"{wanted.sequence}: its end is missing"
-            raise self._at_end(Flaw.CHECKPOINT, stream, words)
+            message = f"{stream} ends at {position.sequence}, before the expected checkpoint at "
+            message += f"{wanted.sequence}: its end is missing"
+            raise self._build_failure_at_end(Flaw.CHECKPOINT, stream, message)
         if 0 < wanted.sequence < head and self.findings.checkpoint_check is CheckpointCheck.AGREES:
             self.findings.checkpoint_check = CheckpointCheck.OUT_OF_REACH
 
-    def _note(self, flaw: Flaw, words: str) -> None:
-        self.note(self._difference(FrameError(flaw, words)))
+    def _report(self, flaw: Flaw, message: str) -> None:
+        self.add_difference(self._build_difference(FrameError(flaw, message)))
 
-    def _differs(self, broken: FrameError) -> VerificationFailed:
-        return VerificationFailed(self._difference(broken))
+    def _build_failure(self, error: FrameError) -> VerificationFailed:
+        return VerificationFailed(self._build_difference(error))
 
-    def _difference(self, broken: FrameError) -> LogDifference:
-        now = self._now
-        stream = Stream.of(now.subject)
-        decision = stream is Stream.DECISIONS
-        sequence = now.sequence
-        if broken.flaw is Flaw.MISSING:
-            sequence = (self.chain.decided if decision else self.observed).sequence + 1
+    def _build_difference(self, error: FrameError) -> LogDifference:
+        stored = self._current
+        stream = Stream.of(stored.subject)
+        is_decision = stream is Stream.DECISIONS
+        sequence = stored.sequence
+        if error.flaw is Flaw.MISSING:
+            sequence = (self.chain.decided if is_decision else self.observed).sequence + 1
         return LogDifference(
-            flaw=broken.flaw,
+            flaw=error.flaw,
             stream=stream,
             sequence=sequence,
-            subject=now.subject,
-            cycle=self.chain.whole_cycles + 1 if decision else self.chain.cycle,
-            words=broken.words,
-            expected=broken.expected,
-            found=now.data,
+            subject=stored.subject,
+            cycle=self.chain.last_complete_cycle + 1 if is_decision else self.chain.cycle,
+            message=error.message,
+            expected=error.expected,
+            found=stored.data,
             since=self.chain.based_on,
             until=self.observed.sequence,
         )
 
-    def _at_end(self, flaw: Flaw, stream: Stream, words: str) -> VerificationFailed:
-        here = self.chain.decided if stream is Stream.DECISIONS else self.observed
+    def _build_failure_at_end(self, flaw: Flaw, stream: Stream, message: str) -> VerificationFailed:
+        position = self.chain.decided if stream is Stream.DECISIONS else self.observed
         return VerificationFailed(
             LogDifference(
                 flaw=flaw,
                 stream=stream,
-                sequence=here.sequence + 1,
+                sequence=position.sequence + 1,
                 cycle=self.chain.cycle,
-                words=words,
+                message=message,
                 since=self.chain.based_on,
                 until=self.observed.sequence,
             )
@@ -430,8 +494,8 @@ def _only_state_differs(expected: DecisionFrame, found: DecisionFrame) -> bool:
     )
 
 
-def _span(since: int, until: int) -> str:
-    """The observations after ``since``, as text; if there are none, all of them."""
+def _format_range(since: int, until: int) -> str:
+    """Format the range of observations after `since`, or of all observations if it is empty."""
     match until - since:
         case 0:
             return f"1 to {until}"
@@ -441,7 +505,7 @@ def _span(since: int, until: int) -> str:
             return f"{since + 1} to {until}"
 
 
-def _missing(stream: Stream, sequence: int, stored: Stored) -> FrameError:
+def _build_gap_error(stream: Stream, sequence: int, stored: Stored) -> FrameError:
     return FrameError(
         Flaw.MISSING, f"{stream} {sequence} is missing: the next message is {stored.sequence}"
     )

@@ -1,10 +1,12 @@
-"""Exports the log to an archive, incrementally.
+"""Exports the log to an archive incrementally, for `mcs export`.
 
-Before anything is written, some messages of the archive are compared with the log: it must be the
-same log. The streams name messages of each other (decisions the observations they were based on,
-heartbeats the last decision that an agent read). So both ends are taken at a moment without a new
-decision, and observations are copied first: even a killed export has the observations of each
-decision.
+Before anything is written, a sample of the archive's messages is compared with the log, to make
+sure that the archive is a copy of the same log.
+
+The two streams refer to each other. Decisions refer to the observations that they are based on, and
+heartbeats refer to the last decision that an agent has read. The ends of both streams are therefore
+read while no new decision arrives. Observations are copied first, so that even an interrupted
+export has the observations of each of its decisions.
 """
 
 from __future__ import annotations
@@ -30,13 +32,19 @@ from mcs.ports import (
 from mcs.runtime.timestamps import format_micro_time
 
 _logger = logging.getLogger(__name__)
-_PAGE = 1000
-_LOOKS = 100  # attempts to find a moment without a new decision
+_PAGE_SIZE = 1000
+# The ends of the streams are read at most this often to find a pause between two decisions.
+_MAX_END_READS = 100
 
 
 class ExportProgress(msgspec.Struct, frozen=True):
-    """An export's progress in one stream: messages and bytes copied, of ``total`` messages to copy;
-    ``last`` is the sequence reached.
+    """The progress of an export in one stream.
+
+    Attributes:
+        messages: The number of messages copied so far.
+        bytes: The size of the copied messages.
+        total: The number of messages that this export has to copy.
+        last: The sequence of the last message in the archive.
     """
 
     stream: Stream
@@ -52,20 +60,24 @@ async def export(
     progress: Callable[[ExportProgress], None] = lambda _: None,
     snapshots: Snapshots | None = None,
 ) -> tuple[ExportProgress, ...]:
-    """Copy what the archive lacks, up to the present end of the log; returns what was copied. Of a
-    trimmed log, that includes the snapshot with which it begins.
+    """Copy the messages that the archive lacks, up to the current end of the log.
+
+    If the log was trimmed, the snapshot with which it begins is copied too.
+
+    Returns:
+        The amount that was copied from each stream.
 
     Raises:
-        LogLost: the archive holds another log, or one that was longer or different, or the log's
-            beginning was trimmed past the archive's end.
-        BadSettings: the archive cannot be written.
-        Unavailable: the log cannot be read.
+        LogLost: The archive is a copy of another log, is longer than the log or differs from it, or
+            the log was trimmed beyond the archive's end.
+        BadSettings: The archive cannot be written.
+        Unavailable: The log cannot be read.
     """
-    ends = await _ends(log)
+    ends = await _read_ends(log)
     for stream, info in ends.items():
         archived = archive.archived(stream)
         if archived is not None:
-            await _compare(log, stream, info, archived, archive.place)
+            await _check_continuity(log, stream, info, archived, archive.place)
     await archive.begin(ends)
     await _add_base(archive, snapshots)
     copied = []
@@ -75,18 +87,19 @@ async def export(
 
 
 async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
-    """Copy the snapshot with which the archive begins, if it needs one and has none."""
+    """Copy the base snapshot if the archive begins with a trimmed log and has no base yet."""
     archived = archive.archived(Stream.DECISIONS)
-    assert archived is not None, "it was begun"
+    assert archived is not None, "Archive.begin() must be called first"
     if snapshots is None or archived.info.first == 1 or archive.base:
         return
     name = name_of(archived.info.first - 1, base=True)
     try:
         await archive.add_base(name, await snapshots.load(name))
-    except (BadSnapshot, Unavailable) as error:  # the log is worth more than nothing
+    except (BadSnapshot, Unavailable) as error:
+        # Continue, because an export without its base snapshot is better than no export.
         _logger.warning(
-            "%s begins with decision %d, and lacks the state there, without which only `mcs log` "
-            "can read it (%s: %s): export again, or to another folder",
+            "%s begins with decision %d, but the snapshot for that position could not be copied "
+            "(%s: %s), so only `mcs log` can read it: run the export again, or use another folder",
             archive.place,
             archived.info.first,
             name,
@@ -94,10 +107,13 @@ async def _add_base(archive: Archive, snapshots: Snapshots | None) -> None:
         )
 
 
-async def _ends(log: EventLog) -> dict[Stream, StreamInfo]:
-    """The ends of both streams at one moment; only nearly so if decisions never pause."""
+async def _read_ends(log: EventLog) -> dict[Stream, StreamInfo]:
+    """Read the ends of both streams while no new decision arrives.
+
+    If decisions never pause, the end of OBSERVATIONS is slightly newer than the end of DECISIONS.
+    """
     decisions = await log.info(Stream.DECISIONS)
-    for _ in range(_LOOKS):
+    for _ in range(_MAX_END_READS):
         observations = await log.info(Stream.OBSERVATIONS)
         before, decisions = decisions, await log.info(Stream.DECISIONS)
         if decisions.last == before.last:
@@ -112,14 +128,15 @@ async def _copy(
     info: StreamInfo,
     progress: Callable[[ExportProgress], None],
 ) -> ExportProgress:
+    """Append a stream's new messages to the archive, and return how much was copied."""
     archived = archive.archived(stream)
-    assert archived is not None, "it was begun"
+    assert archived is not None, "Archive.begin() must be called first"
     position = begun = archived.info.last
     messages = size = 0
     reader = await log.read(stream, after=position)
     try:
         while position < info.last:
-            page = await reader.next(limit=min(_PAGE, info.last - position), timeout_s=None)
+            page = await reader.next(limit=min(_PAGE_SIZE, info.last - position), timeout_s=None)
             await archive.add(stream, page)
             position = page[-1].sequence
             messages += len(page)
@@ -131,41 +148,46 @@ async def _copy(
     return ExportProgress(stream, messages, size, info.last - begun, position)
 
 
-async def _compare(
+async def _check_continuity(
     log: EventLog, stream: Stream, info: StreamInfo, archived: Archived, place: str
 ) -> None:
-    """Check that the log is the one that was archived, and no shorter. Raises LogLost."""
-    kept = archived.info
-    elsewhere = f"{place} was not changed; export to another folder"
-    if info.identity != kept.identity:
+    """Check that the log continues the archive without a gap or a difference.
+
+    Raises:
+        LogLost: The log does not continue the archive.
+    """
+    exported = archived.info
+    advice = f"{place} was not changed; export to another folder"
+    if info.identity != exported.identity:
         raise LogLost(
-            f"{place} is the export of another log: its {stream} is {kept.identity}, this one "
-            f"is {info.identity}; {elsewhere}"
+            f"{place} is the export of another log: its {stream} stream has the identity "
+            f"{exported.identity}, but this log's has {info.identity}; {advice}"
         )
-    if info.last < kept.last:
+    if info.last < exported.last:
         raise LogLost(
-            f"{stream} ends at {info.last}, but {place} has it up to {kept.last}: messages "
-            f"{info.last + 1} to {kept.last}{_until(archived)} are lost in NATS; {elsewhere}"
+            f"{stream} ends at {info.last}, but {place} has it up to {exported.last}: messages "
+            f"{info.last + 1} to {exported.last}{_describe_newest(archived)} are lost in NATS; "
+            f"{advice}"
         )
-    if info.first > kept.last + 1:
+    if info.first > exported.last + 1:
         raise LogLost(
-            f"{stream} now begins at {info.first}, but {place} ends at {kept.last}: messages "
-            f"{kept.last + 1} to {info.first - 1} were trimmed before they were exported; "
-            f"{elsewhere}"
+            f"{stream} now begins at {info.first}, but {place} ends at {exported.last}: messages "
+            f"{exported.last + 1} to {info.first - 1} were trimmed before they were exported; "
+            f"{advice}"
         )
-    same = max(kept.first, info.first) - 1
+    last_match = max(exported.first, info.first) - 1
     for mark in archived.marks:
         if mark.sequence < info.first:
             continue
-        if not _is(mark, await log.get(stream, mark.sequence)):
+        if not _matches_mark(mark, await log.get(stream, mark.sequence)):
             raise LogLost(
-                f"{stream} differs from the export at message {mark.sequence}, or earlier, after "
-                f"{same}; {elsewhere}"
+                f"{stream} differs from the export at message {mark.sequence} or earlier (it "
+                f"matches at message {last_match}); {advice}"
             )
-        same = mark.sequence
+        last_match = mark.sequence
 
 
-def _is(mark: Mark, stored: Stored | None) -> bool:
+def _matches_mark(mark: Mark, stored: Stored | None) -> bool:
     return (
         stored is not None
         and stored.time_ns == mark.time_ns
@@ -173,7 +195,7 @@ def _is(mark: Mark, stored: Stored | None) -> bool:
     )
 
 
-def _until(archived: Archived) -> str:
+def _describe_newest(archived: Archived) -> str:
     if not archived.marks:
         return ""
-    return f" (the newest of {format_micro_time(archived.marks[-1].time_ns / 1e9)})"
+    return f" (the newest is from {format_micro_time(archived.marks[-1].time_ns / 1e9)})"

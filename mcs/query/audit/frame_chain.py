@@ -1,8 +1,9 @@
-"""Checks the digest chains and numbers of DECISIONS, without a state.
+"""Checks the digest chains and the numbering of the DECISIONS stream.
 
-``previous`` chains the stream, and ``last`` each subject; terms and cycles grow by one, no frame of
-a cycle is missing, and ``based_on`` never decreases. So it also works for cycles whose observations
-were trimmed, or that other rules decided.
+A frame's `previous` chains it to the stream, and its `previous_on_subject` chains it to its
+subject. Terms and cycles must increase by one, no frame of a cycle may be missing, and `based_on`
+must never decrease. These checks need no state, so they also work for cycles whose observations
+were trimmed or that were decided under other rules.
 """
 
 from __future__ import annotations
@@ -16,41 +17,44 @@ from mcs.events.frames import DecisionFrame, digest
 from mcs.ports import Stored
 from mcs.query.audit.findings import Flaw
 
-_SHARED = (
-    "term",
-    "cycle",
-    "count",
-    "based_on",
-    "observations_digest",
-    "state_digest",
-)  # by a cycle's frames
+# All frames of one cycle must have the same values in these fields.
+_CYCLE_FIELDS = ("term", "cycle", "count", "based_on", "observations_digest", "state_digest")
 
 
 class FrameError(Exception):
-    """A frame is wrong; ``expected`` is the frame that should be in its place."""
+    """A frame failed a check.
 
-    def __init__(self, flaw: Flaw, words: str, expected: bytes | None = None) -> None:
-        super().__init__(words)
+    Attributes:
+        expected: The encoded frame that should be in its place, if that is known.
+    """
+
+    def __init__(self, flaw: Flaw, message: str, expected: bytes | None = None) -> None:
+        super().__init__(message)
         self.flaw = flaw
-        self.words = words
+        self.message = message
         self.expected = expected
 
 
 class FrameChain:
-    """The frames of DECISIONS so far; the stream begins at ``head``. ``decided`` is the last
-    message, ``tip`` the last one that belongs to the chain.
+    """The digest chain of the decision frames that were checked so far.
+
+    Attributes:
+        decided: The position of the last message, even if it is not part of the chain.
+        tip: The position of the last message that is part of the chain.
+        frame: The last frame of the chain.
     """
 
     def __init__(self, head: int = 1) -> None:
+        """Begin an empty chain for a stream whose first sequence is `head`."""
         self.decided = self.tip = LogPosition(sequence=head - 1)
-        self.frame: DecisionFrame | None = None  # the last one
-        self._first: DecisionFrame | None = None  # of its cycle
+        self.frame: DecisionFrame | None = None
+        self._first_of_cycle: DecisionFrame | None = None
         self._head = head
-        self._lasts: dict[str, LogPosition] = {}
+        self._last_by_subject: dict[str, LogPosition] = {}
 
     @property
     def based_on(self) -> int:
-        """The last observation that a cycle was based on."""
+        """The sequence of the observation on which the last cycle was based."""
         return self.frame.based_on if self.frame else 0
 
     @property
@@ -59,17 +63,21 @@ class FrameChain:
         return self.frame.cycle if self.frame else 0
 
     @property
-    def unfinished(self) -> bool:
+    def is_in_cycle(self) -> bool:
         """Whether frames of the last cycle are still to come."""
         return self.frame is not None and self.frame.index + 1 < self.frame.count
 
     @property
-    def whole_cycles(self) -> int:
-        """The last cycle whose frames are all here."""
-        return self.cycle - self.unfinished
+    def last_complete_cycle(self) -> int:
+        """The number of the last cycle whose frames were all added."""
+        return self.cycle - self.is_in_cycle
 
     def check(self, stored: Stored, frame: DecisionFrame, *, end: int) -> None:
-        """Check that ``frame`` may come next; OBSERVATIONS ends at ``end``. Raises Broken."""
+        """Check that a frame may come next. `end` is the last sequence of OBSERVATIONS.
+
+        Raises:
+            FrameError: The frame does not continue the chain.
+        """
         self._check_digests(stored, frame)
         if frame.index == 0:
             self._check_begin(frame, end)
@@ -77,84 +85,87 @@ class FrameChain:
             self._check_continuation(frame)
 
     def add(self, stored: Stored, frame: DecisionFrame) -> None:
-        """Add a frame that was checked."""
+        """Append a frame that has passed `check` to the chain."""
         self.skip(stored)
-        self.tip = self._lasts[stored.subject] = self.decided
+        self.tip = self._last_by_subject[stored.subject] = self.decided
         self.frame = frame
         if frame.index == 0:
-            self._first = frame
+            self._first_of_cycle = frame
 
     def skip(self, stored: Stored) -> None:
-        """Pass a message that is not part of the chain."""
+        """Advance past a message without adding it to the chain."""
         found = digest(stored.subject, stored.data)
         self.decided = LogPosition(sequence=stored.sequence, digest=found)
 
-    def whole(self) -> str:
-        """Which frames the last cycle lacks, as text; empty if none."""
+    def describe_incomplete_cycle(self) -> str:
+        """Describe the last cycle if it lacks frames, and return an empty string otherwise."""
         frame = self.frame
-        if frame is None or not self.unfinished:
+        if frame is None or not self.is_in_cycle:
             return ""
         return f"cycle {frame.cycle} has {frame.index + 1} of its {frame.count} frames"
 
     def _check_digests(self, stored: Stored, frame: DecisionFrame) -> None:
-        place, known = f"decision frame {stored.sequence}", self.tip
-        if known.digest != frame.previous and (known.digest or self._head == 1):
-            words = (
-                f"{place} does not follow {known.sequence}: it has "
-                f"{frame.previous or 'none'} as the digest of the frame before it, which is "
-                f"{known.digest or 'none'}"
+        label, tip = f"decision frame {stored.sequence}", self.tip
+        # After a trim, the digest of the frame before the first one is unknown.
+        if tip.digest != frame.previous and (tip.digest or self._head == 1):
+            message = (
+                f"{label} does not follow frame {tip.sequence}: it refers to the digest "
+                f"{frame.previous or 'none'}, but the digest of that frame is "
+                f"{tip.digest or 'none'}"
             )
-            raise FrameError(Flaw.CHAIN, words, _as(frame, previous=known.digest))
+            raise FrameError(Flaw.CHAIN, message, _encode_with(frame, previous=tip.digest))
         trimmed = self._head > 1 and frame.previous_on_subject.sequence < self._head
         first = frame.previous_on_subject if trimmed else LogPosition()
-        last = self._lasts.get(stored.subject, first)
+        last = self._last_by_subject.get(stored.subject, first)
         if frame.previous_on_subject != last:
-            words = (
-                f"{place} does not follow the frame before it on {stored.subject}: it names "
-                f"{_named(frame.previous_on_subject)}, the log has {_named(last)}"
+            message = (
+                f"{label} does not follow the frame before it on {stored.subject}: it refers to "
+                f"{_format_position(frame.previous_on_subject)}, "
+                f"but the log has {_format_position(last)}"
             )
-            raise FrameError(Flaw.SUBJECT, words, _as(frame, previous_on_subject=last))
+            raise FrameError(Flaw.SUBJECT, message, _encode_with(frame, previous_on_subject=last))
 
     def _check_begin(self, frame: DecisionFrame, end: int) -> None:
-        if problem := self.whole():
+        if problem := self.describe_incomplete_cycle():
             raise FrameError(Flaw.INCOMPLETE, f"{problem}, then cycle {frame.cycle} begins")
         if self.frame is not None or self._head == 1:
             claims = bool(frame.events) and isinstance(frame.events[0], SchedulerClaimed)
             cycle = self.cycle + 1
             term = (self.frame.term if self.frame else 0) + claims
             if (frame.cycle, frame.term) != (cycle, term) or frame.count < 1:
-                words = f"cycle {frame.cycle} of term {frame.term} is in the place of cycle "
-                words += f"{cycle} of term {term}"
-                raise FrameError(Flaw.CYCLE, words, _as(frame, cycle=cycle, term=term))
+                message = f"cycle {frame.cycle} of term {frame.term} is in the place of cycle "
+                message += f"{cycle} of term {term}"
+                raise FrameError(Flaw.CYCLE, message, _encode_with(frame, cycle=cycle, term=term))
         based = f"cycle {frame.cycle} is based on observation {frame.based_on}"
         if frame.based_on < self.based_on:
-            words = f"{based}, the cycle before it on the later {self.based_on}"
-            raise FrameError(Flaw.BASED_ON, words)
+            message = f"{based}, but the previous cycle was already based on {self.based_on}"
+            raise FrameError(Flaw.BASED_ON, message)
         if frame.based_on > end:
-            words = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"
-            raise FrameError(Flaw.BASED_ON, words)
+            message = f"{based}, but OBSERVATIONS ends at {end}: its end is missing"
+            raise FrameError(Flaw.BASED_ON, message)
 
     def _check_continuation(self, frame: DecisionFrame) -> None:
-        before, first = self.frame, self._first
+        before, first = self.frame, self._first_of_cycle
         if before is None and self._head > 1:
-            return  # the stream's head lies inside a cycle
-        if before is not None and self.unfinished:
-            wanted = {name: getattr(first or before, name) for name in _SHARED}
+            # The stream was trimmed in the middle of a cycle, so there is nothing to compare with.
+            return
+        if before is not None and self.is_in_cycle:
+            wanted = {name: getattr(first or before, name) for name in _CYCLE_FIELDS}
             wanted["index"] = before.index + 1
             if all(getattr(frame, name) == wanted[name] for name in wanted):
                 return
-            expected = _as(frame, **wanted)
+            expected = _encode_with(frame, **wanted)
         else:
             expected = None
-        words = f"a frame of cycle {frame.cycle} (index {frame.index} of {frame.count}) follows "
-        words += f"cycle {self.cycle}, but does not continue it"
-        raise FrameError(Flaw.CYCLE, words, expected)
+        message = f"a frame of cycle {frame.cycle} (index {frame.index} of {frame.count}) follows "
+        message += f"cycle {self.cycle}, but does not continue it"
+        raise FrameError(Flaw.CYCLE, message, expected)
 
 
-def _as(frame: DecisionFrame, **fields: object) -> bytes:
-    """The frame as it should be."""
+def _encode_with(frame: DecisionFrame, **fields: object) -> bytes:
+    """Encode a frame with some fields replaced by their expected values."""
     return codec.encode(msgspec.structs.replace(frame, **fields))
 
 
-def _named(last: LogPosition) -> str:
+def _format_position(last: LogPosition) -> str:
     return f"{last.sequence} ({last.digest})" if last.sequence else "none"

@@ -1,4 +1,4 @@
-"""The report of ``mcs verify``: counts, each difference with both versions, and the verdict."""
+"""Formats the result of `mcs verify` as text and as JSON."""
 
 from __future__ import annotations
 
@@ -12,8 +12,13 @@ from rich.table import Table
 from rich.text import Text
 
 from mcs.projections.state import RULES
-from mcs.query.audit.findings import CheckpointCheck, Counts, Findings, LogDifference
-from mcs.query.audit.frame_diff import Field, differing
+from mcs.query.audit.findings import (
+    CheckpointCheck,
+    LogDifference,
+    VerificationCounts,
+    VerificationFindings,
+)
+from mcs.query.audit.frame_diff import FieldDifference, diff_frames
 from mcs.query.status.model import SILENT_S
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import LogLine, format_log_line
@@ -22,42 +27,62 @@ from mcs.text.styled_text import StyledText, bad, build_text, good, quiet, to_pl
 from mcs.text.tables import create_table
 
 
-class Verdict(StrEnum):
-    """The result in one word."""
+class VerificationVerdict(StrEnum):
+    """The overall result of a verification.
+
+    Attributes:
+        CLEAN: There is no difference, and every cycle was recomputed.
+        PARTIAL: There is no difference, but some cycles or the checkpoint could not be checked.
+        DIFFERS: There is at least one difference.
+    """
 
     CLEAN = "clean"
-    PARTIAL = "partial"  # no difference, but some cycles could not be derived again
+    PARTIAL = "partial"
     DIFFERS = "differs"
 
 
-EXIT_CODES: Final = {Verdict.CLEAN: 0, Verdict.DIFFERS: 7, Verdict.PARTIAL: 8}
+EXIT_CODES: Final = {
+    VerificationVerdict.CLEAN: 0,
+    VerificationVerdict.DIFFERS: 7,
+    VerificationVerdict.PARTIAL: 8,
+}
 
 
-_CHECKPOINTS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
+_CHECKPOINT_REMARKS: Final[dict[CheckpointCheck, tuple[StyledText, ...]]] = {
     CheckpointCheck.AGREES: (build_text("The log contains the expected checkpoint."),),
     CheckpointCheck.MANIFEST: (
         build_text("The log contains its manifest's checkpoint."),
-        build_text(quiet("To find out whether the export is complete, pass a newer one: --expect")),
+        build_text(quiet("To check that the export is complete, pass a newer one with --expect.")),
     ),
     CheckpointCheck.DIFFERS: (
         build_text(bad("The log does not contain the expected checkpoint.")),
     ),
     CheckpointCheck.NOT_REACHED: (
-        build_text(wait("The expected checkpoint is after the difference: not compared.")),
+        build_text(
+            wait("The expected checkpoint comes after the difference and was not compared.")
+        ),
     ),
     CheckpointCheck.OUT_OF_REACH: (
-        build_text(wait("The expected checkpoint is older than the log's head: pass a newer one.")),
+        build_text(wait("The expected checkpoint was trimmed from the log. Pass a newer one.")),
     ),
     CheckpointCheck.NOT_ASKED: (
         build_text(
-            quiet("To find out whether the log's end is missing, pass a checkpoint: --expect")
+            quiet(
+                "To check that the end of the log is not missing, pass a checkpoint with --expect."
+            )
         ),
     ),
 }
 
 
-class Shown(msgspec.Struct, frozen=True, kw_only=True):
-    """One difference; ``led`` are the events before it, oldest first."""
+class ReportedDifference(msgspec.Struct, frozen=True, kw_only=True):
+    """One difference in the output of `mcs verify --json`. The field names are JSON keys.
+
+    Attributes:
+        words: A sentence that describes the difference.
+        fields: The fields in which the expected and the stored frame differ.
+        led: The events that preceded the difference, oldest first.
+    """
 
     flaw: str
     stream: str
@@ -65,18 +90,18 @@ class Shown(msgspec.Struct, frozen=True, kw_only=True):
     subject: str
     cycle: int
     words: str
-    fields: tuple[Field, ...]
+    fields: tuple[FieldDifference, ...]
     expected: str | None
     found: str | None
     led: tuple[str, ...]
 
 
 class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
-    """The whole report as data. Rates are per second of verification."""
+    """The output of `mcs verify --json`. Rates are per second of verification."""
 
-    verdict: Verdict
-    counts: Counts
-    differences: tuple[Shown, ...]
+    verdict: VerificationVerdict
+    counts: VerificationCounts
+    differences: tuple[ReportedDifference, ...]
     more: int
     expected: CheckpointCheck
     heads: tuple[int, int]
@@ -89,39 +114,39 @@ class VerificationReport(msgspec.Struct, frozen=True, kw_only=True):
     decisions_rate: float
 
 
-def verdict_of(findings: Findings) -> Verdict:
-    """The verdict on a log."""
+def verdict_of(findings: VerificationFindings) -> VerificationVerdict:
+    """Return whether the findings are clean, partial, or contain a difference."""
     if not findings.clean:
-        return Verdict.DIFFERS
-    return Verdict.CLEAN if findings.whole else Verdict.PARTIAL
+        return VerificationVerdict.DIFFERS
+    return VerificationVerdict.CLEAN if findings.whole else VerificationVerdict.PARTIAL
 
 
 def report(
-    findings: Findings,
-    led: Sequence[Sequence[LogLine]],
+    findings: VerificationFindings,
+    preceding: Sequence[Sequence[LogLine]],
     *,
     seconds: float,
     exported: bool = False,
 ) -> VerificationReport:
-    """The report as data; ``led`` holds the events before each difference."""
+    """Build the JSON report. `preceding` has the events before each difference."""
     counts, per = findings.counts, max(seconds, 1e-9)
     return VerificationReport(
         verdict=verdict_of(findings),
         counts=counts,
         differences=tuple(
-            Shown(
-                flaw=each.flaw,
-                stream=each.stream,
-                sequence=each.sequence,
-                subject=each.subject,
-                cycle=each.cycle,
-                words=each.words,
-                fields=differing(each.expected, each.found),
-                expected=_text(each.expected),
-                found=_text(each.found),
+            ReportedDifference(
+                flaw=difference.flaw,
+                stream=difference.stream,
+                sequence=difference.sequence,
+                subject=difference.subject,
+                cycle=difference.cycle,
+                words=difference.message,
+                fields=diff_frames(difference.expected, difference.found),
+                expected=_decode_frame(difference.expected),
+                found=_decode_frame(difference.found),
                 led=tuple(to_plain_text(format_log_line(line)) for line in lines),
             )
-            for each, lines in zip(findings.differences, led, strict=True)
+            for difference, lines in zip(findings.differences, preceding, strict=True)
         ),
         more=findings.more,
         expected=findings.checkpoint_check,
@@ -129,7 +154,7 @@ def report(
         checkpoint=str(findings.checkpoint),
         cycle=findings.cycle,
         rules=RULES,
-        scheduler=to_plain_text(_scheduler(findings, exported=exported)),
+        scheduler=to_plain_text(_describe_scheduler(findings, exported=exported)),
         seconds=seconds,
         messages_rate=(counts.observations + counts.decision_frames) / per,
         decisions_rate=counts.decisions / per,
@@ -137,35 +162,39 @@ def report(
 
 
 def verdict_view(
-    findings: Findings, led: Sequence[Sequence[LogLine]], *, seconds: float, exported: bool = False
+    findings: VerificationFindings,
+    preceding: Sequence[Sequence[LogLine]],
+    *,
+    seconds: float,
+    exported: bool = False,
 ) -> RenderableType:
-    """The report as tables and sentences."""
-    parts: list[RenderableType] = [_table(findings.counts, seconds)]
-    for each, lines in zip(findings.differences, led, strict=True):
-        parts += [*_difference(each, lines), Text()]
+    """Format the counts, the differences and the overall result for a terminal."""
+    parts: list[RenderableType] = [_format_counts(findings.counts, seconds)]
+    for difference, lines in zip(findings.differences, preceding, strict=True):
+        parts += [*_format_difference(difference, lines), Text()]
     if findings.more:
         parts.append(to_rich_text(build_text(bad(f"and {findings.more} more differences"))))
-    for remark in _remarks(findings, exported=exported):
+    for remark in _build_remarks(findings, exported=exported):
         parts.append(to_rich_text(remark))
-    parts.append(to_rich_text(_conclusion(findings)))
+    parts.append(to_rich_text(_format_conclusion(findings)))
     return Group(*parts)
 
 
-def _table(counts: Counts, seconds: float) -> Table:
+def _format_counts(counts: VerificationCounts, seconds: float) -> Table:
     table = create_table("", "count", "how", right=("count",))
     messages = counts.observations + counts.decision_frames
     rate = f"{messages / max(seconds, 1e-9):,.0f} messages/s in {format_duration(seconds)}"
     rows: list[tuple[str, int, str]] = [
         ("observations", counts.observations, "no gap in sequences; running digest"),
         ("decision frames", counts.decision_frames, "no gap in sequences; chained by digests"),
-        ("decisions", counts.decisions, f"{counts.derived_decisions} derived again"),
+        ("decisions", counts.decisions, f"{counts.derived_decisions} recomputed"),
         ("cycles", counts.cycles, rate),
-        ("  derived again", counts.derived, "same state and same decisions, byte for byte"),
+        ("  recomputed", counts.derived, "same state and same decisions, byte for byte"),
         ("  claims", counts.claims, "first cycle of a term: state and frame checked"),
-        ("  chain only", counts.chain_only, "not derived again: their observations were trimmed"),
+        ("  chain only", counts.chain_only, "not recomputed: their observations were trimmed"),
     ]
     rows += [
-        (f"  of rules {rules}", count, "not derived again: by other rules, or an older mcs")
+        (f"  rules version {rules}", count, "not recomputed: decided by another version of mcs")
         for rules, count in sorted(counts.other_rules.items())
     ]
     rows += [
@@ -174,23 +203,23 @@ def _table(counts: Counts, seconds: float) -> Table:
         ("gaps", counts.gaps, "in a cluster's observations; a full resync followed"),
     ]
     rows += [("skipped", count, name) for name, count in counts.skipped.items()]
-    always = {"observations", "decision frames", "decisions", "cycles", "  derived again"}
+    always = {"observations", "decision frames", "decisions", "cycles", "  recomputed"}
     for name, number, remark in rows:
         if number or name in always:
             table.add_row(name, f"{number:,}", Text(remark, "bright_black"))
     return table
 
 
-def _difference(difference: LogDifference, lines: Sequence[LogLine]) -> list[RenderableType]:
-    parts: list[RenderableType] = [to_rich_text(build_text(bad("✗ "), difference.words))]
-    fields = differing(difference.expected, difference.found)
+def _format_difference(difference: LogDifference, lines: Sequence[LogLine]) -> list[RenderableType]:
+    parts: list[RenderableType] = [to_rich_text(build_text(bad("✗ "), difference.message))]
+    fields = diff_frames(difference.expected, difference.found)
     if fields:
         table = create_table("field", "expected", "found")
         for field in fields:
             table.add_row(field.path, Text(field.expected, "green"), Text(field.found, "red"))
         parts.append(table)
     elif difference.found is not None:
-        found = (_text(difference.found) or "")[:400]
+        found = (_decode_frame(difference.found) or "")[:400]
         parts.append(to_rich_text(build_text(quiet("found: "), found)))
     if lines:
         parts.append(to_rich_text(build_text("Events before it:")))
@@ -198,29 +227,32 @@ def _difference(difference: LogDifference, lines: Sequence[LogLine]) -> list[Ren
     return parts
 
 
-def _remarks(findings: Findings, *, exported: bool) -> list[StyledText]:
-    trimmed = [_trimmed(findings)] if findings.heads != (1, 1) else []
-    scheduler = _scheduler(findings, exported=exported)
-    return [*trimmed, scheduler, *_CHECKPOINTS[findings.checkpoint_check]]
+def _build_remarks(findings: VerificationFindings, *, exported: bool) -> list[StyledText]:
+    trimmed = [_describe_trim(findings)] if findings.heads != (1, 1) else []
+    scheduler = _describe_scheduler(findings, exported=exported)
+    return [*trimmed, scheduler, *_CHECKPOINT_REMARKS[findings.checkpoint_check]]
 
 
-def _trimmed(findings: Findings) -> StyledText:
-    """What is no longer there."""
+def _describe_trim(findings: VerificationFindings) -> StyledText:
+    """Describe where a trimmed or erased log begins."""
     decision, observation = findings.heads
     since = f"{format_clock_time(findings.begins_ns, date=True)} UTC"
     if findings.erased_by:
         return build_text(
-            f"Erased: {findings.erased_by} had all events before decision {decision:,}, "
-            f"observation {observation:,}, of {since}, erased."
+            f"Erased: {findings.erased_by} erased all events before decision {decision:,} and "
+            f"observation {observation:,} ({since})."
         )
     return build_text(
-        f"Trimmed: the log begins at decision {decision:,}, observation {observation:,}, "
-        f"of {since}. Only exports have what was before."
+        f"Trimmed: the log begins at decision {decision:,} and observation {observation:,} "
+        f"({since}). Earlier events exist only in exports."
     )
 
 
-def _scheduler(findings: Findings, *, exported: bool) -> StyledText:
-    """Compare the live scheduler's state, whose digest the newest cycle holds, with the replay."""
+def _describe_scheduler(findings: VerificationFindings, *, exported: bool) -> StyledText:
+    """Describe whether the active scheduler's state equals the replayed state.
+
+    The newest cycle contains the digest of that scheduler's state, so it was already compared.
+    """
     age_s = findings.newest_s
     if age_s is None:
         return build_text(quiet("No scheduler has written to this log yet."))
@@ -235,20 +267,20 @@ def _scheduler(findings: Findings, *, exported: bool) -> StyledText:
     return build_text(wait("The live scheduler's state could not be compared."))
 
 
-def _conclusion(findings: Findings) -> StyledText:
-    whole = f"no gap up to cycle {findings.cycle}"
+def _format_conclusion(findings: VerificationFindings) -> StyledText:
+    extent = f"no gap up to cycle {findings.cycle}"
     match verdict_of(findings):
-        case Verdict.CLEAN:
-            return build_text(good("Clean"), f": {whole}, and every decision was derived again.")
-        case Verdict.PARTIAL:
+        case VerificationVerdict.CLEAN:
+            return build_text(good("Clean"), f": {extent}, and every decision was recomputed.")
+        case VerificationVerdict.PARTIAL:
             return build_text(
-                wait("Partial"), f": {whole}, but not every decision was derived again."
+                wait("Partial"), f": {extent}, but not every decision was recomputed."
             )
-        case Verdict.DIFFERS:
+        case VerificationVerdict.DIFFERS:
             first = findings.differences[0]
             place = f"{first.stream} {first.sequence}"
             return build_text(bad("Differs"), f" at {place}, after cycle {findings.cycle}.")
 
 
-def _text(data: bytes | None) -> str | None:
+def _decode_frame(data: bytes | None) -> str | None:
     return None if data is None else data.decode(errors="replace")

@@ -13,7 +13,7 @@ from mcs.events import codec
 from mcs.events.checkpoints import Checkpoint
 from mcs.log.reader import Ends, chronicle
 from mcs.ports import EventLog, Stream
-from mcs.query.audit.findings import CheckpointCheck, Findings, Flaw, LogDifference
+from mcs.query.audit.findings import CheckpointCheck, Flaw, LogDifference, VerificationFindings
 from mcs.query.audit.verify import earliest, verify
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
@@ -34,7 +34,7 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
         is_complete: False for an export that was interrupted or is still running.
     """
 
-    findings: Findings
+    findings: VerificationFindings
     preceding_events: list[list[LogLine]]
     seconds: float
     is_export: bool
@@ -49,7 +49,7 @@ class Verification(msgspec.Struct, frozen=True, kw_only=True):
 async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verification:
     """Verify a log. Without `expected`, an export is compared with its manifest's checkpoint."""
 
-    def report(done: int, total: int, _: Findings) -> None:
+    def report(done: int, total: int, _: VerificationFindings) -> None:
         reader.on_progress(QueryProgress("verifying", done, total))
 
     log, export, began_s = reader.log, reader.export, reader.clock.monotonic()
@@ -75,7 +75,10 @@ async def verify_log(reader: StateReader, expected: Checkpoint | None) -> Verifi
 
 
 async def read_preceding_events(log: EventLog, difference: LogDifference) -> list[LogLine]:
-    """Read the observations since the previous cycle, and the last decisions on the same pods."""
+    """Read the events that led to a difference, oldest first.
+
+    These are the observations since the previous cycle, and the last decisions about the same pods.
+    """
     here = await Ends.of(log)
     until = max(difference.until, difference.since)
     if difference.stream is Stream.OBSERVATIONS:

@@ -1,7 +1,8 @@
-"""Verifies a whole log in one pass (``mcs verify``).
+"""Reads a whole log in one pass and feeds it to an `Auditor`, for `mcs verify`.
 
-Each cycle carries the digest of its scheduler's state, and the replayed state must have the same.
-This covers the live scheduler, too: while it is active, its newest cycle is at most a second old.
+Each cycle contains the digest of its scheduler's state, and the replayed state must have the same
+digest. This also verifies the state of the active scheduler, which appends a cycle every few
+seconds.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ from mcs.log.snapshot_format import unpack
 from mcs.ports import EventLog, Snapshots, Stored, Stream
 from mcs.projections.state import RULES, State
 from mcs.query.audit.auditor import Auditor, VerificationFailed
-from mcs.query.audit.findings import Findings, Flaw, LogDifference
+from mcs.query.audit.findings import Flaw, LogDifference, VerificationFindings
 
-_PAGE: Final = 1000
+_MESSAGES_PER_REPORT: Final = 1000
 
-VerificationProgress = Callable[[int, int, Findings], None]
-"""Called with the number of messages verified so far, of all, and the findings."""
+VerificationProgress = Callable[[int, int, VerificationFindings], None]
+"""A callback that receives the number of verified messages, the total, and the findings."""
 
 
 async def verify(
@@ -35,23 +36,30 @@ async def verify(
     expected: Checkpoint | None = None,
     start: State | None = None,
     progress: VerificationProgress | None = None,
-) -> Findings:
-    """Verify both streams from the first message to the present end; ``start``: see ``earliest``.
+) -> VerificationFindings:
+    """Verify both streams from their first message to their current end.
+
+    Args:
+        log: The log to verify.
+        now_s: The current Unix time, from which the age of the newest cycle is computed.
+        expected: A checkpoint that the log must contain.
+        start: For a trimmed log, the result of `load_earliest_snapshot`.
+        progress: A callback for progress reports.
 
     Raises:
-        LogLost: a stream is not there, or has a hole.
-        Unavailable: they cannot be read.
+        LogLost: A stream does not exist or has a gap.
+        Unavailable: A stream cannot be read.
     """
     heads = (await log.info(Stream.DECISIONS)).first, (await log.info(Stream.OBSERVATIONS)).first
     ends = await Ends.of(log)
     newest_ns = await stored_at(log, Stream.DECISIONS, ends.decisions)
     auditor = Auditor(heads=heads, end=ends.observations, expected=expected, start=start)
     try:
-        await _Walk(log, auditor, heads, ends, progress).run()
-        await _settle_named(log, auditor)
-    except VerificationFailed as found:
-        auditor.note(found.difference)
-    findings = auditor.settle()
+        await _AuditReader(log, auditor, heads, ends, progress).run()
+        await _check_reported_decisions(log, auditor)
+    except VerificationFailed as failure:
+        auditor.add_difference(failure.difference)
+    findings = auditor.collect_findings()
     findings.newest_s = max(0.0, now_s - newest_ns / 1e9) if newest_ns else None
     findings.heads = heads
     findings.begins_ns = await stored_at(log, Stream.DECISIONS, heads[0])
@@ -61,9 +69,12 @@ async def verify(
 
 
 async def earliest(snapshots: Snapshots | None, log: EventLog) -> State | None:
-    """The oldest snapshot's state from which decisions can be derived after observations were
-    trimmed; None if there is none, or none is needed. It is used only if the log's next cycle has
-    its digest.
+    """Load the oldest snapshot from which the cycles of a trimmed log can be recomputed.
+
+    The auditor uses the snapshot only if its digest matches the next cycle in the log.
+
+    Returns:
+        The snapshot's state, or None if the log was not trimmed or no snapshot is suitable.
     """
     head = (await log.info(Stream.OBSERVATIONS)).first
     if snapshots is None or head == 1:
@@ -82,8 +93,8 @@ async def earliest(snapshots: Snapshots | None, log: EventLog) -> State | None:
     return None
 
 
-class _Walk:
-    """Passes the messages of both streams to an auditor: observations before their decisions."""
+class _AuditReader:
+    """A reader that gives an auditor each decision after the observations it is based on."""
 
     def __init__(
         self,
@@ -103,7 +114,11 @@ class _Walk:
         self._total += max(0, ends.observations - heads[1] + 1)
 
     async def run(self) -> None:
-        """Verify up to the ends. Raises VerificationFailed."""
+        """Verify both streams up to their ends.
+
+        Raises:
+            VerificationFailed: The log is damaged.
+        """
         before, ends = self._heads, self._ends
         decisions = read_range(
             self._log, Stream.DECISIONS, after=before[0] - 1, upto=ends.decisions
@@ -118,7 +133,7 @@ class _Walk:
             async for stored in observations:
                 self._observe(stored)
         self._auditor.finish()
-        self._tell()
+        self._report_progress()
 
     async def _decide(self, stored: Stored, observations: AsyncGenerator[Stored, None]) -> None:
         self._count()
@@ -134,8 +149,8 @@ class _Walk:
         self._count()
 
     async def _finish_cycle(self, observations: AsyncGenerator[Stored, None]) -> None:
-        """Read the rest of a cycle that was being appended when the ends were taken."""
-        while self._auditor.chain.unfinished:
+        """Read the rest of a cycle that was still being appended when verification began."""
+        while self._auditor.chain.is_in_cycle:
             following = self._auditor.chain.decided.sequence + 1
             stored = await self._log.get(Stream.DECISIONS, following)
             if stored is None:
@@ -144,33 +159,33 @@ class _Walk:
 
     def _count(self) -> None:
         self._done += 1
-        if self._done % _PAGE == 0:
-            self._tell()
+        if self._done % _MESSAGES_PER_REPORT == 0:
+            self._report_progress()
 
-    def _tell(self) -> None:
+    def _report_progress(self) -> None:
         if self._progress is not None:
             self._progress(self._done, self._total, self._auditor.findings)
 
 
-async def _settle_named(log: EventLog, auditor: Auditor) -> None:
-    """Check that decisions which heartbeats name, beyond the end of this pass, are there."""
-    for sequence, (wanted, named) in sorted(auditor.named.items()):
+async def _check_reported_decisions(log: EventLog, auditor: Auditor) -> None:
+    """Check the decisions that heartbeats report as read but that this pass did not reach."""
+    for sequence, (wanted, heartbeat) in sorted(auditor.reported_ahead.items()):
         try:
             stored = await log.get(Stream.DECISIONS, sequence)
         except LogLost:
             stored = None
         if stored is not None and digest(stored.subject, stored.data) == wanted:
             continue
-        is_here = "is missing: DECISIONS lost its end" if stored is None else "differs"
-        auditor.note(
+        problem = "is missing: DECISIONS lost its end" if stored is None else "differs"
+        auditor.add_difference(
             LogDifference(
                 flaw=Flaw.LOST,
                 stream=Stream.DECISIONS,
                 sequence=sequence,
-                words=f"an agent has read decision {sequence} (observation {named.sequence}), "
-                f"which {is_here}",
+                message=f"an agent has read decision {sequence} "
+                f"(observation {heartbeat.sequence}), which {problem}",
                 found=None if stored is None else stored.data,
-                since=named.sequence - 1,
-                until=named.sequence,
+                since=heartbeat.sequence - 1,
+                until=heartbeat.sequence,
             )
         )

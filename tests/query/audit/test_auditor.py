@@ -17,7 +17,7 @@ def world():
 
 
 def audited(made):
-    """An auditor after all but the last decision."""
+    """Return an auditor that has checked everything except the last decision."""
     auditor = Auditor(end=len(made.observations))
     *before, last = [
         Stored(sequence, subject, 0, data) for sequence, subject, data, _ in made.decisions
@@ -35,10 +35,10 @@ def test_the_checkpoint_covers_the_log_so_far():
     auditor.decide(stored, auditor.open(stored))
 
     assert auditor.checkpoint == Checkpoint(made.state.decided, made.state.observed)
-    assert auditor.settle().checkpoint == auditor.checkpoint
+    assert auditor.collect_findings().checkpoint == auditor.checkpoint
 
 
-def test_a_cycle_counts_after_it_was_verified():
+def test_a_cycle_is_counted_only_after_it_was_verified():
     auditor, stored = audited(world())
     assert (auditor.findings.counts.claims, auditor.findings.counts.derived) == (1, 0)
 
@@ -68,7 +68,7 @@ def test_only_the_first_differences_are_listed_and_the_rest_counted():
     for message in made.observations:
         auditor.observe(Stored(*message))
 
-    found = auditor.settle()
+    found = auditor.collect_findings()
 
     assert len(found.differences) == 20
     assert found.more == 10

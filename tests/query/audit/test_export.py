@@ -1,4 +1,4 @@
-"""Exports: refusals leave the folder unchanged; progress; both streams fit together."""
+"""Tests of `mcs export`: rejected exports, progress, and the consistency of both streams."""
 
 import contextlib
 
@@ -27,11 +27,12 @@ from tests.adapters.archive.exports import (
 from tests.log_builder import World, node, proxy
 from tests.stored_log import StoredLog
 
-pytestmark = pytest.mark.real_time  # exports are compressed and written in threads
+# These tests need real time, because exports are compressed and written in threads.
+pytestmark = pytest.mark.real_time
 
 
 async def refused(made, folder):
-    """The error of a refused export; checks that the folder is unchanged."""
+    """Return the error of a rejected export, after checking that the folder is unchanged."""
     before = {path.name: path.read_bytes() for path in folder.iterdir()}
     with pytest.raises(LogLost) as error:
         await export_to_folder(made, folder)
@@ -53,7 +54,7 @@ async def test_an_export_of_a_log_that_lost_its_end_is_rejected(tmp_path):
     made.lose_tail(OBS, 7)
 
     why = await refused(made, tmp_path)
-    assert "OBSERVATIONS ends at 7" in why and "messages 8 to 9 (the newest of 20" in why
+    assert "OBSERVATIONS ends at 7" in why and "messages 8 to 9 (the newest is from 20" in why
 
 
 async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_path):
@@ -64,7 +65,7 @@ async def test_an_export_of_a_log_that_grew_again_after_a_loss_is_rejected(tmp_p
 
     why = await refused(made, tmp_path)
     assert "DECISIONS differs from the export" in why
-    assert "message 6, or earlier, after 3" in why
+    assert "message 6 or earlier (it matches at message 3)" in why
 
 
 async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp_path):
@@ -76,7 +77,7 @@ async def test_an_export_of_a_log_trimmed_beyond_the_last_export_is_rejected(tmp
     assert "messages 10 to 11 were trimmed" in await refused(made, tmp_path)
 
 
-async def test_a_trim_of_exported_messages_is_no_loss(tmp_path):
+async def test_an_export_continues_after_exported_messages_were_trimmed(tmp_path):
     made = create_broker(9, 1)
     await export_to_folder(made, tmp_path)
     whole = get_stored_messages(made)[OBS]
@@ -186,11 +187,11 @@ async def test_the_state_folded_from_an_export_equals_the_live_one(tmp_path):
 
 
 class Killed(BaseException):
-    """Stands for the end of the process."""
+    """An exception that simulates killing the process."""
 
 
 @pytest.mark.parametrize("problem", [Unavailable("no answer"), BadSnapshot("none"), Killed()])
-async def test_a_second_run_adds_the_base_that_the_first_one_did_not_get(tmp_path, caplog, problem):
+async def test_a_second_export_adds_a_missing_base_snapshot(tmp_path, caplog, problem):
     made = create_broker(9, 9)
     made.trim(DEC, 5)
     bucket = {"base-000000000004": b"the state there"}
@@ -205,7 +206,7 @@ async def test_a_second_run_adds_the_base_that_the_first_one_did_not_get(tmp_pat
 
     with contextlib.suppress(Killed):
         await run(Failing(bucket))
-        assert "begins with decision 5, and lacks the state there" in caplog.text
+        assert "begins with decision 5, but the snapshot for that position" in caplog.text
     await run(MemorySnapshots(bucket))
 
     log = open_folder(tmp_path)

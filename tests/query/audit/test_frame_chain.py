@@ -11,7 +11,7 @@ from tests.log_builder import World, node, proxy
 
 
 def frames():
-    """A claim, a cycle of two frames, a mark."""
+    """Return a log with a claim, a cycle of two frames, and a cycle without decisions."""
     world = World()
     world.join("c1", node("n1", cpu=300))
     world.proxies("c1", proxy("u1"), proxy("u2"))
@@ -36,7 +36,7 @@ def chain_after(count, head=1):
 
 
 def broken(count, **fields):
-    """The finding for the frame after ``count`` good ones, with fields changed."""
+    """Return the error for a frame with changed fields that follows `count` valid frames."""
     stored, frame = GOOD[count]
     with pytest.raises(FrameError) as caught:
         chain_after(count).check(stored, msgspec.structs.replace(frame, **fields), end=END)
@@ -47,17 +47,17 @@ def test_an_unchanged_chain_is_valid():
     chain = chain_after(len(GOOD))
 
     assert chain.decided.sequence == len(GOOD) == 4
-    assert (chain.cycle, chain.based_on, chain.whole()) == (3, END, "")
+    assert (chain.cycle, chain.based_on, chain.describe_incomplete_cycle()) == (3, END, "")
 
 
-def test_a_chain_is_valid_from_any_head():
+def test_a_chain_is_valid_wherever_it_was_trimmed():
     for head in range(1, len(GOOD) + 1):
         assert chain_after(len(GOOD), head).decided.sequence == len(GOOD)
 
 
 def test_an_incomplete_cycle_is_reported():
-    assert chain_after(2).unfinished
-    assert chain_after(2).whole() == "cycle 2 has 1 of its 2 frames"
+    assert chain_after(2).is_in_cycle
+    assert chain_after(2).describe_incomplete_cycle() == "cycle 2 has 1 of its 2 frames"
 
 
 @pytest.mark.parametrize(
@@ -67,31 +67,31 @@ def test_an_incomplete_cycle_is_reported():
             1,
             {"previous": "x"},
             Flaw.CHAIN,
-            "has x as the digest of the frame before it, which is",
+            "digest x, but the digest of that frame is",
         ),
-        (0, {"previous": "x"}, Flaw.CHAIN, "which is none"),
+        (0, {"previous": "x"}, Flaw.CHAIN, "the digest of that frame is none"),
         (
             3,
             {"previous_on_subject": LogPosition()},
             Flaw.SUBJECT,
-            "before it on mcs.dec._._: it names none, the log has 1 (",
+            "before it on mcs.dec._._: it refers to none, but the log has 1 (",
         ),
         (1, {"cycle": 3}, Flaw.CYCLE, "cycle 3 of term 1 is in the place of cycle 2 of term 1"),
         (1, {"term": 2}, Flaw.CYCLE, "cycle 2 of term 2 is in the place of cycle 2 of term 1"),
         (1, {"index": 1}, Flaw.CYCLE, "follows cycle 1, but does not continue it"),
         (2, {"index": 0}, Flaw.INCOMPLETE, "cycle 2 has 1 of its 2 frames, then cycle 2 begins"),
         (2, {"state_digest": "x"}, Flaw.CYCLE, "(index 1 of 2) follows cycle 2"),
-        (3, {"based_on": 1}, Flaw.BASED_ON, f"the cycle before it on the later {END}"),
+        (3, {"based_on": 1}, Flaw.BASED_ON, f"previous cycle was already based on {END}"),
         (3, {"based_on": 99}, Flaw.BASED_ON, f"but OBSERVATIONS ends at {END}: its end is missing"),
     ],
 )
-def test_each_break_of_the_chain_has_its_flaw(count, fields, flaw, words):
+def test_each_break_of_the_chain_is_reported_with_its_kind(count, fields, flaw, words):
     found = broken(count, **fields)
 
     assert found.flaw is flaw
-    assert words in found.words
+    assert words in found.message
 
 
-def test_a_finding_has_the_expected_frame():
+def test_a_chain_error_includes_the_expected_frame():
     assert broken(1, previous="x").expected == GOOD[1][0].data
     assert broken(2, state_digest="x").expected == GOOD[2][0].data

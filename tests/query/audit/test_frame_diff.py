@@ -2,11 +2,11 @@
 
 import json
 
-from mcs.query.audit.frame_diff import Field, differing
+from mcs.query.audit.frame_diff import FieldDifference, diff_frames
 
 
 def of(left, right):
-    return differing(json.dumps(left).encode(), json.dumps(right).encode())
+    return diff_frames(json.dumps(left).encode(), json.dumps(right).encode())
 
 
 def test_equal_frames_do_not_differ():
@@ -14,7 +14,7 @@ def test_equal_frames_do_not_differ():
 
 
 def test_a_frame_without_a_counterpart_has_no_differences():
-    assert differing(None, b"{}") == ()
+    assert diff_frames(None, b"{}") == ()
 
 
 def test_only_differing_fields_are_shown_with_their_paths():
@@ -22,20 +22,20 @@ def test_only_differing_fields_are_shown_with_their_paths():
     right = {"cycle": 3, "last": {"sequence": 2}, "events": [{"type": "a"}, {"uid": "u2"}]}
 
     assert of(left, right) == (
-        Field("last.sequence", "1", "2"),
-        Field("events[1].uid", '"u1"', '"u2"'),
+        FieldDifference("last.sequence", "1", "2"),
+        FieldDifference("events[1].uid", '"u1"', '"u2"'),
     )
 
 
 def test_a_field_on_one_side_only_is_empty_on_the_other():
     assert of({"events": [1]}, {"events": [1, 2], "more": True}) == (
-        Field("events[1]", "", "2"),
-        Field("more", "", "true"),
+        FieldDifference("events[1]", "", "2"),
+        FieldDifference("more", "", "true"),
     )
 
 
-def test_true_differs_from_1():
-    assert of({"a": 1}, {"a": True}) == (Field("a", "1", "true"),)
+def test_json_true_differs_from_the_number_1():
+    assert of({"a": 1}, {"a": True}) == (FieldDifference("a", "1", "true"),)
 
 
 def test_long_texts_are_shortened_around_their_difference():
@@ -48,13 +48,13 @@ def test_long_texts_are_shortened_around_their_difference():
 
 
 def test_equal_data_in_different_bytes_is_shown_as_bytes():
-    (field,) = differing(b'{"a":1}', b'{"a": 1}')
+    (field,) = diff_frames(b'{"a":1}', b'{"a": 1}')
 
-    assert field == Field("(bytes)", '{"a":1}', '{"a": 1}')
+    assert field == FieldDifference("(bytes)", '{"a":1}', '{"a": 1}')
 
 
 def test_invalid_json_is_shown_as_bytes():
-    (field,) = differing(b'{"a":1}', b"\xff{")
+    (field,) = diff_frames(b'{"a":1}', b"\xff{")
 
     assert (field.path, field.found) == ("(bytes)", "\\xff{")
 

@@ -8,8 +8,14 @@ from rich.console import Console
 
 from mcs.events.checkpoints import Checkpoint
 from mcs.ports import Stream
-from mcs.query.audit.findings import CheckpointCheck, Counts, Findings, Flaw, LogDifference
-from mcs.query.audit.report import EXIT_CODES, Verdict, report, verdict_of, verdict_view
+from mcs.query.audit.findings import (
+    CheckpointCheck,
+    Flaw,
+    LogDifference,
+    VerificationCounts,
+    VerificationFindings,
+)
+from mcs.query.audit.report import EXIT_CODES, VerificationVerdict, report, verdict_of, verdict_view
 
 DIFFERENCE = LogDifference(
     flaw=Flaw.DECISION,
@@ -17,16 +23,18 @@ DIFFERENCE = LogDifference(
     sequence=7,
     subject="mcs.dec._._",
     cycle=4,
-    words="cycle 4 has other decisions than those derived from the log",
+    message="cycle 4 has decisions that differ from the recomputed ones",
     expected=b'{"cycle":4,"events":[{"type":"scheduler.heartbeat"}]}',
     found=b'{"cycle":4,"events":[{"type":"cluster.lost"}]}',
 )
 
 
 def findings(**fields):
-    counts = Counts(observations=900, decision_frames=100, decisions=120, cycles=80, derived=79)
+    counts = VerificationCounts(
+        observations=900, decision_frames=100, decisions=120, cycles=80, derived=79
+    )
     fields.setdefault("counts", counts)
-    return Findings(cycle=80, newest_s=1.0, **fields)
+    return VerificationFindings(cycle=80, newest_s=1.0, **fields)
 
 
 def shown(found, **options):
@@ -36,11 +44,11 @@ def shown(found, **options):
     return console.file.getvalue()
 
 
-def test_the_report_of_a_clean_log():
+def test_the_report_of_a_clean_log_says_that_every_decision_was_recomputed():
     text = shown(findings())
 
-    assert verdict_of(findings()) is Verdict.CLEAN
-    assert "Clean: no gap up to cycle 80, and every decision was derived again." in text
+    assert verdict_of(findings()) is VerificationVerdict.CLEAN
+    assert "Clean: no gap up to cycle 80, and every decision was recomputed." in text
     assert "500 messages/s in 2.0s" in text
     assert "The live scheduler's state at cycle 80 equals the replayed state." in text
     assert "--expect" in text
@@ -49,24 +57,24 @@ def test_the_report_of_a_clean_log():
 @pytest.mark.parametrize(
     ("counts", "words"),
     [
-        ({"other_rules": {9: 3}}, "of rules 9"),
+        ({"other_rules": {9: 3}}, "rules version 9"),
         ({"chain_only": 5}, "their observations were trimmed"),
     ],
 )
-def test_a_log_with_cycles_that_cannot_be_derived_is_partly_verified(counts, words):
-    found = findings(counts=Counts(cycles=80, **counts))
+def test_a_log_with_cycles_that_cannot_be_recomputed_is_partly_verified(counts, words):
+    found = findings(counts=VerificationCounts(cycles=80, **counts))
     text = shown(found)
 
-    assert verdict_of(found) is Verdict.PARTIAL
+    assert verdict_of(found) is VerificationVerdict.PARTIAL
     assert words in text
-    assert "Partial: no gap up to cycle 80, but not every decision was derived again." in text
+    assert "Partial: no gap up to cycle 80, but not every decision was recomputed." in text
     assert "could not be compared" in text
 
 
 def test_a_difference_is_shown_with_both_versions():
     text = shown(findings(differences=[DIFFERENCE], more=2))
 
-    assert "✗ cycle 4 has other decisions than those derived from the log" in text
+    assert "✗ cycle 4 has decisions that differ from the recomputed ones" in text
     assert 'events[0].type   "scheduler.heartbeat"   "cluster.lost"' in text
     assert "and 2 more differences" in text
     assert "Differs at DECISIONS 7, after cycle 80." in text
@@ -80,9 +88,9 @@ def test_a_difference_is_shown_with_both_versions():
         (CheckpointCheck.MANIFEST, "The log contains its manifest's checkpoint."),
         (
             CheckpointCheck.NOT_REACHED,
-            "The expected checkpoint is after the difference: not compared.",
+            "The expected checkpoint comes after the difference and was not compared.",
         ),
-        (CheckpointCheck.OUT_OF_REACH, "older than the log's head"),
+        (CheckpointCheck.OUT_OF_REACH, "was trimmed from the log"),
     ],
 )
 def test_the_result_for_the_expected_checkpoint_is_printed(held, words):
@@ -105,7 +113,7 @@ def test_a_missing_live_scheduler_is_reported(newest_s, exported, words):
 
 
 def test_each_verdict_has_its_own_exit_code():
-    assert {EXIT_CODES[verdict] for verdict in Verdict} == {0, 7, 8}
+    assert {EXIT_CODES[verdict] for verdict in VerificationVerdict} == {0, 7, 8}
 
 
 def test_a_report_can_be_encoded_as_json():

@@ -29,7 +29,7 @@ def verified(log, **options):
 
 
 def step(world):
-    """A cycle as a scheduler makes it: with a mark where there is nothing to decide."""
+    """Run one cycle like a scheduler, which appends a frame even if there is nothing to decide."""
     if not world.cycle():
         world.mark()
 
@@ -124,7 +124,7 @@ def leaves(value, path=()):
 
 
 def with_leaf_changed(data, draw):
-    """The frame with one value changed, as valid JSON of the same types."""
+    """Return the frame with one value replaced by another value of the same JSON type."""
     tree = msgspec.json.decode(data)
     path = draw(st.sampled_from(list(leaves(tree))))
     inner = tree
@@ -214,7 +214,7 @@ def test_a_changed_log_fails_verification(tampering):
 
     assert not found.clean
     first = found.differences[0]
-    assert first.words
+    assert first.message
 
 
 @settings(max_examples=200, deadline=None)
@@ -253,7 +253,7 @@ def test_a_missing_frame_is_reported():
     found = first(log)
 
     assert (found.flaw, found.sequence) == (Flaw.MISSING, 3)
-    assert found.words == "DECISIONS 3 is missing: the next message is 4"
+    assert found.message == "DECISIONS 3 is missing: the next message is 4"
 
 
 def test_a_missing_observation_is_reported():
@@ -273,7 +273,7 @@ def test_an_unreadable_decision_is_reported():
     found = first(log)
 
     assert (found.flaw, found.sequence) == (Flaw.UNREADABLE, 2)
-    assert "cannot be read" in found.words
+    assert "cannot be read" in found.message
 
 
 def test_a_frame_with_a_wrong_previous_digest_is_shown_with_the_expected_one():
@@ -296,7 +296,7 @@ def test_a_frame_with_a_wrong_previous_position_on_its_subject_is_reported():
     )
 
     assert found.flaw is Flaw.SUBJECT
-    assert "on mcs.dec." in found.words
+    assert "on mcs.dec." in found.message
 
 
 @pytest.mark.parametrize("fields", [{"cycle": 9}, {"term": 2}, {"term": 0}, {"count": 0}])
@@ -310,7 +310,7 @@ def test_a_cycle_based_on_fewer_observations_than_the_one_before_is_reported():
     found = first(changed_decision(5, based_on=1))
 
     assert (found.flaw, found.sequence) == (Flaw.BASED_ON, 6)
-    assert "the cycle before it on the later" in found.words
+    assert "previous cycle was already based on" in found.message
 
 
 def test_a_cycle_based_on_missing_observations_is_reported():
@@ -320,7 +320,7 @@ def test_a_cycle_based_on_missing_observations_is_reported():
     found = first(log)
 
     assert found.flaw is Flaw.BASED_ON
-    assert "OBSERVATIONS ends at 20: its end is missing" in found.words
+    assert "OBSERVATIONS ends at 20: its end is missing" in found.message
 
 
 def test_a_changed_observation_is_found_by_the_next_cycle():
@@ -343,7 +343,7 @@ def test_a_different_state_and_a_different_decision_are_distinguished():
     decision = first(changed_decision(position, events=WORLD.decisions[1][3].events))
 
     assert state.flaw is Flaw.STATE
-    assert "in another state than the log's" in state.words
+    assert "differs from the replayed state" in state.message
     assert decision.flaw is Flaw.DECISION
     assert decision.expected == LOG.streams[Stream.DECISIONS][position].data
 
@@ -357,7 +357,7 @@ def test_an_incomplete_last_cycle_is_found_without_a_checkpoint():
     found = first(log)
 
     assert found.flaw is Flaw.INCOMPLETE
-    assert "has 1 of its 2 frames" in found.words
+    assert "has 1 of its 2 frames" in found.message
 
 
 def test_a_lost_end_is_found_by_the_expected_checkpoint():
@@ -371,7 +371,7 @@ def test_a_lost_end_is_found_by_the_expected_checkpoint():
     assert found.differences[0].flaw is Flaw.CHECKPOINT
     assert (
         "ends at 5, before the expected checkpoint at 6: its end is missing"
-        in found.differences[0].words
+        in found.differences[0].message
     )
 
 
@@ -384,7 +384,7 @@ def test_a_lost_end_is_found_by_the_positions_in_heartbeats():
     found = first(log)
 
     assert (found.flaw, found.sequence) == (Flaw.LOST, len(world.decisions))
-    assert "DECISIONS lost its end" in found.words
+    assert "DECISIONS lost its end" in found.message
 
 
 def test_a_checkpoint_after_the_first_difference_is_not_reached():
@@ -462,7 +462,7 @@ def test_a_frame_that_no_agent_wrote_is_a_difference():
     found = verified(StoredLog.of(world))
 
     assert [each.flaw for each in found.differences] == [Flaw.FOREIGN]
-    assert "which another frame had" in found.differences[0].words
+    assert "which another frame had" in found.differences[0].message
     assert found.counts.decision_frames == len(world.decisions)
 
 
@@ -538,7 +538,7 @@ def test_with_trimmed_observations_a_changed_one_is_found_by_the_running_digest(
     assert first(log, expected=CHECKPOINT).flaw in {Flaw.OBSERVED, Flaw.CHECKPOINT}
 
 
-def test_cycles_after_a_snapshot_are_derived_again():
+def test_cycles_after_a_snapshot_are_recomputed():
     world = eventful()
     world.tick()
     snapshot = world.replay()
