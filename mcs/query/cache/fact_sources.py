@@ -1,7 +1,7 @@
-"""Finds the log messages behind a verdict: for each fact, the latest message about it.
+"""Finds the log messages that are the evidence for a cluster's verdict on a pod.
 
-A state holds facts, not where they came from. A reader of the log notes that here, for each fact
-that a verdict may be based on.
+A verdict is based on facts, such as the capacity of a node. The state contains these facts but not
+the messages that they came from, so this module maps events to the facts that they change.
 """
 
 from __future__ import annotations
@@ -38,70 +38,71 @@ from mcs.text.log_lines import LogLine
 _CORDONS: Final = {Verb.CORDON, Verb.UNCORDON}
 
 
-class Position(NamedTuple):
-    """A position in both streams: the last sequence folded of each."""
+class StreamPositions(NamedTuple):
+    """The last folded sequence of each of the two streams."""
 
     decision: int
     observation: int
 
     @classmethod
-    def of(cls, state: State) -> Position:
-        """The position of a state."""
+    def of(cls, state: State) -> StreamPositions:
+        """Return the position up to which a state was folded."""
         return cls(state.decided.sequence, state.observed.sequence)
 
 
 class MessageRef(NamedTuple):
-    """One message."""
+    """The stream and the sequence that identify one message of the log."""
 
     stream: Stream
     sequence: int
 
 
 class FactSources:
-    """Sequences of messages, by the fact that they are about."""
+    """An index from each fact to the messages that changed it."""
 
     def __init__(self) -> None:
-        self._said: dict[Fact, tuple[Stream, list[int]]] = {}
+        self._sequences: dict[Fact, tuple[Stream, list[int]]] = {}
         self._placed: dict[str, int] = {}
 
-    def note(self, line: LogLine) -> None:
-        """Add one line of the log. Lines of a stream must come in order."""
+    def add(self, line: LogLine) -> None:
+        """Index one event. The events of each stream must be added in order."""
         if isinstance(line.event, PodPlaced):
             self._placed[line.event.placement] = line.sequence
-        for fact in facts_of(line):
-            self._said.setdefault(fact, (line.stream, []))[1].append(line.sequence)
+        for fact in get_line_facts(line):
+            self._sequences.setdefault(fact, (line.stream, []))[1].append(line.sequence)
 
-    def placed(self, placement: str) -> int:
-        """The sequence of the decision that made a placement; 0: none."""
+    def get_placement_sequence(self, placement: str) -> int:
+        """Return the sequence of the decision that created a placement, or 0 if it is unknown."""
         return self._placed.get(placement, 0)
 
-    def behind(self, fact: Fact, position: Position) -> MessageRef | None:
-        """The latest message about a fact at a position; None: there is none."""
-        if fact not in self._said:
+    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+        """Return the last message that changed a fact up to a position, if there is one."""
+        if fact not in self._sequences:
             return None
-        stream, sequences = self._said[fact]
+        stream, sequences = self._sequences[fact]
         upto = position.decision if stream is Stream.DECISIONS else position.observation
         count = bisect_right(sequences, upto)
         return MessageRef(stream, sequences[count - 1]) if count else None
 
 
-def facts_of(line: LogLine) -> tuple[Fact, ...]:
-    """The facts that a line is about."""
+def get_line_facts(line: LogLine) -> tuple[Fact, ...]:
+    """Return the facts that the event of a log line changes."""
     if line.event is None:
         return ()
-    return facts_in(line.event, line.clusters[0] if line.clusters else "", line.subject)
+    return get_event_facts(line.event, line.clusters[0] if line.clusters else "", line.subject)
 
 
-def facts_in(event: Observation | Decision, source: str, subject: str) -> tuple[Fact, ...]:
-    """The facts that an event is about; ``source``: the cluster that observed it."""
+def get_event_facts(event: Observation | Decision, source: str, subject: str) -> tuple[Fact, ...]:
+    """Return the facts that an event changes. `source` is the cluster that observed it."""
     if isinstance(event, PodsObserved):
         return tuple(("charge", f"{source}/{uid}") for uid in event.uid)
-    fact = _fact(event, source, subject)
+    fact = _get_fact(event, source, subject)
     return (fact,) if fact is not None else ()
 
 
-def _fact(event: Observation | Decision, source: str, subject: str) -> Fact | None:
-    fact: Fact | None = None  # no verdict is based on it
+def _get_fact(event: Observation | Decision, source: str, subject: str) -> Fact | None:
+    """Return the fact that an event changes, or None if no verdict depends on the event."""
+    fact: Fact | None = None
     match event:
         case NodeObserved() | NodeGone():
             fact = ("node", source, event.name)

@@ -1,9 +1,11 @@
-"""Keeps the past of a log at hand: any moment of it is there within a fraction of a second.
+"""An in-memory cache that returns the state at any position within a fraction of a second.
 
-The present comes first, from the scheduler's newest snapshot, and is followed. Then the past is
-read, the newest segment first: each from a snapshot to where the next segment begins, the oldest
-from the log's head. ``segment`` says what is remembered of each. All of it has a limited size, and
-what the log no longer has is forgotten.
+The cache first builds the current state from the scheduler's newest snapshot, and keeps it up to
+date. It then reads the older part of the log in segments, newest first. Each segment runs from a
+snapshot to the beginning of the next segment, and the oldest one begins with the log. The `segment`
+module describes what is kept of each.
+
+The cache has a limited size, and drops data that was trimmed from the log.
 """
 
 from __future__ import annotations
@@ -24,34 +26,55 @@ from mcs.ports import EventLog, Fork, Snapshots, Stream
 from mcs.projections.state import State
 from mcs.projections.timeline import MARKS, SAMPLES, TimeLine, chosen
 from mcs.projections.usage import Sums, plus
-from mcs.query.cache.fact_sources import MessageRef, Position
-from mcs.query.cache.message_index import about_fact
-from mcs.query.cache.segment import CacheSegment, MeteredState, PackedState, SegmentIndexer, Spacing
+from mcs.query.cache.fact_sources import MessageRef, StreamPositions
+from mcs.query.cache.message_index import build_fact_key
+from mcs.query.cache.segment import (
+    CacheSegment,
+    CacheSpacing,
+    MeteredState,
+    PackedState,
+    SegmentIndexer,
+)
 
-KEPT_BYTES: Final = 128 * 2**20  # of packed states
-SAMPLED_BYTES: Final = 32 * 2**20  # of the time line
-INDEXED: Final = 10_000_000  # entries of twelve bytes: some four million events
-_FOLDED: Final = 1000  # messages between two states: some 50 ms to read and fold
-_FINEST_MS: Final = 100
-_FINE: Final = 50_000  # samples of the whole past, to begin with
-_SLICE: Final = 16  # decisions that are folded at once, with what they were based on
-_CLOSE: Final = 10 * _FOLDED  # messages that are read again for a closer look
-_LOOK_S: Final = 0.05  # an observation is shown so late, at most
-_AGAIN_S: Final = 1.0
-_HEAD_S: Final = 60.0  # between two looks where the log begins
+KEPT_BYTES: Final = 128 * 2**20
+"""The memory limit for all packed states together."""
+SAMPLED_BYTES: Final = 32 * 2**20
+"""The memory limit for the samples of the timeline."""
+INDEXED: Final = 10_000_000
+"""The limit of the message index. Entries take 12 bytes, and this covers about 4 million events."""
+# Reading and folding this many messages takes about 50 ms.
+_MESSAGES_PER_STATE: Final = 1000
+_MIN_SAMPLE_GAP_MS: Final = 100
+# The initial interval between samples is chosen so that the whole log has at most this many.
+_INITIAL_SAMPLES: Final = 50_000
+_DECISIONS_PER_BATCH: Final = 16
+# A detailed timeline is only built if it requires reading at most this many messages again.
+_MAX_REREAD_MESSAGES: Final = 10 * _MESSAGES_PER_STATE
+# This is also the longest delay before a new observation appears in the current state.
+_POLL_S: Final = 0.05
+_RETRY_S: Final = 1.0
+_TRIM_CHECK_S: Final = 60.0
 
 
 class LogCache:
-    """The present ``state``, and the way to any moment before it.
+    """The current state of a log, and the indexes for finding past states and messages.
 
-    ``changed`` is set anew with each change; ``current``: the present was reached.
+    Attributes:
+        state: The newest state that was folded.
+        current: Whether `state` has caught up with the end of the log.
+        changed: An event that is set at the next change, and is then replaced by a new event.
     """
 
     def __init__(
         self, log: EventLog, snapshots: Snapshots | None, fork: Fork, *, indexed: int = 0
     ) -> None:
-        """``fork``: see ``CacheSegment``; ``indexed``: the most entries by which messages are
-        found, if not the usual ones.
+        """Create an empty cache, which `follow` fills.
+
+        Args:
+            log: The log to cache.
+            snapshots: The snapshots from which segments begin, if there are any.
+            fork: The means to serialize states in a child process.
+            indexed: The maximum number of index entries, or 0 for the default.
         """
         self.state = State()
         self.current = False
@@ -59,42 +82,44 @@ class LogCache:
         self._log = log
         self._snapshots = snapshots
         self._fork = fork
-        self._indexed = indexed or INDEXED
+        self._max_index_entries = indexed or INDEXED
         self._identities: list[str] = []
-        self._head = Ends(0, 0)  # what the log no longer has
+        # The messages up to this position were trimmed from the log.
+        self._head = Ends(0, 0)
         self._begins_ms = 0
-        self._spacing = Spacing(_FINEST_MS, _FOLDED)
-        self._segments: list[CacheSegment] = []  # oldest first
-        self._is_read = False  # all that can be
+        self._spacing = CacheSpacing(_MIN_SAMPLE_GAP_MS, _MESSAGES_PER_STATE)
+        # The segments are ordered oldest first, although they are read newest first.
+        self._segments: list[CacheSegment] = []
+        self._is_complete = False
         self._present: SegmentIndexer | None = None
         self._recent: MeteredState | None = None
-        self._finding = asyncio.Lock()
+        self._fold_lock = asyncio.Lock()
 
     @property
     def read(self) -> float:
-        """The part of the log that was read."""
-        if self._is_read:
+        """The fraction of the log that was read, which is 1 only when reading is complete."""
+        if self._is_complete:
             return 1.0
-        read = sum(each.reached - each.begin.total for each in self._segments)
+        read = sum(segment.reached - segment.begin.total for segment in self._segments)
         return min(0.999, read / max(1, self.state.position - self._head.total))
 
     def reopen(self, log: EventLog, snapshots: Snapshots | None) -> None:
-        """Go on with another connection to the same log: call ``follow`` again."""
+        """Switch to a new connection to the same log. Call `follow` again afterwards."""
         self._log, self._snapshots = log, snapshots
 
     async def follow(self, *, live: bool) -> None:
-        """Read the log; for ever, if it is ``live``.
+        """Read the log into the cache. With `live`, keep reading new messages until cancelled.
 
         Raises:
-            LogLost: it is not the log that was read so far, or it cannot be folded.
-            Unavailable.
+            LogLost: The log was replaced, has lost its end, or cannot be folded.
+            Unavailable: The log cannot be read.
         """
-        ends = await self._look()
+        ends = await self._refresh_bounds()
         if self._present is None:
             newest = [await stored_at(self._log, each, ends.last(each)) for each in Stream]
             past_ms = max(newest) // 1_000_000 - self._begins_ms
-            self._spacing.gap_ms = max(_FINEST_MS, past_ms // _FINE)
-            self._present = await self._begin(ends)
+            self._spacing.gap_ms = max(_MIN_SAMPLE_GAP_MS, past_ms // _INITIAL_SAMPLES)
+            self._present = await self._begin_segment(ends)
             self.state = self._present.state
         reading = [asyncio.create_task(self._follow(self._present, ends, live=live))]
         reading.append(asyncio.create_task(self._fill(live=live)))
@@ -107,32 +132,44 @@ class LogCache:
             await asyncio.wait(reading)
 
     async def at(self, ends: Ends) -> State:
-        """The state at a position; do not change or keep it. Waits until the log was read there.
+        """Return the state at a position, after waiting until that part of the log was read.
+
+        The cache reuses the state object, so the caller must neither change nor keep it.
 
         Raises:
-            LogLost, Unavailable.
+            LogLost: The log was replaced, or cannot be folded up to the position.
+            Unavailable: The log cannot be read.
         """
         return (await self._fold_to(ends)).state
 
-    async def used(self, moment: Moment) -> Sums:
-        """What pods held until a moment. Only the difference of two moments says something: the log
-        may have been trimmed. Raises LogLost, Unavailable.
+    async def read_usage(self, moment: Moment) -> Sums:
+        """Return the cumulative resource usage of pods up to a point in time.
+
+        Only the difference between two results is meaningful, because the log may have been
+        trimmed.
+
+        Raises:
+            LogLost: The log was replaced, or cannot be folded up to the position.
+            Unavailable: The log cannot be read.
         """
-        while not self._is_read and len(self._segments) > 1:
+        while not self._is_complete and len(self._segments) > 1:
             if moment.ends.total >= self._segments[1].begin.total:
-                break  # all is read from there on
+                # Only the oldest segment can be incomplete, and the point in time is after it.
+                break
             await self.changed.wait()
         metered = await self._fold_to(moment.ends)
         sums = metered.usage.upto(max(moment.time_ns, metered.state.now_ns) // 1_000_000)
-        for each in self._segments:
-            if each.begin.total < metered.segment.begin.total:
-                sums = plus(sums, each.used)
+        for segment in self._segments:
+            if segment.begin.total < metered.segment.begin.total:
+                sums = plus(sums, segment.used)
         return sums
 
-    def line(self, from_ms: int = 0, to_ms: int = 2**62) -> TimeLine:
-        """The time line, or a part of it."""
-        texts = [text for each in self._segments for text in each.samples.between(from_ms, to_ms)]
-        marks = [mark for each in self._segments for mark in each.marks]
+    def get_timeline(self, from_ms: int = 0, to_ms: int = 2**62) -> TimeLine:
+        """Return the cached timeline between two Unix times, by default for the whole log."""
+        texts = [
+            text for segment in self._segments for text in segment.samples.between(from_ms, to_ms)
+        ]
+        marks = [mark for segment in self._segments for mark in segment.marks]
         samples = chosen(texts)
         return TimeLine(
             samples=samples,
@@ -141,45 +178,48 @@ class LogCache:
             begins_ms=self._begins_ms,
         )
 
-    async def closely(self, begin: Moment, end: Moment) -> TimeLine:
-        """The time line between two moments; if that is short, it is read again for more samples.
+    async def read_detailed_timeline(self, begin: Moment, end: Moment) -> TimeLine:
+        """Return the timeline of a period, and reread a short period to get more samples.
 
         Raises:
-            LogLost, Unavailable.
+            LogLost: The period cannot be folded.
+            Unavailable: The log cannot be read.
         """
         from_ms, to_ms = begin.time_ns // 1_000_000, end.time_ns // 1_000_000
-        line, kept = self.line(from_ms, to_ms), self._kept_before(begin.ends)
-        if kept is None or end.ends.total - kept[0].ends.total > _CLOSE:
+        line, kept = self.get_timeline(from_ms, to_ms), self._find_packed_before(begin.ends)
+        if kept is None or end.ends.total - kept[0].ends.total > _MAX_REREAD_MESSAGES:
             return line
         gap_ms = max(1, (to_ms - from_ms) // SAMPLES)
-        segment = CacheSegment(Spacing(gap_ms, _CLOSE + 1), self._fork)
+        segment = CacheSegment(CacheSpacing(gap_ms, _MAX_REREAD_MESSAGES + 1), self._fork)
         indexer = SegmentIndexer(MeteredState.unpack(kept[0], segment))
         await fold(self._log, indexer.state, end.ends)
-        indexer.between_cycles(exact=False)
+        indexer.record_if_due(exact=False)
         samples = chosen(segment.samples.between(from_ms, to_ms))
         return msgspec.structs.replace(line, samples=samples, gap_ms=gap_ms)
 
-    def messages(self, text: str) -> list[tuple[Stream, int]]:
-        """The messages about a text (see ``MessageIndex``), and maybe some of others."""
-        return [place for each in self._segments for place in each.index.find(text)]
+    def find_messages(self, key: str) -> list[tuple[Stream, int]]:
+        """Return the messages with a key of `MessageIndex`, and possibly some false matches."""
+        return [message for segment in self._segments for message in segment.index.find(key)]
 
-    def behind(self, fact: Fact, position: Position) -> MessageRef | None:
-        """The latest message about a fact at a position, as ``FactSources.behind``."""
-        places = [MessageRef(*place) for place in self.messages(about_fact(fact))]
+    def find_source(self, fact: Fact, position: StreamPositions) -> MessageRef | None:
+        """Return the last message that changed a fact up to a position, if there is one."""
+        places = [MessageRef(*message) for message in self.find_messages(build_fact_key(fact))]
         upto = Ends(*position)
         return max(
-            (place for place in places if place.sequence <= upto.last(place.stream)), default=None
+            (message for message in places if message.sequence <= upto.last(message.stream)),
+            default=None,
         )
 
     async def _fold_to(self, ends: Ends) -> MeteredState:
-        while not (self._is_read or any(each.covers(ends) for each in self._segments)):
+        """Fold the nearest cached state up to a position."""
+        while not (self._is_complete or any(each.covers(ends) for each in self._segments)):
             await self.changed.wait()
-        async with self._finding:
-            await self._look()
+        async with self._fold_lock:
+            await self._refresh_bounds()
             packing = [each.packing for each in self._segments if each.packing is not None]
-            if packing and self._kept_before(ends) is None:
+            if packing and self._find_packed_before(ends) is None:
                 await asyncio.wait(packing)
-            metered, self._recent = self._nearest(ends), None
+            metered, self._recent = self._find_nearest(ends), None
             if metered is None:
                 state = await starting_state(self._log, self._snapshots, ends, whole=True)
                 metered = MeteredState(state, CacheSegment(self._spacing, self._fork))
@@ -187,8 +227,8 @@ class LogCache:
             self._recent = metered
             return metered
 
-    async def _begin(self, ends: Ends) -> SegmentIndexer:
-        """Begin a segment before ``ends``, with the newest snapshot there or the log's head."""
+    async def _begin_segment(self, ends: Ends) -> SegmentIndexer:
+        """Begin a segment at the newest snapshot before `ends`, or at the start of the log."""
         segment = CacheSegment(self._spacing, self._fork)
         state = await starting_state(self._log, self._snapshots, ends, whole=False)
         indexer = SegmentIndexer(MeteredState(state, segment))
@@ -197,49 +237,53 @@ class LogCache:
         return indexer
 
     async def _follow(self, indexer: SegmentIndexer, ends: Ends, *, live: bool) -> None:
-        """Read the newest segment, and go on with the present."""
+        """Read the newest segment. With `live`, continue to fold new messages."""
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
         try:
             await self._read(streams, ends)
             if not live:
                 await streams.fold_observations_up_to(ends.observations)
-            indexer.between_cycles()
+            indexer.record_if_due()
             self.current = True
-            self._tell()
+            self._notify()
             while live:
-                # A scheduler mostly decides sooner about what it observes. If not, it is shown.
+                # New observations are usually folded with the cycle that is based on them. If no
+                # cycle arrives in time, fold them separately so that the state stays current.
                 if await streams.fold_next_decisions(
-                    timeout_s=_LOOK_S
-                ) or await streams.fold_next_observations(timeout_s=0.0, limit=_FOLDED):
-                    indexer.between_cycles(exact=False)
-                    self._tell()
+                    timeout_s=_POLL_S
+                ) or await streams.fold_next_observations(timeout_s=0.0, limit=_MESSAGES_PER_STATE):
+                    indexer.record_if_due(exact=False)
+                    self._notify()
         finally:
             await streams.close()
 
     async def _fill(self, *, live: bool) -> None:
-        """Read what precedes the newest segment, the newest first; then look what was trimmed."""
+        """Read the older segments, newest first. With `live`, then check regularly for trims."""
         while not self.current:
             await self.changed.wait()
-        while not self._is_read:
+        while not self._is_complete:
             ends = self._segments[0].begin
             try:
                 if ends.decisions > self._head.decisions:
                     await self._read_before(ends)
                 else:
-                    self._is_read = True
-            except (LogLost, NewerFormat):  # it was trimmed, and no snapshot is left of that time
-                self._is_read = True
+                    self._is_complete = True
+            except (LogLost, NewerFormat):
+                # The older part cannot be folded, usually because it was trimmed and no snapshot
+                # of that time is left.
+                self._is_complete = True
             except Unavailable:
-                await asyncio.sleep(_AGAIN_S)
-        self._tell()
+                await asyncio.sleep(_RETRY_S)
+        self._notify()
         while live:
-            await asyncio.sleep(_HEAD_S)
+            await asyncio.sleep(_TRIM_CHECK_S)
             with contextlib.suppress(Unavailable):
-                await self._look()
+                await self._refresh_bounds()
 
     async def _read_before(self, ends: Ends) -> None:
-        indexer = await self._begin(ends)
+        """Read the segment that ends at `ends`."""
+        indexer = await self._begin_segment(ends)
         streams = MergedStreams(self._log, indexer.state)
         await streams.open()
         try:
@@ -247,24 +291,31 @@ class LogCache:
             await streams.fold_observations_up_to(ends.observations)
             indexer.end()
         except BaseException:
-            self._segments.remove(indexer.segment)  # it is read again from its beginning
+            # Drop the incomplete segment, because the next attempt reads it from its beginning.
+            self._segments.remove(indexer.segment)
             raise
         finally:
             await streams.close()
 
     async def _read(self, streams: MergedStreams, ends: Ends) -> None:
-        """Fold all decisions before ``ends``, and let others work in between."""
+        """Fold the decisions up to `ends` in small batches, so that other tasks can run."""
         while (done := streams.state.decided.sequence) < ends.decisions:
             await streams.fold_next_decisions(
-                timeout_s=_LOOK_S, upto=min(ends.decisions, done + _SLICE)
+                timeout_s=_POLL_S, upto=min(ends.decisions, done + _DECISIONS_PER_BATCH)
             )
-            self._tell()
+            self._notify()
             await asyncio.sleep(0)
 
-    async def _look(self) -> Ends:
-        """The log's ends now; forgets what it no longer has. Raises LogLost, Unavailable."""
+    async def _refresh_bounds(self) -> Ends:
+        """Return the current ends of the log, and drop cached data that was trimmed from it.
+
+        Raises:
+            LogLost: The log was replaced, or has lost its end.
+            Unavailable: The log cannot be read.
+        """
         known = Ends.in_state(self.state)
-        decisions = await self._log.info(Stream.DECISIONS)  # first, as in ``Ends.of``
+        # Read DECISIONS first, so that the ends include all observations that decisions refer to.
+        decisions = await self._log.info(Stream.DECISIONS)
         observations = await self._log.info(Stream.OBSERVATIONS)
         ends = Ends(decisions.last, observations.last)
         identities = [decisions.identity, observations.identity]
@@ -280,39 +331,40 @@ class LogCache:
                 each.forget(head, self._begins_ms)
         return ends
 
-    def _nearest(self, ends: Ends) -> MeteredState | None:
-        """The latest known state before ``ends``."""
-        kept, recent = self._kept_before(ends), self._recent
+    def _find_nearest(self, ends: Ends) -> MeteredState | None:
+        """Return the closest state before `ends`, which is a packed state or the last result."""
+        kept, recent = self._find_packed_before(ends), self._recent
         if recent is None or not Ends.in_state(recent.state).precede(ends):
             return kept and MeteredState.unpack(*kept)
         is_near = kept is None or recent.state.position >= kept[0].ends.total
         return recent if is_near else kept and MeteredState.unpack(*kept)
 
-    def _kept_before(self, ends: Ends) -> tuple[PackedState, CacheSegment] | None:
-        """The latest kept state before ``ends``."""
+    def _find_packed_before(self, ends: Ends) -> tuple[PackedState, CacheSegment] | None:
+        """Return the last packed state before `ends`, together with its segment."""
         for segment in reversed(self._segments):
             for kept in reversed(segment.kept):
                 if kept.ends.precede(ends):
                     return kept, segment
         return None
 
-    def _tell(self) -> None:
-        self._limit()
+    def _notify(self) -> None:
+        """Enforce the memory limits, and wake the tasks that wait for a change."""
+        self._enforce_limits()
         self.changed.set()
         self.changed = asyncio.Event()
 
-    def _limit(self) -> None:
-        """Of too much, leave out every second one, or the oldest."""
-        kept = [(each, one) for each in self._segments for one in each.kept]
-        if sum(len(one.data) for _, one in kept) > KEPT_BYTES:
-            for each, one in kept[1::2]:
-                each.kept.remove(one)
+    def _enforce_limits(self) -> None:
+        """Drop every second packed state or sample, or old index entries, if over their limit."""
+        kept = [(segment, packed) for segment in self._segments for packed in segment.kept]
+        if sum(len(packed.data) for _, packed in kept) > KEPT_BYTES:
+            for segment, packed in kept[1::2]:
+                segment.kept.remove(packed)
             self._spacing.messages *= 2
-        if sum(each.samples.size for each in self._segments) > SAMPLED_BYTES:
-            for each in self._segments:
-                each.samples.thin()
+        if sum(segment.samples.size for segment in self._segments) > SAMPLED_BYTES:
+            for segment in self._segments:
+                segment.samples.thin()
             self._spacing.gap_ms *= 2
-        surplus = sum(len(each.index) for each in self._segments) - self._indexed
+        surplus = sum(len(segment.index) for segment in self._segments) - self._max_index_entries
         if surplus > 0:
-            oldest = next(each for each in self._segments if len(each.index))
-            oldest.index.forget(surplus + self._indexed // 10)
+            oldest = next(segment for segment in self._segments if len(segment.index))
+            oldest.index.forget(surplus + self._max_index_entries // 10)

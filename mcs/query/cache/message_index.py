@@ -1,7 +1,7 @@
-"""Finds messages by what they are about, without reading the log.
+"""An index that finds the messages about a pod, a cluster or a fact without reading the log.
 
-For each event it notes hashes of what readers may look for, each with the message: twelve bytes.
-Different texts may have the same hash, so the messages have to be looked at.
+Each entry takes 12 bytes: the hash of a key, and the position of a message. Different keys can have
+the same hash, so callers must check the messages that they get.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from mcs.events.observations import (
     ProxyObserved,
 )
 from mcs.ports import Stream
-from mcs.query.cache.fact_sources import facts_in
+from mcs.query.cache.fact_sources import get_event_facts
 
 _PROXY: Final = ProxyObserved | ProxyDeleting | ProxyGone
 _DELEGATE: Final = (
@@ -50,18 +50,18 @@ _DELEGATE: Final = (
 )
 
 
-def about_fact(fact: Fact) -> str:
-    """The text of a fact on which verdicts are based."""
+def build_fact_key(fact: Fact) -> str:
+    """Return the index key of the events that change a fact."""
     return "/".join(fact)
 
 
-def about_place(name: str) -> str:
-    """The text of decisions in a cluster, or for a ``SOURCE/NAMESPACE``."""
+def build_scope_key(name: str) -> str:
+    """Return the index key of the decisions about a cluster or a `SOURCE/NAMESPACE`."""
     return f"@{name}"
 
 
-def places_in(event: Observation | Decision) -> set[str]:
-    """Where something is decided: clusters, and ``SOURCE/NAMESPACE``."""
+def get_scopes(event: Observation | Decision) -> set[str]:
+    """Return the clusters and the `SOURCE/NAMESPACE` that a decision concerns."""
     if isinstance(event, PodPlaced | PlacementWithdrawn | ProxyDecision):
         target = getattr(event, "target", event.source)
         return {event.source, target, f"{event.source}/{event.namespace}"}
@@ -71,41 +71,44 @@ def places_in(event: Observation | Decision) -> set[str]:
 
 
 class MessageIndex:
-    """The messages of a part of the log. An elected pod has the texts ``NAMESPACE/NAME`` and its
-    uid.
+    """An index from keys to the messages of one segment of the log.
+
+    The keys of an elected pod are its `NAMESPACE/NAME` and its uid. Other keys come from
+    `build_fact_key` and `build_scope_key`.
     """
 
     def __init__(self) -> None:
         self._keys = array("I")
-        self._places = array("Q")
+        self._positions = array("Q")
 
     def __len__(self) -> int:
         return len(self._keys)
 
-    def note(self, sequence: int, subject: str, frame: DecisionFrame | ObservationFrame) -> None:
-        """Note the events of one message."""
+    def add(self, sequence: int, subject: str, frame: DecisionFrame | ObservationFrame) -> None:
+        """Index the events of one message."""
         source = frame.cluster if isinstance(frame, ObservationFrame) else ""
-        place = 2 * sequence + (not source)
+        # The lowest bit identifies the stream. It is 1 for decisions, which have no source.
+        position = 2 * sequence + (not source)
         for event in frame.events:
-            for text in _texts(event, source, subject):
-                self._keys.append(crc32(text.encode()))
-                self._places.append(place)
+            for key in _list_keys(event, source, subject):
+                self._keys.append(crc32(key.encode()))
+                self._positions.append(position)
 
-    def find(self, text: str) -> list[tuple[Stream, int]]:
-        """The messages about a text, each once, in the order in which they were noted."""
+    def find(self, key: str) -> list[tuple[Stream, int]]:
+        """Return each message that matches a key's hash once, in the order of indexing."""
         keys = np.frombuffer(self._keys, np.uint32)
-        found = np.flatnonzero(keys == crc32(text.encode())).tolist()
-        places = dict.fromkeys(self._places[each] for each in found)
+        found = np.flatnonzero(keys == crc32(key.encode())).tolist()
+        positions = dict.fromkeys(self._positions[each] for each in found)
         streams = Stream.OBSERVATIONS, Stream.DECISIONS
-        return [(streams[place % 2], place // 2) for place in places]
+        return [(streams[position % 2], position // 2) for position in positions]
 
     def forget(self, count: int) -> None:
-        """Forget the oldest entries."""
-        del self._keys[:count], self._places[:count]
+        """Remove the `count` oldest entries."""
+        del self._keys[:count], self._positions[:count]
 
 
-def _texts(event: Observation | Decision, source: str, subject: str) -> Iterator[str]:
-    """By what an event is found."""
+def _list_keys(event: Observation | Decision, source: str, subject: str) -> Iterator[str]:
+    """Yield the keys under which an event is indexed."""
     if isinstance(event, _PROXY | ProxyDecision | PlacementDecision):
         yield event.uid
         yield f"{event.namespace}/{event.name}"
@@ -115,6 +118,6 @@ def _texts(event: Observation | Decision, source: str, subject: str) -> Iterator
         yield event.placement.rpartition(".")[0]
     elif isinstance(event, OperatorCommanded):
         yield f"{event.namespace}/{event.name}"
-    yield from map(about_place, places_in(event))
-    for fact in facts_in(event, source, subject):
-        yield about_fact(fact)
+    yield from map(build_scope_key, get_scopes(event))
+    for fact in get_event_facts(event, source, subject):
+        yield build_fact_key(fact)

@@ -28,31 +28,49 @@ from mcs.quantities import Resources
 from mcs.query.cache.message_index import MessageIndex
 from mcs.query.status.model import count_deferred
 
-_DIGEST_EVERY: Final = 100_000  # messages
+_MESSAGES_PER_DIGEST: Final = 100_000
 _sums = msgspec.json.Decoder(list[tuple[Holder, Resources]])
 
 
-class Spacing(msgspec.Struct):
-    """How far apart samples are, in log time, and kept states, in messages."""
+class CacheSpacing(msgspec.Struct):
+    """The intervals at which the cache samples the timeline and packs the state.
+
+    Attributes:
+        gap_ms: The log time between two samples.
+        messages: The number of messages between two packed states.
+    """
 
     gap_ms: int
     messages: int
 
 
 class PackedState(msgspec.Struct, frozen=True):
-    """A state between two cycles, packed."""
+    """A serialized and compressed state from between two cycles, with its position."""
 
     ends: Ends
     data: bytes
 
 
 class CacheSegment:
-    """What is remembered of a part of the log. ``begin``: what precedes it; ``reached``: how many
-    messages that is, with those that were read; ``used``: what pods held in it, once it was read.
+    """The cached data of one contiguous part of the log.
+
+    Attributes:
+        begin: The position after which the segment begins.
+        reached: The position up to which the segment was read, as the sum of both sequences.
+        samples: The samples of the timeline.
+        marks: The changes of clusters that the timeline shows.
+        index: The index of the segment's messages.
+        kept: The packed states, oldest first.
+        packing: The task that is packing a state, if there is one.
+        used: The resource usage of pods in the segment. It is set when the segment is complete.
     """
 
-    def __init__(self, spacing: Spacing, fork: Fork) -> None:
-        """``fork``: packs states beside this process, which would stop for seconds if large."""
+    def __init__(self, spacing: CacheSpacing, fork: Fork) -> None:
+        """Create an empty segment.
+
+        `fork` packs states in a child process, because a large state would block this process for
+        seconds.
+        """
         self.begin = Ends(0, 0)
         self.reached = 0
         self.spacing = spacing
@@ -65,21 +83,22 @@ class CacheSegment:
         self._fork = fork
 
     def keep(self, metered: MeteredState) -> None:
-        """Keep a state, once it is packed."""
+        """Start packing a state in the background, and add it to the segment when it is done."""
         data = self._fork.start(metered.pack)
         self.packing = asyncio.create_task(self._keep(Ends.in_state(metered.state), data))
 
     async def _keep(self, ends: Ends, packed: Awaitable[bytes]) -> None:
-        with contextlib.suppress(Unavailable):  # a later one will do
+        # A failure only makes some queries slower, because they fold from an earlier state.
+        with contextlib.suppress(Unavailable):
             self.kept.append(PackedState(ends, await packed))
         self.packing = None
 
     def covers(self, ends: Ends) -> bool:
-        """Whether a moment was read."""
+        """Return whether a position lies in the part of this segment that was read."""
         return self.begin.total <= ends.total <= self.reached
 
     def forget(self, head: Ends, begins_ms: int) -> None:
-        """Forget what cannot be folded any more: the log begins after ``head`` now."""
+        """Drop the states, samples and marks from before a trim, after which the log begins."""
         self.kept = [each for each in self.kept if head.precede(each.ends)]
         self.samples.forget(begins_ms)
         self.marks = [each for each in self.marks if each.time_ms >= begins_ms]
@@ -132,7 +151,7 @@ class SegmentIndexer(Listener):
 
     def end(self) -> None:
         """Complete the segment after its last message."""
-        self.between_cycles()
+        self.record_if_due()
         self.segment.used = self._metered.usage.upto(self.state.now_ns // 1_000_000)
 
     def after_observation(
@@ -141,23 +160,23 @@ class SegmentIndexer(Listener):
         """Index the message, and mark a change of its cluster's condition."""
         frame = message.frame
         if frame.cluster != CLOCK:
-            self.segment.index.note(message.sequence, message.subject, frame)
+            self.segment.index.add(message.sequence, message.subject, frame)
         if frame.channel == subjects.CLUSTER:
             self._mark(frame.cluster)
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
         """Sample the state in which a cycle was decided."""
         if message.frame.index == 0:
-            self.between_cycles(exact=state.observed.sequence <= message.frame.based_on)
+            self.record_if_due(exact=state.observed.sequence <= message.frame.based_on)
 
     def after_decision(self, state: State, message: DecodedDecision) -> None:
         """Index the message, and mark the clusters whose condition it has changed."""
-        self.segment.index.note(message.sequence, message.subject, message.frame)
+        self.segment.index.add(message.sequence, message.subject, message.frame)
         if message.subject == subjects.GLOBAL_DECISIONS:
             for name in state.membership.members:
                 self._mark(name)
 
-    def between_cycles(self, *, exact: bool = True) -> None:
+    def record_if_due(self, *, exact: bool = True) -> None:
         """Add a sample to the timeline and pack the state, if either is due.
 
         Args:
@@ -173,7 +192,7 @@ class SegmentIndexer(Listener):
             self._keep_state()
         # The digest is not needed here. Computing it empties the state's sets of changed keys,
         # which would otherwise grow without limit.
-        if state.position - self._digested_position >= _DIGEST_EVERY:
+        if state.position - self._digested_position >= _MESSAGES_PER_DIGEST:
             self._digested_position = state.position
             state.digest()
 
@@ -194,7 +213,7 @@ class SegmentIndexer(Listener):
 
 
 def _describe_condition(member: ClusterMember) -> str:
-    """What is wrong with a cluster, in a word or two."""
+    """Describe a cluster's problem for the timeline, or return an empty string if it has none."""
     if member.removed:
         return "was removed"
     if member.left:

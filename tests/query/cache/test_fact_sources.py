@@ -1,20 +1,20 @@
-"""The latest message about a fact, at any position."""
+"""`FactSources` finds the last message that changed a fact before any position."""
 
 from mcs.events.decisions import ClusterLost, ClusterRecovered
 from mcs.events.observations import NodeGone, Verb
 from mcs.ports import Stream
-from mcs.query.cache.fact_sources import FactSources, MessageRef, Position, facts_of
+from mcs.query.cache.fact_sources import FactSources, MessageRef, StreamPositions, get_line_facts
 from mcs.text.log_lines import LogFormatter
 from tests.log_builder import World, delegate, node, pod, proxy
 from tests.query.why.test_explanation import lines_of
 
-EVERYTHING = Position(10**6, 10**6)
+EVERYTHING = StreamPositions(10**6, 10**6)
 
 
 def sources_of(world):
     sources = FactSources()
     for line in lines_of(world, LogFormatter()):
-        sources.note(line)
+        sources.add(line)
     return sources
 
 
@@ -26,11 +26,11 @@ def test_the_source_of_a_fact_is_its_last_event_before_a_position():
     second = world.capacity("c1", NodeGone(name="n1"))
     sources, fact = sources_of(world), ("node", "c1", "n1")
 
-    assert sources.behind(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
-    assert sources.behind(fact, Position(10**6, second - 1)).sequence == first
-    assert sources.behind(fact, Position(0, first)).sequence == first
-    assert sources.behind(fact, Position(10**6, 1)) is None
-    assert sources.behind(("node", "c1", "n2"), EVERYTHING) is None
+    assert sources.find_source(fact, EVERYTHING) == MessageRef(Stream.OBSERVATIONS, second)
+    assert sources.find_source(fact, StreamPositions(10**6, second - 1)).sequence == first
+    assert sources.find_source(fact, StreamPositions(0, first)).sequence == first
+    assert sources.find_source(fact, StreamPositions(10**6, 1)) is None
+    assert sources.find_source(("node", "c1", "n2"), EVERYTHING) is None
 
 
 def test_the_source_of_a_fact_may_be_a_decision():
@@ -40,8 +40,10 @@ def test_the_source_of_a_fact_may_be_a_decision():
     world._append((ClusterRecovered(cluster="c1"),))
     sources = sources_of(world)
 
-    assert sources.behind(("lost", "c1"), Position(2, 0)) == MessageRef(Stream.DECISIONS, 2)
-    assert sources.behind(("lost", "c1"), EVERYTHING).sequence == 3
+    assert sources.find_source(("lost", "c1"), StreamPositions(2, 0)) == MessageRef(
+        Stream.DECISIONS, 2
+    )
+    assert sources.find_source(("lost", "c1"), EVERYTHING).sequence == 3
 
 
 def test_every_event_that_verdicts_are_based_on_has_a_fact():
@@ -54,7 +56,7 @@ def test_every_event_that_verdicts_are_based_on_has_a_fact():
     world.command(id="2", verb=Verb.RELEASE, cluster="c1", namespace="default", name="x")
 
     found = dict.fromkeys(
-        fact for line in lines_of(world, LogFormatter()) for fact in facts_of(line)
+        fact for line in lines_of(world, LogFormatter()) for fact in get_line_facts(line)
     )
 
     assert list(found) == [

@@ -1,4 +1,4 @@
-"""The past of a log: each moment is the state that the scheduler had, however the log was read."""
+"""The log cache returns the states that the scheduler had, however it has read the log."""
 
 import asyncio
 
@@ -25,8 +25,8 @@ from tests.support.logs import WorldLog
 
 @pytest.fixture(autouse=True)
 def small(monkeypatch):
-    monkeypatch.setattr(module, "_FOLDED", 10)
-    monkeypatch.setattr(module, "_LOOK_S", 0.01)
+    monkeypatch.setattr(module, "_MESSAGES_PER_STATE", 10)
+    monkeypatch.setattr(module, "_POLL_S", 0.01)
 
 
 def history():
@@ -44,7 +44,7 @@ def history():
 
 
 async def cycles_of(log):
-    """The position at which each cycle was decided."""
+    """Return the position at which each cycle was decided."""
     found = []
     state = State(CycleListener(lambda state, _: found.append(Ends.in_state(state))))
     await fold(log, state, await Ends.of(log))
@@ -71,7 +71,7 @@ async def check_moments(log, past):
         assert (await past.at(ends)).digest() == expected.digest()
 
 
-async def test_each_moment_is_the_state_that_the_scheduler_had():
+async def test_each_cached_state_equals_the_state_that_the_scheduler_had():
     log = WorldLog(history()).connection
     past = LogCache(log, None, InlineFork())
     await past.follow(live=False)
@@ -79,7 +79,7 @@ async def test_each_moment_is_the_state_that_the_scheduler_had():
     await check_moments(log, past)
 
 
-async def test_the_present_comes_first_and_the_past_behind_it_newest_first():
+async def test_the_current_state_is_read_first_and_then_older_segments_newest_first():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     past = LogCache(log, await snapshots_at(log, cycles[8], cycles[20]), InlineFork())
@@ -98,17 +98,17 @@ async def test_the_present_comes_first_and_the_past_behind_it_newest_first():
     times, expected = ([each[0] for each in decoded(one)] for one in (past, whole))
     assert set(times) >= set(expected)
     assert times == sorted(times)
-    assert past.line().marks == whole.line().marks
-    assert past.line().begins_ms == whole.line().begins_ms == 1_700_000_000_000
+    assert past.get_timeline().marks == whole.get_timeline().marks
+    assert past.get_timeline().begins_ms == whole.get_timeline().begins_ms == 1_700_000_000_000
     following.cancel()
     await asyncio.wait([following])
 
 
 def decoded(past, *span):
-    return msgspec.json.decode(msgspec.json.encode(past.line(*span).samples))
+    return msgspec.json.decode(msgspec.json.encode(past.get_timeline(*span).samples))
 
 
-async def test_a_moment_that_is_not_read_yet_is_awaited():
+async def test_a_query_waits_until_its_position_is_read():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     past = LogCache(log, await snapshots_at(log, cycles[20]), InlineFork())
@@ -117,18 +117,18 @@ async def test_a_moment_that_is_not_read_yet_is_awaited():
     assert (await asked).position == cycles[3].total
 
 
-async def test_the_time_line_has_what_ran_what_waited_and_what_happened_to_clusters():
+async def test_the_timeline_has_running_pods_waiting_pods_and_cluster_changes():
     past = LogCache(WorldLog(history()).connection, None, InlineFork())
     await past.follow(live=False)
 
-    assert [(each.cluster, each.what) for each in past.line().marks] == [("c1", "joined")]
+    assert [(each.cluster, each.what) for each in past.get_timeline().marks] == [("c1", "joined")]
     samples = decoded(past)
-    assert samples[-1][1:] == [24, {"c1": 5}]  # the newest has just come
+    assert samples[-1][1:] == [24, {"c1": 5}]  # The newest pod is not deferred yet.
     part = decoded(past, samples[4][0], samples[9][0])
     assert part == samples[4:10]
 
 
-async def test_what_is_remembered_has_a_limited_size(monkeypatch):
+async def test_the_cache_stays_within_its_memory_limits(monkeypatch):
     monkeypatch.setattr(module, "KEPT_BYTES", 10_000)
     monkeypatch.setattr(module, "SAMPLED_BYTES", 300)
     monkeypatch.setattr(module, "INDEXED", 20)
@@ -142,7 +142,7 @@ async def test_what_is_remembered_has_a_limited_size(monkeypatch):
     await check_moments(log, past)
 
 
-async def test_it_goes_on_with_another_connection():
+async def test_the_cache_continues_after_a_reconnect():
     world = history()
     half = WorldLog(world)
     log = half.connection
@@ -162,7 +162,7 @@ def log_frame(world):
     return subject, data
 
 
-async def test_another_log_in_its_place_is_noticed():
+async def test_the_cache_detects_that_the_log_was_replaced():
     past = LogCache(WorldLog(history()).connection, None, InlineFork())
     await past.follow(live=False)
     world = World()
@@ -172,7 +172,7 @@ async def test_another_log_in_its_place_is_noticed():
         await past.follow(live=False)
 
 
-async def test_what_was_trimmed_is_forgotten():
+async def test_the_cache_drops_data_that_was_trimmed_from_the_log():
     world = WorldLog(history())
     log = world.connection
     cycles = await cycles_of(log)
@@ -184,7 +184,7 @@ async def test_what_was_trimmed_is_forgotten():
 
     await check_late_moments(past, cycles)
     assert all(kept.ends.decisions >= cycles[20].decisions for kept in kept_of(past))
-    assert decoded(past)[0][0] >= past.line().begins_ms > 1_700_000_000_000
+    assert decoded(past)[0][0] >= past.get_timeline().begins_ms > 1_700_000_000_000
 
 
 def kept_of(past):
@@ -196,7 +196,7 @@ async def check_late_moments(past, cycles):
         assert (await past.at(ends)).position == ends.total
 
 
-async def test_a_clock_that_goes_back_loses_nothing():
+async def test_the_cache_loses_no_data_when_the_clock_goes_backward():
     world = history()
     world.tick(-3600)
     for number in range(30, 40):
@@ -212,7 +212,7 @@ async def test_a_clock_that_goes_back_loses_nothing():
     assert past.state.backlog.proxies["u39"].deferred
 
 
-async def test_what_was_held_is_known_before_all_is_read():
+async def test_recent_usage_is_available_before_the_whole_log_is_read():
     log = WorldLog(history()).connection
     cycles = await cycles_of(log)
     snapshots = await snapshots_at(log, cycles[8], cycles[20])
@@ -221,7 +221,7 @@ async def test_what_was_held_is_known_before_all_is_read():
 
     async def held(past, begin, end):
         moments = [Moment(ends=cycles[each], time_ns=0, decided_ns=0) for each in (begin, end)]
-        before, after = [await past.used(each) for each in moments]
+        before, after = [await past.read_usage(each) for each in moments]
         return hours(plus(after, before, -1))
 
     spans = [(21, 28), (10, 25), (2, 28), (2, 5)]
