@@ -1,4 +1,4 @@
-"""The output of ``mcs history``, as tables and as data."""
+"""Formats the output of `mcs history` as tables and as JSON."""
 
 from __future__ import annotations
 
@@ -34,51 +34,54 @@ _NOTE: Final = (
 
 
 def history_view(histories: Sequence[PodHistory]) -> RenderableType:
-    """The pods that had one name, oldest first."""
+    """Format the events and the stages of each pod that had the requested name."""
     parts: list[RenderableType] = []
     for number, history in enumerate(histories, 1):
-        parts += [to_rich_text(_heading(history, number, len(histories))), _steps(history)]
-        parts += [_stages(history), Text()]
+        parts += [
+            to_rich_text(_format_heading(history, number, len(histories))),
+            _format_steps(history),
+        ]
+        parts += [_format_stages(history), Text()]
     parts.append(to_rich_text(build_text(quiet(_NOTE))))
     return Group(*parts)
 
 
 def history_data(history: PodHistory) -> dict[str, object]:
-    """One pod's history as data."""
-    named = history.named
+    """Return the data that `mcs history --json` prints for one pod."""
+    pod = history.pod
     return {
-        "cluster": named.cluster,
-        "namespace": named.namespace,
-        "name": named.name,
+        "cluster": pod.cluster,
+        "namespace": pod.namespace,
+        "name": pod.name,
         "uid": history.uid,
         "until": format_iso_time(history.until_ns),
-        "over": history.over,
+        "over": history.is_gone,
         "attempts": history.attempts,
         "stages_s": {str(stage): seconds for stage, seconds in history.stages.items()},
         "total_s": history.total_s,
-        "steps": [_step_data(step) for step in history.steps],
+        "steps": [_step_to_json(step) for step in history.steps],
     }
 
 
-def _step_data(step: PodStep) -> dict[str, object]:
+def _step_to_json(step: PodStep) -> dict[str, object]:
     created = {"time": format_iso_time(step.time_ns), "text": CREATED}
     own = log_line_to_dict(step.line) if step.line is not None else created
     timing = {"after_s": step.after_s, "attempt": step.attempt, "stage": str(step.stage)}
     return {**own, **timing}
 
 
-def _heading(history: PodHistory, number: int, count: int) -> StyledText:
-    named = history.named
-    which = f", {number} of {count} of this name" if count > 1 else ""
-    tries = f", {history.attempts} attempts" if history.attempts > 1 else ""
-    name = build_text(style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster))
-    return build_text(name, quiet(f"  (uid {history.uid}){which}{tries}"))
+def _format_heading(history: PodHistory, number: int, count: int) -> StyledText:
+    pod = history.pod
+    which = f", {number} of {count} with this name" if count > 1 else ""
+    attempts = f", {history.attempts} attempts" if history.attempts > 1 else ""
+    name = build_text(style_pod_name(pod.namespace, pod.name), " of ", cluster(pod.cluster))
+    return build_text(name, quiet(f"  (uid {history.uid}){which}{attempts}"))
 
 
-def _steps(history: PodHistory) -> Table:
-    """One row for each step; a rule before each attempt but the first."""
+def _format_steps(history: PodHistory) -> Table:
+    """Format one row for each step, with a horizontal line between attempts."""
     several = history.attempts > 1
-    heads = (
+    headings = (
         "time (UTC)",
         "after",
         "sequence",
@@ -86,8 +89,8 @@ def _steps(history: PodHistory) -> Table:
         *(("attempt",) if several else ()),
         "event",
     )
-    table = create_table(*heads, right=("after", "attempt"))
-    for column in table.columns[: len(heads) - 1]:
+    table = create_table(*headings, right=("after", "attempt"))
+    for column in table.columns[: len(headings) - 1]:
         column.no_wrap = True
     date = len({step.time_ns // _DAY_NS for step in history.steps}) > 1
     attempt = 0
@@ -96,14 +99,14 @@ def _steps(history: PodHistory) -> Table:
             table.add_section()
         attempt = max(attempt, step.attempt)
         slow = "bold yellow" if step.after_s >= 1 else ""
-        after = Text(f"+{shortly(step.after_s)}" if number else "", slow)
-        cells = _cells(step, date=date)
-        tries = (Text(str(step.attempt or "")),) if several else ()
-        table.add_row(cells[0], after, *cells[1:3], *tries, cells[3])
+        after = Text(f"+{format_short_duration(step.after_s)}" if number else "", slow)
+        cells = _format_cells(step, date=date)
+        attempts = (Text(str(step.attempt or "")),) if several else ()
+        table.add_row(cells[0], after, *cells[1:3], *attempts, cells[3])
     return table
 
 
-def _cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
+def _format_cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
     if step.line is not None:
         time, place, concerned, words = format_log_columns(step.line, date=date)
         return to_rich_text(time), to_rich_text(place), to_rich_text(concerned), to_rich_text(words)
@@ -111,22 +114,23 @@ def _cells(step: PodStep, *, date: bool) -> tuple[Text, Text, Text, Text]:
     return to_rich_text(build_text(quiet(when))), Text(""), Text(""), Text(CREATED)
 
 
-def _stages(history: PodHistory) -> Table:
-    """The duration of each stage, in one line."""
+def _format_stages(history: PodHistory) -> Table:
+    """Format the duration of each stage on one line."""
     table = Table.grid(padding=(0, 3, 0, 0))
     cells = [
-        Text.assemble((f"{stage} ", _STYLES[stage]), (shortly(seconds), "bold"))
+        Text.assemble((f"{stage} ", _STYLES[stage]), (format_short_duration(seconds), "bold"))
         for stage, seconds in history.stages.items()
     ]
-    going = "" if history.over else " so far"
-    cells.append(Text(f"total {shortly(history.total_s)}{going}"))
+    suffix = "" if history.is_gone else " so far"
+    cells.append(Text(f"total {format_short_duration(history.total_s)}{suffix}"))
     table.add_row(Text("   ").join(cells))
     if history.skew_s:
-        skew = f"the API server's clock is at least {shortly(history.skew_s)} ahead of NATS's"
+        amount = format_short_duration(history.skew_s)
+        skew = f"the API server's clock is at least {amount} ahead of NATS's"
         table.add_row(to_rich_text(build_text(wait(skew))))
     return table
 
 
-def shortly(seconds: float) -> str:
-    """A duration, also a very short one: ``18ms``, ``1.2s``, ``2m 5s``."""
+def format_short_duration(seconds: float) -> str:
+    """Format a duration, in milliseconds if it is below a second (`18ms`, `1.2s`, `2m 5s`)."""
     return f"{seconds * 1000:.0f}ms" if seconds < 1 else format_duration(seconds)

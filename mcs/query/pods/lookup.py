@@ -37,6 +37,6 @@ def find_uids(names: PodNameIndex, key: PodKey, cluster: str, at: str) -> list[s
     where += f" up to {at}" if at else ""
     similar = difflib.get_close_matches(str(key), known, n=_MAX_SUGGESTIONS)
     if not known:
-        raise NotInLog(f"there is no elected pod {key}{where}; there are none at all")
+        raise NotInLog(f"there is no elected pod {key}{where}; the log has no elected pods")
     suggestions = ", ".join(similar or known[:_MAX_SUGGESTIONS])
     raise NotInLog(f"there is no elected pod {key}{where}; similar: {suggestions}")

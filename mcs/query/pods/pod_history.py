@@ -1,7 +1,8 @@
-"""The data of ``mcs history``: all events of one pod, and the duration of each stage.
+"""Collects the events of one pod and the duration of each stage, for `mcs history`.
 
-A pod's creation is no event, since the webhook must work without NATS. Its time is the pod's
-creationTimestamp (the API server's clock, in whole seconds); all other times are those of NATS.
+The creation of a pod is not an event, because the webhook must work without NATS. Its time is the
+pod's creationTimestamp, which comes from the API server's clock and has whole seconds. All other
+times come from NATS.
 
     gated → waiting → placing → starting → running → ending → ended → ending → over
                ↑_________|_________|  the delegate was rejected, or found no node
@@ -45,21 +46,38 @@ _MESSAGES_PER_REPORT: Final = 1000
 
 
 class PodStage(StrEnum):
-    """The stages of a pod's life."""
+    """A stage in the life cycle of an elected pod.
 
-    GATED = "gated"  # it has scheduling gates
-    WAITING = "waiting"  # for a cluster
-    PLACING = "placing"  # until the delegate exists
-    STARTING = "starting"  # until the delegate runs
+    Attributes:
+        GATED: The pod has scheduling gates.
+        WAITING: The pod waits for the scheduler to choose a cluster.
+        PLACING: The pod is placed, but its delegate does not exist yet.
+        STARTING: The delegate exists, but is not running yet.
+        RUNNING: The delegate is running.
+        ENDING: The pod is finishing or being deleted, but the proxy has not ended or gone yet.
+        ENDED: The pod has finished, but is not deleted yet.
+        OVER: The pod is deleted.
+    """
+
+    GATED = "gated"
+    WAITING = "waiting"
+    PLACING = "placing"
+    STARTING = "starting"
     RUNNING = "running"
-    ENDING = "ending"  # until the proxy shows its end, or is gone
-    ENDED = "ended"  # finished, not deleted yet
-    OVER = "over"  # it is gone
+    ENDING = "ending"
+    ENDED = "ended"
+    OVER = "over"
 
 
 class PodStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One event, ``after_s`` after the step before it. ``attempt`` 0: it concerns no placement.
-    ``line`` None: the pod's creation. ``stage``: the stage after the event.
+    """One event in the history of a pod.
+
+    Attributes:
+        time_ns: The Unix time of the event.
+        after_s: The seconds since the previous step.
+        attempt: The number of the placement that the event concerns, or 0 if it concerns none.
+        stage: The pod's stage after the event.
+        line: The event, or None for the creation of the pod.
     """
 
     time_ns: int
@@ -70,11 +88,18 @@ class PodStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
-    """One pod from its creation to its end, or to ``until_ns``. ``stages``: seconds by stage.
-    ``skew_s``: how much its creationTimestamp is later than its first event (0: it is not).
+    """The events and the stages of one pod, from its creation to its deletion or to `until_ns`.
+
+    Attributes:
+        pod: The pod's source cluster, namespace and name.
+        steps: The pod's events, oldest first.
+        stages: The seconds that the pod spent in each stage.
+        until_ns: The Unix time up to which the log was read.
+        skew_s: The seconds by which the creationTimestamp is later than the pod's first event. A
+            value above 0 means that the API server's clock is ahead of the clock of NATS.
     """
 
-    named: ProxyName
+    pod: ProxyName
     uid: str
     steps: tuple[PodStep, ...]
     stages: dict[PodStage, float]
@@ -83,17 +108,17 @@ class PodHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def attempts(self) -> int:
-        """The number of placements."""
+        """The number of times that the pod was placed."""
         return max((step.attempt for step in self.steps), default=0)
 
     @property
-    def over(self) -> bool:
+    def is_gone(self) -> bool:
         """Whether the pod is gone."""
         return bool(self.steps) and self.steps[-1].stage is PodStage.OVER
 
     @property
     def total_s(self) -> float:
-        """Seconds from the first step to the last, or to ``until_ns``."""
+        """The seconds from the pod's creation to its deletion, or to `until_ns` if it exists."""
         return sum(self.stages.values())
 
 
@@ -121,34 +146,36 @@ async def read_pod_histories(
             if done % _MESSAGES_PER_REPORT == 0:
                 reader.on_progress(QueryProgress("reading", done, moment.ends.total))
     return [
-        history_of(uid, formatter.names.proxies[uid], lines, moment.time_ns)
+        build_pod_history(uid, formatter.names.proxies[uid], lines, moment.time_ns)
         for uid in find_uids(formatter.names, key, cluster, at)
     ]
 
 
-def history_of(uid: str, named: ProxyName, lines: Sequence[LogLine], until_ns: int) -> PodHistory:
-    """The history of ``uid``, from lines about many pods in order of time."""
-    own = [line for line in lines if line.uid == uid]
-    first_ns = own[0].time_ns if own else until_ns
-    created_ns = creation_ns(own)
+def build_pod_history(
+    uid: str, pod: ProxyName, lines: Sequence[LogLine], until_ns: int
+) -> PodHistory:
+    """Build one pod's history from chronologically ordered events about any pods."""
+    pod_lines = [line for line in lines if line.uid == uid]
+    first_ns = pod_lines[0].time_ns if pod_lines else until_ns
+    created_ns = get_creation_ns(pod_lines)
     tracker = StageTracker()
     steps: list[PodStep] = []
     if created_ns:
         steps.append(PodStep(time_ns=created_ns, after_s=0.0, attempt=0, stage=PodStage.WAITING))
     stages: dict[PodStage, float] = {}
     stage, last_ns = PodStage.WAITING, min(created_ns or first_ns, first_ns)
-    for line in own:
+    for line in pod_lines:
         after_s = max(0.0, (line.time_ns - last_ns) / 1e9)
         stages[stage] = stages.get(stage, 0.0) + after_s
-        stage, last_ns = tracker.take(line), max(last_ns, line.time_ns)
+        stage, last_ns = tracker.apply(line), max(last_ns, line.time_ns)
         step = PodStep(
-            time_ns=line.time_ns, after_s=after_s, attempt=attempt_of(line), stage=stage, line=line
+            time_ns=line.time_ns, after_s=after_s, attempt=get_attempt(line), stage=stage, line=line
         )
         steps.append(step)
     if stage is not PodStage.OVER:
         stages[stage] = stages.get(stage, 0.0) + max(0.0, (until_ns - last_ns) / 1e9)
     return PodHistory(
-        named=named,
+        pod=pod,
         uid=uid,
         steps=tuple(steps),
         stages={each: stages[each] for each in PodStage if each in stages},
@@ -158,67 +185,74 @@ def history_of(uid: str, named: ProxyName, lines: Sequence[LogLine], until_ns: i
 
 
 class StageTracker:
-    """Derives a pod's stage from its events."""
+    """A state machine that derives a pod's stage from its events.
+
+    Attributes:
+        stage: The pod's current stage.
+        attempt: The number of the pod's latest placement.
+    """
 
     def __init__(self) -> None:
         self.stage = PodStage.WAITING
-        self.attempt = 0  # the number of its last placement
-        self._elsewhere = False  # withdrawn, to be placed in another cluster
+        self.attempt = 0
+        # If a placement is withdrawn to try another cluster, the pod outlives its delegate.
+        self._is_relocating = False
 
-    def take(self, line: LogLine) -> PodStage:
-        """The stage after one more event."""
+    def apply(self, line: LogLine) -> PodStage:
+        """Apply the pod's next event, and return the resulting stage."""
         event = line.event
         match event:
             case ProxyObserved():
-                self._observe(event)
+                self._apply_proxy(event)
             case PodPlaced():
                 self.stage = PodStage.PLACING
-                self.attempt = attempt_of(line)
-                self._elsewhere = False
+                self.attempt = get_attempt(line)
+                self._is_relocating = False
             case PlacementWithdrawn(unstarted_only=True):
-                self._elsewhere = True
+                self._is_relocating = True
             case PlacementWithdrawn() | ProxyDeleting() | ProxyEvicted() | ProxyReleased():
                 self.stage = PodStage.ENDING
             case DelegateObserved() | DelegateRejected() | DelegateGone():
-                if attempt_of(line) == self.attempt:
-                    self._delegate(event)
+                if get_attempt(line) == self.attempt:
+                    self._apply_delegate(event)
             case ProxyGone():
                 self.stage = PodStage.OVER
             case _:
-                pass  # a deferral or an operator's command changes no stage
+                # Other events, such as deferrals and operators' commands, do not change the stage.
+                pass
         return self.stage
 
-    def _observe(self, event: ProxyObserved) -> None:
+    def _apply_proxy(self, event: ProxyObserved) -> None:
         if event.ended:
             self.stage = PodStage.ENDED if self.stage is not PodStage.OVER else self.stage
         elif self.stage in {PodStage.WAITING, PodStage.GATED}:
             self.stage = PodStage.GATED if event.gates else PodStage.WAITING
 
-    def _delegate(self, event: DelegateObserved | DelegateRejected | DelegateGone) -> None:
+    def _apply_delegate(self, event: DelegateObserved | DelegateRejected | DelegateGone) -> None:
         if self.stage in {PodStage.ENDING, PodStage.ENDED, PodStage.OVER}:
             return
         match event:
             case DelegateRejected():
                 self.stage = PodStage.WAITING
             case DelegateGone():
-                again = self._elsewhere or event.end is End.NEVER_CREATED
-                self.stage = PodStage.WAITING if again else PodStage.ENDING
+                will_retry = self._is_relocating or event.end is End.NEVER_CREATED
+                self.stage = PodStage.WAITING if will_retry else PodStage.ENDING
             case DelegateObserved() if event.phase.ended and event.started:
                 self.stage = PodStage.ENDING
             case DelegateObserved() if event.deleting:
-                self.stage = self.stage if self._elsewhere else PodStage.ENDING
+                self.stage = self.stage if self._is_relocating else PodStage.ENDING
             case DelegateObserved():
                 running = event.phase is Phase.RUNNING
                 self.stage = PodStage.RUNNING if running else PodStage.STARTING
 
 
-def attempt_of(line: LogLine) -> int:
-    """The number of the placement that a line concerns, 0 if it concerns none."""
+def get_attempt(line: LogLine) -> int:
+    """Return the number of the placement that an event concerns, or 0 if it concerns none."""
     return split_placement_leniently(getattr(line.event, "placement", ""))[1]
 
 
-def creation_ns(lines: Sequence[LogLine]) -> int:
-    """The pod's creationTimestamp (Unix, nanoseconds), 0 if unknown."""
+def get_creation_ns(lines: Sequence[LogLine]) -> int:
+    """Return the pod's creationTimestamp as Unix time in nanoseconds, or 0 if it is unknown."""
     for line in lines:
         if isinstance(line.event, ProxyObserved) and line.event.created:
             try:

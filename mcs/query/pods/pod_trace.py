@@ -1,15 +1,16 @@
-"""OpenTelemetry spans of a pod's way through the federation: one for each stage of its history.
+"""Builds OpenTelemetry spans for `mcs trace`, one for each stage in the history of a pod.
 
-    startup     mcs             source   from the pod's creation until it runs: the parent of all
-      gated     mcs-scheduler   source   until its scheduling gates are open
+    span        service         cluster  duration
+    startup     mcs             source   from the pod's creation until it runs (the root span)
+      gated     mcs-scheduler   source   until its scheduling gates are removed
       waiting   mcs-scheduler   source   until it is placed
       placing   mcs-agent       target   until the executor has created the delegate
       starting  kubelet         target   until the delegate runs
-      running   kubelet         target
-      ending    mcs-agent       source   until the feedback controller shows the end, or deletes it
+      running   kubelet         target   until the delegate ends or is deleted
+      ending    mcs-agent       source   until the feedback controller ends or deletes the proxy
 
-The log has the time of every event, so no running process is instrumented, and the spans of a pod
-are the same whenever they are made (decision 0038).
+The log has the time of every event. No process therefore needs instrumentation, and a pod's spans
+are the same whenever they are built (decision 0038).
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from mcs.events.observations import DelegateObserved, DelegateRejected, Phase, P
 from mcs.log.reader import Ends, chronicle
 from mcs.names import format_placement_id
 from mcs.query.events import build_filter
-from mcs.query.pods.pod_history import PodStage, StageTracker, creation_ns
+from mcs.query.pods.pod_history import PodStage, StageTracker, get_creation_ns
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 from mcs.text.styled_text import to_plain_text
@@ -46,7 +47,8 @@ _STARTED: Final = {PodStage.RUNNING, PodStage.ENDING, PodStage.ENDED, PodStage.O
 # OpenTelemetry's own batch processor sends as many spans at once.
 _BATCH_SIZE: Final = 512
 _MAX_DELAY_S: Final = 1.0
-_MAX_EVENTS: Final = 32  # the newest ones of a span: a pod may wait, or restart, for days
+# A span keeps only its newest events, because a pod can wait or restart for days.
+_MAX_EVENTS: Final = 32
 
 
 async def read_spans(
@@ -65,7 +67,7 @@ async def read_spans(
     async with aclosing(chronicle(reader.log, ends, follow=follow)) as messages:
         async for stored in messages:
             for line in filter(wanted.matches_pod, formatter.format_message(stored)):
-                batch += [span for span in traces.take(line) if span.ended_ns >= wanted.since_ns]
+                batch += [span for span in traces.apply(line) if span.ended_ns >= wanted.since_ns]
             is_due = reader.clock.monotonic() - yielded_s > _MAX_DELAY_S
             if len(batch) >= _BATCH_SIZE or (batch and is_due):
                 yield batch
@@ -75,18 +77,19 @@ async def read_spans(
 
 
 class PodTraces:
-    """Makes spans of the log's lines. Pods in ``older`` are left out: the log lacks their start."""
+    """A converter from the events of all pods to trace spans."""
 
     def __init__(self, older: Container[str] = ()) -> None:
+        """Ignore the pods whose uids are in `older`, because their first events were trimmed."""
         self._older = older
         self._pods: dict[str, _PodTrace] = {}
 
-    def take(self, line: LogLine) -> list[PodSpan]:
-        """The spans that end with this event."""
+    def apply(self, line: LogLine) -> list[PodSpan]:
+        """Apply the next event, and return the spans that end with it."""
         pod = self._pods.get(line.uid)
         if pod is not None:
-            spans = pod.take(line)
-            if pod.over:
+            spans = pod.apply(line)
+            if pod.is_gone:
                 del self._pods[line.uid]
             return spans
         if isinstance(line.event, ProxyObserved) and line.uid not in self._older:
@@ -95,68 +98,70 @@ class PodTraces:
 
 
 class _PodTrace:
-    """Follows one pod from its first observation on."""
+    """The trace of one pod, starting with the first observation of its proxy."""
 
     def __init__(self, first: LogLine) -> None:
-        assert first.proxy is not None, "an observation of a proxy has its name"
-        self._uid, self._named = first.uid, first.proxy
-        self._created_ns = min(creation_ns([first]) or first.time_ns, first.time_ns)
-        self._begun_ns = self._created_ns  # of the present stage
+        assert first.proxy is not None, "the observation of a proxy must include its name"
+        self._uid, self._pod = first.uid, first.proxy
+        self._created_ns = min(get_creation_ns([first]) or first.time_ns, first.time_ns)
+        self._stage_begun_ns = self._created_ns
         self._target = self._node = ""
         self._has_started = False
-        self._events = deque([_event(first)], maxlen=_MAX_EVENTS)
+        self._events = deque([_build_span_event(first)], maxlen=_MAX_EVENTS)
         self._tracker = StageTracker()
-        self._tracker.take(first)
+        self._tracker.apply(first)
 
     @property
-    def over(self) -> bool:
+    def is_gone(self) -> bool:
         """Whether the pod is gone."""
         return self._tracker.stage is PodStage.OVER
 
-    def take(self, line: LogLine) -> list[PodSpan]:
-        """The spans that end with this event."""
+    def apply(self, line: LogLine) -> list[PodSpan]:
+        """Apply the pod's next event, and return the spans that end with it."""
         before = self._tracker.stage, self._tracker.attempt
-        stage = self._tracker.take(line)
+        stage = self._tracker.apply(line)
         spans = []
         if (stage, self._tracker.attempt) != before:
-            ended_ns = max(line.time_ns, self._begun_ns)
+            ended_ns = max(line.time_ns, self._stage_begun_ns)
             if before[0] in _SERVICES:
-                spans.append(self._stage_span(*before, ended_ns, _error(line)))
+                spans.append(self._build_stage_span(*before, ended_ns, _describe_error(line)))
             if stage in _STARTED and not self._has_started:
-                spans.append(self._root_span(ended_ns, _error(line)))
+                spans.append(self._build_root_span(ended_ns, _describe_error(line)))
                 self._has_started = True
-            self._begun_ns = ended_ns
+            self._stage_begun_ns = ended_ns
             self._events.clear()
         match line.event:
             case PodPlaced(target=target):
                 self._target, self._node = target, ""
             case DelegateObserved(node=node) if node:
                 self._node = node
-        self._events.append(_event(line))
+        self._events.append(_build_span_event(line))
         return spans
 
-    def _stage_span(self, stage: PodStage, attempt: int, ended_ns: int, error: str) -> PodSpan:
-        there = stage in _IN_TARGET
-        more: dict[str, str | int] = {}
-        if there:
-            more["mcs.placement"] = format_placement_id(self._uid, attempt)
-        if there and self._node:
-            more["k8s.node.name"] = self._node
+    def _build_stage_span(
+        self, stage: PodStage, attempt: int, ended_ns: int, error: str
+    ) -> PodSpan:
+        is_in_target = stage in _IN_TARGET
+        extra: dict[str, str | int] = {}
+        if is_in_target:
+            extra["mcs.placement"] = format_placement_id(self._uid, attempt)
+        if is_in_target and self._node:
+            extra["k8s.node.name"] = self._node
         return PodSpan(
             trace_id=_trace_id(self._uid),
-            span_id=_span_id(self._uid, stage, self._begun_ns),
+            span_id=_span_id(self._uid, stage, self._stage_begun_ns),
             parent_id=_span_id(self._uid, STARTUP),
             name=stage,
             service=_SERVICES[stage],
-            cluster=self._target if there else self._named.cluster,
-            begun_ns=self._begun_ns,
+            cluster=self._target if is_in_target else self._pod.cluster,
+            begun_ns=self._stage_begun_ns,
             ended_ns=ended_ns,
-            attributes=self._attributes() | more,
+            attributes=self._build_attributes() | extra,
             events=tuple(self._events),
             error=error,
         )
 
-    def _root_span(self, ended_ns: int, error: str) -> PodSpan:
+    def _build_root_span(self, ended_ns: int, error: str) -> PodSpan:
         placed: dict[str, str | int] = {"mcs.attempts": self._tracker.attempt}
         if self._target:
             placed["mcs.target"] = self._target
@@ -166,23 +171,23 @@ class _PodTrace:
             parent_id=0,
             name=STARTUP,
             service="mcs",
-            cluster=self._named.cluster,
+            cluster=self._pod.cluster,
             begun_ns=self._created_ns,
             ended_ns=ended_ns,
-            attributes=self._attributes() | placed,
+            attributes=self._build_attributes() | placed,
             error=error,
         )
 
-    def _attributes(self) -> dict[str, str | int]:
+    def _build_attributes(self) -> dict[str, str | int]:
         return {
-            "k8s.namespace.name": self._named.namespace,
-            "k8s.pod.name": self._named.name,
+            "k8s.namespace.name": self._pod.namespace,
+            "k8s.pod.name": self._pod.name,
             "k8s.pod.uid": self._uid,
         }
 
 
-def _event(line: LogLine) -> SpanEvent:
-    assert line.event is not None, "a line without an event concerns no pod"
+def _build_span_event(line: LogLine) -> SpanEvent:
+    assert line.event is not None, "a line about a pod must have an event"
     return SpanEvent(
         time_ns=line.time_ns,
         name=str(line.event.__struct_config__.tag),
@@ -194,7 +199,7 @@ def _event(line: LogLine) -> SpanEvent:
     )
 
 
-def _error(line: LogLine) -> str:
+def _describe_error(line: LogLine) -> str:
     match line.event:
         case DelegateRejected(reason=reason, message=message):
             return f"{reason}: {message}"
@@ -205,9 +210,10 @@ def _error(line: LogLine) -> str:
 
 
 def _trace_id(uid: str) -> int:
-    """The pod's uid, which is as long as a trace id; a digest of one that is no UUID."""
+    """Return the pod's uid as a 128-bit trace id, or a hash of the uid if it is not a UUID."""
     try:
-        return uuid.UUID(uid).int or 1  # 0 is no valid id
+        # OpenTelemetry does not allow the id 0.
+        return uuid.UUID(uid).int or 1
     except ValueError:
         return int.from_bytes(hashlib.sha256(uid.encode()).digest()[:16]) or 1
 

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from mcs.query.pods.history_table import history_data, history_view, shortly
+from mcs.query.pods.history_table import format_short_duration, history_data, history_view
 from tests.log_builder import proxy
 from tests.query.pods.test_pod_history import born, history, whole_life
 
@@ -37,14 +37,14 @@ def test_a_note_explains_the_time_of_creation():
     assert "so far" in text
 
 
-def test_pods_of_one_name_are_separate():
+def test_pods_with_the_same_name_are_printed_separately():
     world = whole_life()
     world.proxies("c1", proxy("u2", name="pod-u1", created="2026-01-01T00:01:30Z"))
 
     text = "\n".join(shown(history(world, "u1"), history(world, "u2")))
 
-    assert "(uid u1), 1 of 2 of this name" in text
-    assert "(uid u2), 2 of 2 of this name" in text
+    assert "(uid u1), 1 of 2 with this name" in text
+    assert "(uid u2), 2 of 2 with this name" in text
     assert "API server's clock is at least" in text
 
 
@@ -76,4 +76,4 @@ def test_json_output_has_numbers():
     ("seconds", "text"), [(0.0, "0ms"), (0.0184, "18ms"), (1.2, "1.2s"), (125, "2m 5s")]
 )
 def test_short_times_are_in_milliseconds(seconds, text):
-    assert shortly(seconds) == text
+    assert format_short_duration(seconds) == text

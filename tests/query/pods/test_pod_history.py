@@ -3,14 +3,14 @@
 import pytest
 
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase
-from mcs.query.pods.pod_history import PodStage, history_of
+from mcs.query.pods.pod_history import PodStage, build_pod_history
 from tests.log_builder import delegate, node, proxy
 from tests.support.pod_lives import BORN_NS, NAMED, born, lines_in_time, whole_life
 
 
 def history(world, uid="u1", later_s=0):
     lines, names = lines_in_time(world)
-    return history_of(uid, names.proxies[uid], lines, world.now_ns + later_s * 1_000_000_000)
+    return build_pod_history(uid, names.proxies[uid], lines, world.now_ns + later_s * 1_000_000_000)
 
 
 def seconds(found):
@@ -26,10 +26,10 @@ def test_a_history_goes_from_creation_to_end():
     ]
     assert found.steps[0].line is None
     assert found.steps[0].time_ns == BORN_NS
-    assert found.over
+    assert found.is_gone
 
 
-def test_times_between_steps_add_up_to_the_whole():
+def test_times_between_steps_add_up_to_the_total():
     found = history(whole_life(), later_s=1000)
 
     assert [round(step.after_s, 1) for step in found.steps] == [
@@ -38,7 +38,7 @@ def test_times_between_steps_add_up_to_the_whole():
     assert sum(step.after_s for step in found.steps) == pytest.approx(found.total_s)
 
 
-def test_each_stage_has_its_time():
+def test_the_duration_of_each_stage_is_measured():
     assert seconds(history(whole_life())) == {
         "waiting": 3.0,
         "placing": 1.0,
@@ -52,11 +52,11 @@ def test_each_stage_has_its_time():
 def test_the_last_stage_lasts_until_the_requested_time():
     found = history(born(), later_s=100)
 
-    assert not found.over
+    assert not found.is_gone
     assert seconds(found) == {"waiting": 102.0}
 
 
-def test_a_gated_pod_does_not_wait_yet():
+def test_time_behind_a_scheduling_gate_does_not_count_as_waiting():
     world = born(proxy("u1", gates=("g",)))
     world.tick(5)
     world.proxies("c1", proxy("u1"))
@@ -88,7 +88,7 @@ def test_attempts_are_numbered():
     assert seconds(found)["waiting"] == 5.0
 
 
-def test_a_withdrawal_before_another_attempt_is_no_end():
+def test_a_withdrawal_before_another_attempt_does_not_end_the_pod():
     world = born()
     world.join("c2", node("n1", cpu=500))
     world.cycle()
@@ -107,7 +107,7 @@ def test_a_withdrawal_before_another_attempt_is_no_end():
     assert [str(step.stage) for step in found.steps[-3:]] == ["starting", "starting", "waiting"]
 
 
-def test_a_pod_that_vanishes_unobserved_ends():
+def test_the_history_ends_when_a_pod_disappears_unobserved():
     world = born()
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
@@ -122,11 +122,11 @@ def test_pods_with_the_same_name_have_separate_histories():
 
     first, second = history(world, "u1"), history(world, "u2")
 
-    assert first.over
+    assert first.is_gone
     assert [step.line.sequence for step in second.steps if step.line] == [len(world.observations)]
 
 
-def test_a_clock_that_is_ahead_is_reported():
+def test_an_api_server_clock_that_is_ahead_is_reported():
     found = history(born(later_s=-30))
 
     assert found.skew_s == pytest.approx(30, abs=0.1)

@@ -1,4 +1,4 @@
-"""Spans of a pod's way: their times, parents, places and errors."""
+"""Tests of the trace spans of a pod: their times, parents, clusters and errors."""
 
 import uuid
 
@@ -13,14 +13,14 @@ UID = "7b0f2f4e-52f0-4b1c-9d37-0c5f3a1f6f11"
 def spans_of(world, older=()):
     lines, _ = lines_in_time(world)
     traces = PodTraces(older)
-    return [span for line in lines for span in traces.take(line)]
+    return [span for line in lines for span in traces.apply(line)]
 
 
 def durations(spans):
     return [(span.name, round((span.ended_ns - span.begun_ns) / 1e9, 1)) for span in spans]
 
 
-def test_a_pods_way_has_a_span_for_each_stage():
+def test_a_pod_has_a_span_for_each_stage():
     spans = spans_of(whole_life())
 
     assert durations(spans) == [
@@ -103,7 +103,7 @@ def test_a_rejected_placement_is_an_error_and_the_next_one_has_spans_of_its_own(
     assert spans[3].attributes["mcs.placement"] == "u1.2"
 
 
-def test_a_span_has_the_events_that_happened_meanwhile():
+def test_a_span_contains_the_events_of_its_stage():
     (waiting, *_) = spans_of(whole_life())
 
     (event,) = waiting.events
