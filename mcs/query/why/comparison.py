@@ -1,5 +1,6 @@
-"""What is different for a pod, compared with an earlier moment: where it would have found room, and
-who has that now.
+"""Compares a pod's placement options with an earlier point in time, for `mcs why`.
+
+The result shows on how many nodes the pod would have fit, and which namespaces use those nodes now.
 """
 
 from __future__ import annotations
@@ -26,19 +27,30 @@ from mcs.text.tables import create_table
 _MAX_HOLDERS: Final = 3
 
 
-class Chances(msgspec.Struct, frozen=True):
-    """Of a pod in a state: each cluster's verdict, and the nodes with room; ``placed``: the
-    placements that had capacity then.
+class PlacementOptions(msgspec.Struct, frozen=True):
+    """The clusters and the nodes on which a pod could be placed in one state.
+
+    Attributes:
+        verdicts: Each cluster's verdict on the pod.
+        fitting_nodes: The names of the nodes on which the pod fits, by cluster.
+        placed: The ids of the placements that held capacity in that state.
     """
 
     verdicts: Mapping[str, Verdict]
-    room: Mapping[str, frozenset[str]]
+    fitting_nodes: Mapping[str, frozenset[str]]
     placed: frozenset[str]
 
 
 class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
-    """Whose elected pods took ``nodes`` nodes; empty names: other pods. ``decision``: the one that
-    placed the first of them, ``since``: its time, if the log still has it.
+    """A namespace whose pods now use nodes on which the explained pod would have fit.
+
+    The field names are JSON keys. `source` and `namespace` are empty for nodes that were filled by
+    something other than newly placed elected pods.
+
+    Attributes:
+        nodes: The number of those nodes.
+        decision: The sequence of the decision that placed the namespace's first pod on them.
+        since: The RFC 3339 time of that decision, or an empty string if it was trimmed.
     """
 
     source: str = ""
@@ -49,9 +61,15 @@ class NodeHolder(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterChange(msgspec.Struct, frozen=True, kw_only=True):
-    """What is different in one cluster. ``before`` and ``now``: how many nodes have room for the
-    pod; ``gone``: those that had, and are not there or take no such pod any more; ``holders``: who
-    has the others.
+    """The change of a pod's placement options in one cluster. The field names are JSON keys.
+
+    Attributes:
+        before: The number of nodes on which the pod would have fit at the earlier time.
+        now: The number of nodes on which the pod fits now.
+        gone: How many of the earlier nodes were removed, or would reject the pod even if empty.
+        holders: The namespaces that have filled the other earlier nodes.
+        verdict_before: The cluster's verdict at the earlier time.
+        verdict: The cluster's verdict now.
     """
 
     cluster: str
@@ -63,9 +81,9 @@ class ClusterChange(msgspec.Struct, frozen=True, kw_only=True):
     verdict: Verdict | None
 
 
-def chances(state: State, proxy: Proxy) -> Chances:
-    """Where a pod would have found room in a state, if it was the only one to wait."""
-    room = {
+def find_placement_options(state: State, proxy: Proxy) -> PlacementOptions:
+    """Find where a pod would fit in a state if no other pod were waiting."""
+    fitting_nodes = {
         name: frozenset(
             node.name
             for node in nodes.values()
@@ -78,21 +96,26 @@ def chances(state: State, proxy: Proxy) -> Chances:
     if proxy.source in state.membership.members:
         pods = state.backlog.queue.classify(proxy)
         verdicts = ClusterSelector(state, apart=True).reasons(pods)
-    return Chances(verdicts, room, frozenset(state.inventory.placed))
+    return PlacementOptions(verdicts, fitting_nodes, frozenset(state.inventory.placed))
 
 
-def changes(before: Chances, state: State, proxy: Proxy) -> list[ClusterChange]:
-    """What has changed in each cluster until this state."""
-    now, taken = chances(state, proxy), defaultdict[tuple[str, str], list[Placement]](list)
+def compare_placement_options(
+    before: PlacementOptions, state: State, proxy: Proxy
+) -> list[ClusterChange]:
+    """Compare a pod's earlier placement options with its options in a state, by cluster."""
+    now, taken = (
+        find_placement_options(state, proxy),
+        defaultdict[tuple[str, str], list[Placement]](list),
+    )
     for id, charge in state.inventory.placed.items():
         placement = state.ledger.placements.get(id)
         if id not in before.placed and placement is not None:
             taken[charge.cluster, charge.node].append(placement)
-    found = []
+    changes = []
     for name in sorted(before.verdicts.keys() | now.verdicts.keys()):
-        had, has = (each.room.get(name, frozenset()) for each in (before, now))
+        had, has = (each.fitting_nodes.get(name, frozenset()) for each in (before, now))
         nodes = state.inventory.nodes.get(name, {})
-        there = {
+        occupied = {
             node
             for node in had - has
             if node in nodes and fits_empty_node(proxy.requests, proxy.constraints, nodes[node])
@@ -101,17 +124,23 @@ def changes(before: Chances, state: State, proxy: Proxy) -> list[ClusterChange]:
             cluster=name,
             before=len(had),
             now=len(has),
-            gone=len(had - has - there),
-            holders=_holders([taken[name, node] for node in sorted(there)]),
+            gone=len(had - has - occupied),
+            holders=_find_holders([taken[name, node] for node in sorted(occupied)]),
             verdict_before=before.verdicts.get(name),
             verdict=now.verdicts.get(name),
         )
-        found.append(change)
-    return found
+        changes.append(change)
+    return changes
 
 
-def dated(found: Sequence[ClusterChange], times: Mapping[int, int]) -> list[ClusterChange]:
-    """The same with the times of decisions (Unix, nanoseconds; 0: the log does not have it)."""
+def add_decision_times(
+    changes: Sequence[ClusterChange], times: Mapping[int, int]
+) -> list[ClusterChange]:
+    """Return the changes with the `since` time of each holder filled in.
+
+    `times` maps the sequence of a decision to its Unix time in nanoseconds, or to 0 if it was
+    trimmed.
+    """
     replace = msgspec.structs.replace
     return [
         replace(
@@ -124,47 +153,49 @@ def dated(found: Sequence[ClusterChange], times: Mapping[int, int]) -> list[Clus
                 for each in change.holders
             ),
         )
-        for change in found
+        for change in changes
     ]
 
 
-def changes_view(found: Sequence[ClusterChange], time_ns: int) -> RenderableType:
-    """The changes since a moment as text."""
+def changes_view(changes: Sequence[ClusterChange], time_ns: int) -> RenderableType:
+    """Format a table of the changes in each cluster since the Unix time `time_ns`."""
     heading = build_text(f"Compared with {format_clock_time(time_ns, date=True)[:-4]} UTC:")
-    if not found:
+    if not changes:
         return to_rich_text(
             build_text(heading, quiet(" the pod is gone, so there is nothing to compare"))
         )
-    table = create_table("cluster", "nodes with room", "", right=("nodes with room",))
-    for each in found:
-        room = f"{each.before} → {each.now}" if each.before != each.now else str(each.now)
-        words = join_texts(_words(each), "; ") or build_text(quiet("as then"))
-        table.add_row(to_rich_text(build_text(cluster(each.cluster))), room, to_rich_text(words))
+    table = create_table("cluster", "nodes that fit", "", right=("nodes that fit",))
+    for change in changes:
+        count = (
+            f"{change.before} → {change.now}" if change.before != change.now else str(change.now)
+        )
+        words = join_texts(_describe_change(change), "; ") or build_text(quiet("unchanged"))
+        table.add_row(to_rich_text(build_text(cluster(change.cluster))), count, to_rich_text(words))
     return Group(to_rich_text(heading), table)
 
 
-def _words(change: ClusterChange) -> list[StyledText]:
+def _describe_change(change: ClusterChange) -> list[StyledText]:
     words = []
     before, now = change.verdict_before, change.verdict
     if before != now and isinstance(now, Excluded):
         words.append(describe_verdict(now))
     elif before != now and isinstance(before, Excluded):
-        words.append(build_text("then: ", describe_verdict(before)))
+        words.append(build_text("previously: ", describe_verdict(before)))
     for each in change.holders[:_MAX_HOLDERS]:
         who = f"namespace {each.namespace} of {each.source}" if each.namespace else "other pods"
         since = f" since {each.since[:16].replace('T', ' ')}" if each.since else ""
-        words.append(build_text(who, f": {_nodes(each.nodes)}{since}"))
+        words.append(build_text(who, f": {_format_node_count(each.nodes)}{since}"))
     if change.gone:
-        words.append(build_text(f"{_nodes(change.gone)} gone, or closed to it"))
+        words.append(build_text(f"{_format_node_count(change.gone)} removed or no longer eligible"))
     return words
 
 
-def _nodes(count: int) -> str:
+def _format_node_count(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def _holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...]:
-    """Who took these nodes: of each, the namespace with most of the pods that were placed there."""
+def _find_holders(nodes: Sequence[Sequence[Placement]]) -> tuple[NodeHolder, ...]:
+    """Attribute each node to the namespace with the most new pods on it, and count the nodes."""
     counts: Counter[tuple[str, str]] = Counter()
     first: dict[tuple[str, str], int] = {}
     for placements in nodes:

@@ -12,12 +12,22 @@ from mcs.log.reader import Ends, chronicled, stored_at
 from mcs.names import PodKey
 from mcs.planning.forecast import forecast
 from mcs.ports import EventLog, Stored, Stream
-from mcs.query.cache.fact_sources import FactSources, facts_of
+from mcs.query.cache.fact_sources import FactSources, get_line_facts
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.pods.lookup import find_uids
-from mcs.query.why.comparison import ClusterChange, chances, changes, dated
-from mcs.query.why.explanation import Explanation, ExplanationBuilder, displaced, explain
-from mcs.query.why.why_json import Behind, why_data
+from mcs.query.why.comparison import (
+    ClusterChange,
+    add_decision_times,
+    compare_placement_options,
+    find_placement_options,
+)
+from mcs.query.why.explanation import (
+    ExplanationBuilder,
+    ProxyExplanation,
+    explain,
+    get_preempted_uids,
+)
+from mcs.query.why.why_json import VerdictEvidence, explanation_to_json
 from mcs.text.amounts import format_iso_time
 from mcs.text.log_lines import LogFormatter, LogLine
 
@@ -30,7 +40,7 @@ class PodComparison(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer of `mcs why` for one pod.
+    """The result of `mcs why` for one pod.
 
     Attributes:
         explanation: The pod's events, its state, and each cluster's verdict.
@@ -38,13 +48,13 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
         comparison: The changes since an earlier point in time, if they were requested.
     """
 
-    explanation: Explanation
-    evidence: Behind
+    explanation: ProxyExplanation
+    evidence: VerdictEvidence
     comparison: PodComparison | None = None
 
     def to_json(self) -> dict[str, object]:
         """Return the data that `mcs why --json` prints."""
-        data = why_data(self.explanation, self.evidence)
+        data = explanation_to_json(self.explanation, self.evidence)
         if self.comparison is not None:
             since, clusters = format_iso_time(self.comparison.since_ns), self.comparison.clusters
             data["compared"] = {"time": since, "clusters": clusters}
@@ -55,7 +65,10 @@ class PodExplainer:
     """Explains the pods with one name at one point in time. Create one for each request."""
 
     def __init__(self, log: EventLog, cache: LogCache, moment: Moment, at: str = "") -> None:
-        """Prepare to explain pods at `moment`. For a past one, `at` is what the user wrote."""
+        """Prepare to explain pods at a point in time.
+
+        `at` is that point in time as the user wrote it, or an empty string for the present.
+        """
         self._log = log
         self._cache = cache
         self._moment = moment
@@ -97,7 +110,7 @@ class PodExplainer:
 
     async def _build_explanations(
         self, key: PodKey, cluster: str, *, with_forecast: bool
-    ) -> list[Explanation]:
+    ) -> list[ProxyExplanation]:
         uids, lines = await self._read_pod_events(key, cluster)
         names = self._formatter.names
         builders = [ExplanationBuilder.of(uid, names.proxies[uid], lines) for uid in uids]
@@ -123,7 +136,7 @@ class PodExplainer:
     async def _read_pod_events(self, key: PodKey, cluster: str) -> tuple[list[str], list[LogLine]]:
         """Return the uids of the pods with a name, and the events in the messages about them."""
         # The first pass finds the uids. Events of delegates are only indexed by uid.
-        by_name, first_pass = self._cache.messages(str(key)), LogFormatter()
+        by_name, first_pass = self._cache.find_messages(str(key)), LogFormatter()
         lines = [
             line
             for stored in await self._read(by_name)
@@ -141,7 +154,7 @@ class PodExplainer:
             self._formatter.names = first_pass.names
 
         # The formatter needs the names of the pods that these pods preempt.
-        victims = {uid for line in lines for uid in displaced(line)}
+        victims = {uid for line in lines for uid in get_preempted_uids(line)}
         for stored in await self._read(self._find_messages(victims)):
             self._formatter.format_message(stored)
         messages = await self._read([*by_name, *self._find_messages(uids)])
@@ -155,30 +168,30 @@ class PodExplainer:
         frame = await frame_at(self._log, last)
         first = last - frame.index
         state = await self._cache.at(Ends(first - 1, frame.based_on))
-        builder.look(state, frame)
+        builder.record_verdicts(state, frame)
         # Verdicts mention other pods, and reservations that the same cycle made earlier.
         self._formatter.names.record_state(state)
         for sequence in range(first, first + frame.count):
             stored = await self._log.get(Stream.DECISIONS, sequence)
             for line in self._formatter.format_message(stored) if stored is not None else ():
-                self._sources.note(line)
+                self._sources.add(line)
 
-    async def _read_evidence(self, explanations: list[Explanation]) -> Behind:
+    async def _read_evidence(self, explanations: list[ProxyExplanation]) -> VerdictEvidence:
         """Read the events on which the verdicts are based."""
         wanted = {
             (fact, verdicts.position): message
             for explanation in explanations
-            for verdicts in (explanation.moment, explanation.now)
+            for verdicts in (explanation.last_decision, explanation.now)
             if verdicts is not None
             for row in verdicts.verdicts
             for fact in row.basis.facts
-            if (message := self._cache.behind(fact, verdicts.position)) is not None
+            if (message := self._cache.find_source(fact, verdicts.position)) is not None
         }
         evidence = {}
         for (fact, position), message in wanted.items():
             stored = await self._log.get(message.stream, message.sequence)
             for line in self._formatter.format_message(stored) if stored is not None else ():
-                if fact in facts_of(line):
+                if fact in get_line_facts(line):
                     evidence[fact, position] = line
         return evidence
 
@@ -189,14 +202,14 @@ class PodExplainer:
             return PodComparison(since_ns=earlier.time_ns, clusters=[])
         proxy = msgspec.structs.replace(proxy, backoff={})
         # The cache may fold the same state object further, so each is used before the next call.
-        before = chances(await self._cache.at(earlier.ends), proxy)
-        clusters = changes(before, await self._cache.at(self._moment.ends), proxy)
+        before = find_placement_options(await self._cache.at(earlier.ends), proxy)
+        clusters = compare_placement_options(before, await self._cache.at(self._moment.ends), proxy)
         decisions = {holder.decision for row in clusters for holder in row.holders}
         times = {each: await stored_at(self._log, Stream.DECISIONS, each) for each in decisions}
-        return PodComparison(since_ns=earlier.time_ns, clusters=dated(clusters, times))
+        return PodComparison(since_ns=earlier.time_ns, clusters=add_decision_times(clusters, times))
 
     def _find_messages(self, uids: Iterable[str]) -> list[tuple[Stream, int]]:
-        return [message for uid in uids for message in self._cache.messages(uid)]
+        return [message for uid in uids for message in self._cache.find_messages(uid)]
 
     async def _read(self, messages: Iterable[tuple[Stream, int]]) -> list[Stored]:
         """Read the messages that precede the point in time, in the order of `chronicle`."""

@@ -1,7 +1,7 @@
-"""Explains one proxy: its events, the verdicts behind the last decision, and its current state.
+"""Builds the explanation of one proxy: its events, the clusters' verdicts, and its state.
 
-``mcs why`` reads the log once for the events, and folds it again up to the last decision about the
-pod and up to the moment in question. The verdicts and their numbers are computed there.
+The verdicts are computed twice: in the state before the last decision about the pod, and in the
+state at the requested point in time.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from mcs.names import get_prospective_pool
 from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources, Position
-from mcs.query.status.stuck_pods import unreachable
+from mcs.query.cache.fact_sources import FactSources, StreamPositions
+from mcs.query.status.stuck_pods import get_unreachable_reason
 from mcs.text.amounts import format_duration
 from mcs.text.cluster_verdicts import ClusterVerdict, explain_verdicts_in_queue_order
 from mcs.text.log_lines import LogLine
@@ -41,23 +41,31 @@ from mcs.text.styled_text import (
 
 
 class VerdictsAtPosition(msgspec.Struct, frozen=True, kw_only=True):
-    """The clusters' verdicts at one position, and the decision they led to (``line``; None: at the
-    moment in question).
+    """The verdicts of all clusters on a pod at one position in the log.
+
+    Attributes:
+        line: The decision that the verdicts led to, or None for the verdicts at the requested point
+            in time.
     """
 
     line: LogLine | None
-    position: Position
+    position: StreamPositions
     verdicts: tuple[ClusterVerdict, ...]
 
 
 class ExplanationBuilder:
-    """Collects what concerns one proxy; call ``look`` before each cycle is folded."""
+    """A collector of one proxy's events and of the verdicts behind its last decision.
 
-    def __init__(self, uid: str, named: ProxyName, lines: Sequence[LogLine]) -> None:
+    Attributes:
+        decisions: The placements and deferrals of the proxy, by sequence.
+        last_decision: The verdicts that `record_verdicts` has recorded last.
+    """
+
+    def __init__(self, uid: str, pod: ProxyName, lines: Sequence[LogLine]) -> None:
         self.uid = uid
-        self.named = named
+        self.pod = pod
         self.lines = tuple(lines)
-        self.moment: VerdictsAtPosition | None = None
+        self.last_decision: VerdictsAtPosition | None = None
         self.decisions = {
             line.sequence: line
             for line in lines
@@ -65,24 +73,26 @@ class ExplanationBuilder:
         }
 
     @classmethod
-    def of(cls, uid: str, named: ProxyName, lines: Sequence[LogLine]) -> ExplanationBuilder:
-        """Pick the proxy's events from many lines, and those of pods for which it makes room."""
-        return cls(uid, named, [each for each in lines if uid in {each.uid, *displaced(each)}])
+    def of(cls, uid: str, pod: ProxyName, lines: Sequence[LogLine]) -> ExplanationBuilder:
+        """Create a builder with the proxy's own events and the placements that preempt it."""
+        return cls(
+            uid, pod, [each for each in lines if uid in {each.uid, *get_preempted_uids(each)}]
+        )
 
-    def look(self, state: State, frame: DecisionFrame) -> None:
-        """Keep the verdicts in the state before a cycle, if that decides about the proxy."""
+    def record_verdicts(self, state: State, frame: DecisionFrame) -> None:
+        """Record the verdicts in the state before a cycle, if the cycle decides on the proxy."""
         first = state.decided.sequence + 1
         for sequence in range(first, first + frame.count):
             if line := self.decisions.get(sequence):
-                self.moment = VerdictsAtPosition(
+                self.last_decision = VerdictsAtPosition(
                     line=line,
-                    position=Position.of(state),
+                    position=StreamPositions.of(state),
                     verdicts=explain_verdicts_in_queue_order(state, self.uid),
                 )
 
 
-def displaced(line: LogLine) -> set[str]:
-    """The proxies that have to make room where a pod is placed."""
+def get_preempted_uids(line: LogLine) -> set[str]:
+    """Return the uids of the proxies that a placement preempts. Other events have none."""
     event = line.event
     return (
         {split_placement_leniently(id)[0] for id in event.victims}
@@ -91,18 +101,25 @@ def displaced(line: LogLine) -> set[str]:
     )
 
 
-class Explanation(msgspec.Struct, frozen=True, kw_only=True):
-    """All that is known about one proxy at ``time_ns`` and a position in the log.
+class ProxyExplanation(msgspec.Struct, frozen=True, kw_only=True):
+    """The events, the verdicts and the state of one proxy at a point in time.
 
-    ``moment``: the last decision before; ``now``: has verdicts if the pod waits; ``past``: the user
-    asked for a time in the past; ``forecast``: when it starts, if it waits.
+    Attributes:
+        pod: The pod's source cluster, namespace and name.
+        lines: The pod's events, oldest first.
+        last_decision: The verdicts behind the last placement or deferral, if there was one.
+        summary: A sentence that says where the pod runs or what it waits for.
+        now: The position of the point in time. It has verdicts only if the pod is waiting.
+        time_ns: The Unix time that is explained.
+        past: Whether the user requested a time in the past.
+        forecast: The expected start of the pod, if it is waiting.
     """
 
-    named: ProxyName
+    pod: ProxyName
     uid: str
     lines: tuple[LogLine, ...]
-    moment: VerdictsAtPosition | None
-    standing: StyledText
+    last_decision: VerdictsAtPosition | None
+    summary: StyledText
     now: VerdictsAtPosition
     time_ns: int
     past: bool
@@ -110,26 +127,28 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def explain(
-    story: ExplanationBuilder,
+    builder: ExplanationBuilder,
     state: State,
     time_ns: int,
     sources: FactSources,
     *,
     past: bool = False,
     forecast: Forecast | None = None,
-) -> Explanation:
-    """The explanation for a moment, up to which ``state`` was folded."""
+) -> ProxyExplanation:
+    """Complete a pod's explanation with the state at the Unix time `time_ns`."""
     now = VerdictsAtPosition(
         line=None,
-        position=Position.of(state),
-        verdicts=explain_verdicts_in_queue_order(state, story.uid),
+        position=StreamPositions.of(state),
+        verdicts=explain_verdicts_in_queue_order(state, builder.uid),
     )
-    return Explanation(
-        named=story.named,
-        uid=story.uid,
-        lines=story.lines,
-        moment=None if story.moment is None else _dated(story.moment, sources),
-        standing=standing(state, story.uid),
+    return ProxyExplanation(
+        pod=builder.pod,
+        uid=builder.uid,
+        lines=builder.lines,
+        last_decision=None
+        if builder.last_decision is None
+        else _add_reservation_sequences(builder.last_decision, sources),
+        summary=standing(state, builder.uid),
         now=now,
         time_ns=time_ns,
         past=past,
@@ -137,21 +156,25 @@ def explain(
     )
 
 
-def _dated(moment: VerdictsAtPosition, sources: FactSources) -> VerdictsAtPosition:
-    """Adds to bookings of the same cycle the sequence of their decision."""
+def _add_reservation_sequences(
+    decision: VerdictsAtPosition, sources: FactSources
+) -> VerdictsAtPosition:
+    """Add the sequence of its decision to each reservation that the same cycle made earlier."""
     replace = msgspec.structs.replace
     rows = []
-    for row in moment.verdicts:
+    for row in decision.verdicts:
         bookings = tuple(
-            replace(each, decision=sources.placed(each.placement)) if each.ahead else each
+            replace(each, decision=sources.get_placement_sequence(each.placement))
+            if each.ahead
+            else each
             for each in row.basis.bookings
         )
         rows.append(replace(row, basis=VerdictBasis(row.basis.facts, bookings)))
-    return replace(moment, verdicts=tuple(rows))
+    return replace(decision, verdicts=tuple(rows))
 
 
 def standing(state: State, uid: str) -> StyledText:
-    """The state of a proxy: where it runs, or what it waits for."""
+    """Describe where a pod runs, what it waits for, or how it has ended."""
     proxy = state.backlog.proxies.get(uid)
     latest = state.ledger.get_latest(uid)
     if proxy is None:
@@ -162,7 +185,7 @@ def standing(state: State, uid: str) -> StyledText:
         where = (" in ", cluster(latest.target), " on ", node(latest.seen.node))
         return build_text("it has ended: ", style_phase(latest.phase), *where)
     if latest is not None and latest.live:
-        return _placed(state, proxy, latest)
+        return _describe_placement(state, proxy, latest)
     if gates := proxy.closed_gates:
         return build_text(wait(f"it is gated by {', '.join(gates)}"))
     if proxy.waits:
@@ -172,18 +195,19 @@ def standing(state: State, uid: str) -> StyledText:
     return build_text("it has ended")
 
 
-def _placed(state: State, proxy: Proxy, placement: Placement) -> StyledText:
+def _describe_placement(state: State, proxy: Proxy, placement: Placement) -> StyledText:
+    """Describe a pod that has a live placement."""
     where: list[TextPiece] = [" in ", cluster(placement.target)]
     where += [" as ", style_pod_name(placement.namespace, placement.delegate)]
-    away = unreachable(state.membership.members.get(placement.target))
-    lost: tuple[TextPiece, ...] = ("; ", bad(f"{placement.target} is unreachable: {away}"))
-    tail = lost if away else ()
+    problem = get_unreachable_reason(state.membership.members.get(placement.target))
+    lost: tuple[TextPiece, ...] = ("; ", bad(f"{placement.target} is unreachable: {problem}"))
+    tail = lost if problem else ()
     if proxy.deleting:
         return build_text(wait("it is being deleted"), ", with its delegate", *where, *tail)
     if placement.stage is PlacementStage.DECIDED:
         pool = get_prospective_pool(placement.node)
         where += [
-            " (booked on ",
+            " (reserved on ",
             f"a new node of pool {pool}" if pool else node(placement.node),
             ")",
         ]

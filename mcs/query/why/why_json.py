@@ -1,4 +1,4 @@
-"""Formats ``mcs why --json``: the same data as ``why_table``."""
+"""Builds the output of `mcs why --json`, which has the same content as `why_table`."""
 
 from __future__ import annotations
 
@@ -7,55 +7,65 @@ from collections.abc import Mapping
 import msgspec
 
 from mcs.decisions.verdict_basis import Fact
-from mcs.query.cache.fact_sources import Position
-from mcs.query.why.explanation import Explanation, VerdictsAtPosition
+from mcs.query.cache.fact_sources import StreamPositions
+from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
 from mcs.text.amounts import format_iso_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import LogLine, log_line_to_dict
 from mcs.text.styled_text import to_plain_text
 
-Behind = Mapping[tuple[Fact, Position], LogLine]
-"""The lines behind facts, by fact and position."""
+VerdictEvidence = Mapping[tuple[Fact, StreamPositions], LogLine]
+"""The event that last changed each fact, keyed by the fact and the position of the verdict."""
 
 
-def why_data(story: Explanation, behind: Behind) -> dict[str, object]:
-    """The output of ``mcs why --json`` for one pod."""
-    named = story.named
+def explanation_to_json(
+    explanation: ProxyExplanation, evidence: VerdictEvidence
+) -> dict[str, object]:
+    """Return the data that `mcs why --json` prints for one pod."""
+    pod = explanation.pod
     return {
-        "cluster": named.cluster,
-        "namespace": named.namespace,
-        "name": named.name,
-        "uid": story.uid,
-        "time": format_iso_time(story.time_ns),
-        "decision": story.now.position.decision,
-        "observation": story.now.position.observation,
-        "standing": to_plain_text(story.standing),
-        "forecast": None if story.forecast is None else msgspec.to_builtins(story.forecast),
-        "verdicts": _verdicts(story.now, behind),
-        "decided": None if story.moment is None else _decided(story.moment, behind),
-        "events": [log_line_to_dict(line) for line in story.lines],
+        "cluster": pod.cluster,
+        "namespace": pod.namespace,
+        "name": pod.name,
+        "uid": explanation.uid,
+        "time": format_iso_time(explanation.time_ns),
+        "decision": explanation.now.position.decision,
+        "observation": explanation.now.position.observation,
+        "standing": to_plain_text(explanation.summary),
+        "forecast": None
+        if explanation.forecast is None
+        else msgspec.to_builtins(explanation.forecast),
+        "verdicts": _verdicts_to_json(explanation.now, evidence),
+        "decided": None
+        if explanation.last_decision is None
+        else _decision_to_json(explanation.last_decision, evidence),
+        "events": [log_line_to_dict(line) for line in explanation.lines],
     }
 
 
-def lines_behind(row: ClusterVerdict, moment: VerdictsAtPosition, behind: Behind) -> list[LogLine]:
-    """The events on which a verdict is based, each once, in the order of its facts."""
-    keys = ((fact, moment.position) for fact in row.basis.facts)
-    lines = [behind[key] for key in keys if key in behind]
+def get_evidence_lines(
+    row: ClusterVerdict, verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+) -> list[LogLine]:
+    """Return the events on which a verdict is based, without duplicates, in the order of facts."""
+    keys = ((fact, verdicts.position) for fact in row.basis.facts)
+    lines = [evidence[key] for key in keys if key in evidence]
     return list(
         {(line.stream, line.sequence, to_plain_text(line.words)): line for line in lines}.values()
     )
 
 
-def _decided(moment: VerdictsAtPosition, behind: Behind) -> dict[str, object]:
-    assert moment.line is not None
+def _decision_to_json(verdicts: VerdictsAtPosition, evidence: VerdictEvidence) -> dict[str, object]:
+    assert verdicts.line is not None
     return {
-        **log_line_to_dict(moment.line),
-        "based_on": moment.position.observation,
-        "verdicts": _verdicts(moment, behind),
+        **log_line_to_dict(verdicts.line),
+        "based_on": verdicts.position.observation,
+        "verdicts": _verdicts_to_json(verdicts, evidence),
     }
 
 
-def _verdicts(moment: VerdictsAtPosition, behind: Behind) -> list[dict[str, object]]:
+def _verdicts_to_json(
+    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+) -> list[dict[str, object]]:
     return [
         {
             "cluster": row.cluster,
@@ -65,7 +75,9 @@ def _verdicts(moment: VerdictsAtPosition, behind: Behind) -> list[dict[str, obje
             "tie": row.tie,
             "text": to_plain_text(row.words),
             "bookings": row.basis.bookings,
-            "behind": [log_line_to_dict(line) for line in lines_behind(row, moment, behind)],
+            "behind": [
+                log_line_to_dict(line) for line in get_evidence_lines(row, verdicts, evidence)
+            ],
         }
-        for row in moment.verdicts
+        for row in verdicts.verdicts
     ]

@@ -1,4 +1,4 @@
-"""Formats ``mcs why`` as text, with rich."""
+"""Formats the output of `mcs why` for a terminal."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from rich.text import Text
 from mcs.decisions.reason_text import NO_FORECAST, format_forecast
 from mcs.decisions.verdict_basis import Reservation
 from mcs.events.decisions import PodPlaced
-from mcs.query.why.explanation import Explanation, VerdictsAtPosition
-from mcs.query.why.why_json import Behind, lines_behind
+from mcs.query.why.explanation import ProxyExplanation, VerdictsAtPosition
+from mcs.query.why.why_json import VerdictEvidence, get_evidence_lines
 from mcs.text.amounts import format_amounts, format_clock_time
 from mcs.text.cluster_verdicts import ClusterVerdict
 from mcs.text.log_lines import format_log_columns
@@ -30,111 +30,120 @@ from mcs.text.styled_text import (
 )
 from mcs.text.tables import create_table
 
-_MAX_GROUNDS: Final = 8  # lines for each cluster; --json has all
+# This limit applies to each cluster. The JSON output is not limited.
+_MAX_EVIDENCE_LINES: Final = 8
 
 
-def why_view(story: Explanation, behind: Behind) -> RenderableType:
-    """One proxy's events, oldest first, and its state. ``behind``: the events on which its verdicts
-    are based.
-    """
-    named = story.named
-    heading = build_text(
-        style_pod_name(named.namespace, named.name), " of ", cluster(named.cluster)
-    )
+def why_view(explanation: ProxyExplanation, evidence: VerdictEvidence) -> RenderableType:
+    """Format a pod's events, its state, and the clusters' verdicts with their evidence."""
+    pod = explanation.pod
+    heading = build_text(style_pod_name(pod.namespace, pod.name), " of ", cluster(pod.cluster))
     parts: list[RenderableType] = [
-        to_rich_text(build_text(heading, quiet(f"  (uid {story.uid})"))),
+        to_rich_text(build_text(heading, quiet(f"  (uid {explanation.uid})"))),
         Text(),
     ]
-    parts.append(_lines(story))
-    if story.moment is not None:
-        parts += [Text(), *_moment(story.moment, behind)]
-    decision, observation = story.now.position
+    parts.append(_format_events(explanation))
+    if explanation.last_decision is not None:
+        parts += [Text(), *_format_last_decision(explanation.last_decision, evidence)]
+    decision, observation = explanation.now.position
     place = f"decision {decision}, observation {observation}"
-    at = quiet(f"  ({format_clock_time(story.time_ns, date=True)} UTC, {place})")
+    at = quiet(f"  ({format_clock_time(explanation.time_ns, date=True)} UTC, {place})")
     parts += [
         Text(),
-        to_rich_text(build_text("Then " if story.past else "Now ", story.standing, ".", at)),
+        to_rich_text(
+            build_text("Then " if explanation.past else "Now ", explanation.summary, ".", at)
+        ),
     ]
-    if story.forecast is not None:
-        when = format_forecast(story.forecast) or NO_FORECAST
+    if explanation.forecast is not None:
+        when = format_forecast(explanation.forecast) or NO_FORECAST
         parts.append(to_rich_text(build_text("It ", wait(when), ".")))
-    if story.now.verdicts:
-        parts += [_verdict_table(story.now.verdicts), *_basis(story.now, behind)]
+    if explanation.now.verdicts:
+        parts += [
+            _format_verdicts(explanation.now.verdicts),
+            *_format_evidence(explanation.now, evidence),
+        ]
     return Group(*parts, Text())
 
 
-def _lines(story: Explanation) -> Table:
-    """The proxy's events. Long sentences wrap within their column."""
-    table = _grid(3)
-    for line in story.lines:
+def _format_events(explanation: ProxyExplanation) -> Table:
+    """Format the pod's events as a table whose last column wraps."""
+    table = _create_grid(3)
+    for line in explanation.lines:
         table.add_row(*(to_rich_text(column) for column in format_log_columns(line)))
     return table
 
 
-def _moment(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
-    """The clusters' verdicts at the last decision."""
-    line = moment.line
+def _format_last_decision(
+    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+) -> list[RenderableType]:
+    """Format the clusters' verdicts at the last decision about the pod."""
+    line = verdicts.line
     assert line is not None
     what = "placed" if isinstance(line.event, PodPlaced) else "deferred"
-    by = (
-        f" at {format_clock_time(line.time_ns)}, based on observation {moment.position.observation}"
-    )
+    based_on = verdicts.position.observation
+    by = f" at {format_clock_time(line.time_ns)}, based on observation {based_on}"
     heading = build_text(f"When it was last {what}, by decision {line.sequence}", quiet(by), ":")
-    return [to_rich_text(heading), _verdict_table(moment.verdicts), *_basis(moment, behind)]
+    return [
+        to_rich_text(heading),
+        _format_verdicts(verdicts.verdicts),
+        *_format_evidence(verdicts, evidence),
+    ]
 
 
-def _basis(moment: VerdictsAtPosition, behind: Behind) -> list[RenderableType]:
-    """The events and bookings on which the verdicts are based."""
-    table = _grid(2)
-    for row in moment.verdicts:
-        found = [format_log_columns(line) for line in lines_behind(row, moment, behind)]
-        rows = [(place, words) for _, place, _, words in found]
-        booked = [_booking(booking) for booking in row.basis.bookings]
-        for place, words in [*rows, *booked][:_MAX_GROUNDS]:
+def _format_evidence(
+    verdicts: VerdictsAtPosition, evidence: VerdictEvidence
+) -> list[RenderableType]:
+    """Format the events and the reservations on which the verdicts are based."""
+    table = _create_grid(2)
+    for row in verdicts.verdicts:
+        columns = [format_log_columns(line) for line in get_evidence_lines(row, verdicts, evidence)]
+        rows = [(place, words) for _, place, _, words in columns]
+        reservations = [_format_reservation(reservation) for reservation in row.basis.bookings]
+        for place, words in [*rows, *reservations][:_MAX_EVIDENCE_LINES]:
             table.add_row(
                 to_rich_text(build_text(cluster(row.cluster))),
                 to_rich_text(place),
                 to_rich_text(words),
             )
-        if (more := len(rows) + len(booked) - _MAX_GROUNDS) > 0:
+        if (more := len(rows) + len(reservations) - _MAX_EVIDENCE_LINES) > 0:
             rest = to_rich_text(build_text(quiet(f"and {more} more (--json)")))
             table.add_row(to_rich_text(build_text(cluster(row.cluster))), "", rest)
     return [to_rich_text(build_text("Based on:")), table] if table.row_count else []
 
 
-def _booking(booking: Reservation) -> tuple[StyledText, StyledText]:
-    """A booking's position in the log, and what it reserves."""
-    owner, where = style_pod_name(booking.namespace, booking.name), node(booking.node)
-    takes = format_amounts(booking.requests)
-    if not booking.decision:
+def _format_reservation(reservation: Reservation) -> tuple[StyledText, StyledText]:
+    """Format a reservation as two cells: its position in the log, and its description."""
+    owner, where = style_pod_name(reservation.namespace, reservation.name), node(reservation.node)
+    takes = format_amounts(reservation.requests)
+    if not reservation.decision:
         return build_text("queue"), build_text(owner, " goes first, on ", where, ": ", takes)
-    how = quiet(", by the same cycle" if booking.ahead else ", not bound yet")
-    return build_text(f"dec {booking.decision}"), build_text(
-        "booked for ", owner, " on ", where, ": ", takes, how
+    how = quiet(", by the same cycle" if reservation.ahead else ", not bound yet")
+    return build_text(f"dec {reservation.decision}"), build_text(
+        "reserved for ", owner, " on ", where, ": ", takes, how
     )
 
 
-def _grid(narrow: int) -> Table:
-    """Columns of fixed width, and a last one that wraps."""
+def _create_grid(fixed_columns: int) -> Table:
+    """Create a grid with some columns that do not wrap, followed by one that does."""
     table = Table.grid(padding=(0, 2, 0, 0))
-    for _ in range(narrow):
+    for _ in range(fixed_columns):
         table.add_column(no_wrap=True)
     table.add_column(overflow="fold")
     return table
 
 
-def _verdict_table(verdicts: Sequence[ClusterVerdict]) -> Table:
-    """Each cluster's verdict on one pod."""
+def _format_verdicts(verdicts: Sequence[ClusterVerdict]) -> Table:
+    """Format a table with each cluster's verdict on a pod."""
     table = create_table("cluster", "score", "verdict", "", right=("score",))
     for row in verdicts:
         score = str(row.score) if row.score else ""
         name = to_rich_text(build_text(cluster(row.cluster)))
-        table.add_row(name, score, to_rich_text(row.words), to_rich_text(_choice(row)))
+        table.add_row(name, score, to_rich_text(row.words), to_rich_text(_describe_choice(row)))
     return table
 
 
-def _choice(row: ClusterVerdict) -> StyledText:
-    """Why a cluster was chosen, or was not in spite of its score."""
+def _describe_choice(row: ClusterVerdict) -> StyledText:
+    """Describe why a cluster was chosen, or with which clusters it was tied."""
     others = " and ".join(row.tie)
     if row.chosen:
         return build_text(

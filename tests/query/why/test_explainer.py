@@ -12,12 +12,12 @@ from mcs.names import PodKey
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
 from mcs.query.cache import log_cache as module
-from mcs.query.cache.fact_sources import FactSources, facts_of
+from mcs.query.cache.fact_sources import FactSources, get_line_facts
 from mcs.query.cache.log_cache import LogCache
 from mcs.query.errors import NotInLog
 from mcs.query.why.explainer import PodExplainer
 from mcs.query.why.explanation import ExplanationBuilder, explain
-from mcs.query.why.why_json import why_data
+from mcs.query.why.why_json import explanation_to_json
 from mcs.testing.fork import InlineFork
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
@@ -34,35 +34,37 @@ async def explain_from_whole_log(log, moment, key, at):
             lines += formatter.format_message(stored)
     by_message = {}
     for line in lines:
-        sources.note(line)
+        sources.add(line)
         by_message.setdefault((line.stream, line.sequence), []).append(line)
     builders = [
         ExplanationBuilder.of(uid, named, lines)
         for uid, named in formatter.names.proxies.items()
         if named[1:] == (key.namespace, key.name)
     ]
-    state = State(CycleListener(lambda state, frame: [b.look(state, frame) for b in builders]))
+    state = State(
+        CycleListener(lambda state, frame: [b.record_verdicts(state, frame) for b in builders])
+    )
     await fold(log, state, moment.ends)
     explanations = [explain(b, state, moment.time_ns, sources, past=bool(at)) for b in builders]
     facts = {
         (fact, verdicts.position)
         for explanation in explanations
-        for verdicts in filter(None, (explanation.moment, explanation.now))
+        for verdicts in filter(None, (explanation.last_decision, explanation.now))
         for row in verdicts.verdicts
         for fact in row.basis.facts
     }
     evidence = {
         (fact, position): line
         for fact, position in facts
-        for line in by_message.get(sources.behind(fact, position), ())
-        if fact in facts_of(line)
+        for line in by_message.get(sources.find_source(fact, position), ())
+        if fact in get_line_facts(line)
     }
-    return [why_data(explanation, evidence) for explanation in explanations]
+    return [explanation_to_json(explanation, evidence) for explanation in explanations]
 
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_indexed_messages_give_the_same_explanation_as_the_whole_log(seed, monkeypatch):
-    monkeypatch.setattr(module, "_FOLDED", 50)
+    monkeypatch.setattr(module, "_MESSAGES_PER_STATE", 50)
     world = RandomWorld(seed).run(200)
     log = WorldLog(world).connection
     log.snapshots = None

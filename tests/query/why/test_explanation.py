@@ -10,7 +10,7 @@ from mcs.events.observations import DelegateDelayed, NodePoolObserved, ObjectObs
 from mcs.ports import Stored
 from mcs.projections.listeners import CycleListener
 from mcs.projections.state import State
-from mcs.query.cache.fact_sources import FactSources, Position, facts_of
+from mcs.query.cache.fact_sources import FactSources, StreamPositions, get_line_facts
 from mcs.query.why.explanation import ExplanationBuilder, explain, standing
 from mcs.text.log_lines import LogFormatter
 from mcs.text.styled_text import to_plain_text
@@ -21,7 +21,7 @@ def stands(world, uid="u1"):
     return to_plain_text(standing(world.state, uid))
 
 
-def test_a_pod_that_cannot_be_created_stands_with_the_reason():
+def test_the_summary_says_why_a_delegate_cannot_be_created():
     world = world_with(proxy("u1"))
     world.cycle()
     said = {"namespace": "default", "name": "d", "message": "etcd is full"}
@@ -50,9 +50,9 @@ def explanation_of(world, uid):
     formatter, sources = LogFormatter(), FactSources()
     lines = list(lines_of(world, formatter))
     for line in lines:
-        sources.note(line)
+        sources.add(line)
     explanation = ExplanationBuilder.of(uid, *_named(uid, formatter, lines))
-    state = State(CycleListener(explanation.look))
+    state = State(CycleListener(explanation.record_verdicts))
     for sequence, subject, data, frame in world.decisions:
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])
@@ -70,13 +70,13 @@ def behind(world, explanation):
     """The events that the verdicts are based on, as ``mcs why`` finds them."""
     lines, sources = list(lines_of(world, LogFormatter())), FactSources()
     for line in lines:
-        sources.note(line)
+        sources.add(line)
     found = {}
-    for moment in filter(None, (explanation.moment, explanation.now)):
+    for moment in filter(None, (explanation.last_decision, explanation.now)):
         for fact in (fact for row in moment.verdicts for fact in row.basis.facts):
-            place = sources.behind(fact, moment.position)
+            place = sources.find_source(fact, moment.position)
             for line in lines:
-                if (line.stream, line.sequence) == place and fact in facts_of(line):
+                if (line.stream, line.sequence) == place and fact in get_line_facts(line):
                     found[fact, moment.position] = line
     return found
 
@@ -88,9 +88,9 @@ def test_the_verdicts_are_those_at_the_time_of_the_decision():
 
     found = explanation_of(world, "u2")
 
-    assert [(row.cluster, row.score) for row in found.moment.verdicts] == [("c1", 1)]
-    assert "placed default/pod-u2" in to_plain_text(found.moment.line.words)
-    assert found.moment.position == Position(1, 6)
+    assert [(row.cluster, row.score) for row in found.last_decision.verdicts] == [("c1", 1)]
+    assert "placed default/pod-u2" in to_plain_text(found.last_decision.line.words)
+    assert found.last_decision.position == StreamPositions(1, 6)
     assert found.now.verdicts == ()
 
 
@@ -101,7 +101,7 @@ def test_a_waiting_pod_also_has_current_verdicts():
 
     found = explanation_of(world, "u1")
 
-    assert [row.cluster for row in found.moment.verdicts] == ["c1"]
+    assert [row.cluster for row in found.last_decision.verdicts] == ["c1"]
     assert [(row.cluster, row.chosen) for row in found.now.verdicts] == [
         ("c1", False),
         ("c2", True),
@@ -118,13 +118,13 @@ def test_an_explanation_has_only_lines_about_its_pod():
     assert all("pod-u1" in text for text in texts)
 
 
-def test_a_pod_waits_behind_others():
+def test_the_summary_counts_the_pods_ahead_in_the_queue():
     world = world_with(proxy("u1"), proxy("u2"), cpu=100)
 
     assert stands(world, "u2") == "it waits to be placed, behind 1 other"
 
 
-def test_a_pod_is_gated():
+def test_the_summary_names_the_scheduling_gates():
     assert stands(world_with(proxy("u1", gates=("g",)))) == "it is gated by g"
 
 
@@ -133,14 +133,14 @@ def test_a_pod_is_gated():
     [
         (
             None,
-            "it is placed in c1 as default/c1-default-pod-u1 (booked on n1), but does not exist",
+            "it is placed in c1 as default/c1-default-pod-u1 (reserved on n1), but does not exist",
         ),
         ({"node": "n1", "phase": Phase.RUNNING}, "it runs in c1 as default/c1-default-pod-u1 on"),
         ({"node": ""}, "it is Pending in c1 as default/c1-default-pod-u1, without a node yet"),
         ({"node": "n1", "phase": Phase.SUCCEEDED}, "it has ended: Succeeded in c1 on n1"),
     ],
 )
-def test_a_pod_is_placed(seen, words):
+def test_the_summary_says_where_a_pod_is_placed(seen, words):
     world = world_with(proxy("u1"))
     world.cycle()
     if seen is not None:
@@ -149,19 +149,19 @@ def test_a_pod_is_placed(seen, words):
     assert stands(world).startswith(words)
 
 
-def test_a_pod_waits_for_a_new_node():
+def test_the_summary_says_that_a_pod_waits_for_a_new_node():
     world = world_with(proxy("u1", requests={"gpu": 1}))
     pool = NodePoolObserved(name="a100", nodes=2, limit=8, allocatable={"gpu": 8})
     world.capacity("c1", pool)
     world.cycle()
-    assert "(booked on a new node of pool a100), but does not exist yet" in stands(world)
+    assert "(reserved on a new node of pool a100), but does not exist yet" in stands(world)
     world.delegates("c1", "c1", delegate("u1.1", problem="0/1 nodes are available"))
     world.tick(1, times=40)
 
     assert stands(world) == "it waits for a new node in c1 (pool a100, 2 of 8 nodes), for 40s"
 
 
-def test_a_pod_is_being_deleted():
+def test_the_summary_says_that_a_pod_is_being_deleted():
     world = world_with(proxy("u1"))
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1"))
@@ -171,12 +171,12 @@ def test_a_pod_is_being_deleted():
     assert stands(world).startswith("it is being deleted, with its delegate in c1")
 
 
-def test_a_pod_is_gone():
+def test_the_summary_says_that_a_pod_is_gone():
     assert "no delegate is left" in stands(world_with(proxy("u1")), "unknown")
 
 
-def test_the_stories_of_both_pods_say_who_makes_room():
-    """With the words of ``docs/placement.md``."""
+def test_a_preemption_appears_in_the_explanations_of_both_pods():
+    """The expected texts are the ones that docs/placement.md quotes."""
     page = (Path(__file__).parents[3] / "docs" / "placement.md").read_text()
     (said,) = re.findall(r"^placed .*, preempting .*", page, re.MULTILINE)
     world = World()

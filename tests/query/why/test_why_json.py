@@ -4,7 +4,7 @@ import json
 
 import msgspec
 
-from mcs.query.why.why_json import why_data
+from mcs.query.why.why_json import explanation_to_json
 from tests.log_builder import World, node, proxy
 from tests.query.why.test_explanation import behind, explanation_of
 from tests.query.why.test_why_table import busy
@@ -12,7 +12,9 @@ from tests.query.why.test_why_table import busy
 
 def data(world, uid):
     explanation = explanation_of(world, uid)
-    return json.loads(msgspec.json.encode(why_data(explanation, behind(world, explanation))))
+    return json.loads(
+        msgspec.json.encode(explanation_to_json(explanation, behind(world, explanation)))
+    )
 
 
 def test_a_placed_pod_has_the_verdicts_of_its_decision():

@@ -36,7 +36,7 @@ def test_a_proxy_is_explained_up_to_its_end():
 
 
 def busy():
-    """u1 and u2 were placed by one cycle, into a tie; only u1 was seen bound when u3 came."""
+    """Return a world in which one cycle placed u1 and u2, and only u1 was bound before u3."""
     world = World()
     world.join("c1", node("n1", cpu=940), pod("dns", "n1", 260))
     world.join("c2", node("n9", cpu=600))
@@ -48,7 +48,7 @@ def busy():
     return world
 
 
-def test_a_verdict_names_its_events_and_the_bookings_that_counted():
+def test_a_verdict_lists_the_events_and_reservations_it_is_based_on():
     text = shown(busy(), "u3")
 
     assert "c1            1   fits: capacity for 1 such pod   ← chosen: tie with c2" in text
@@ -59,12 +59,12 @@ def test_a_verdict_names_its_events_and_the_bookings_that_counted():
         "c1  obs 3   pod default/dns uses 260m cpu on n1",
         "c1  obs 14  delegate of default/pod-u1 is Pending on n1",
         "c2  obs 8   node n9 has 600m cpu, 16Gi memory, ready",
-        "c2  dec 3   booked for default/pod-u2 on n9: 200m cpu, not bound yet",
+        "c2  dec 3   reserved for default/pod-u2 on n9: 200m cpu, not bound yet",
     ]
 
 
-def test_bookings_of_the_same_cycle_count_too_and_name_their_decision():
-    assert "c1  dec 2  booked for default/pod-u1 on n1: 200m cpu, by the same cycle" in shown(
+def test_reservations_from_the_same_cycle_are_listed_with_their_decision():
+    assert "c1  dec 2  reserved for default/pod-u1 on n1: 200m cpu, by the same cycle" in shown(
         busy(), "u2"
     )
 
