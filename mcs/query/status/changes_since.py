@@ -1,4 +1,7 @@
-"""What has changed between two states: clusters, nodes, pods, and who holds more or less."""
+"""Compares the federation at two points in time, for `mcs status --since`.
+
+The field names of `FederationChanges` and of its parts are JSON keys.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from mcs.projections.runs import RunTracker
 from mcs.projections.state import State
 from mcs.quantities import CPU, Resources, add, gpus, render
 from mcs.query.reader import StateReader
-from mcs.query.status.model import states_of, waiting_proxies
+from mcs.query.status.model import list_waiting_proxies, states_of
 from mcs.text.amounts import format_duration, format_iso_time
 from mcs.text.rich_text import to_rich_text
 from mcs.text.styled_text import build_text, cluster, quiet
@@ -24,9 +27,15 @@ from mcs.text.tables import create_table
 _MAX_HOLDERS: Final = 10
 
 
-class Seen(msgspec.Struct, frozen=True, kw_only=True):
-    """What a state had: ``clusters`` with what is wrong, or ``ok``; the names of their ``nodes``;
-    what the pods of each source and namespace ``held``; how many pods waited, and the longest.
+class StateSummary(msgspec.Struct, frozen=True, kw_only=True):
+    """The parts of a state that are compared between two points in time.
+
+    Attributes:
+        clusters: Each cluster's problems, or only `ok`.
+        nodes: The names of each cluster's nodes.
+        held: The total requests of placed pods, by source cluster and namespace.
+        waiting: The number of waiting pods.
+        longest_s: The age of the oldest waiting pod.
     """
 
     clusters: Mapping[str, tuple[str, ...]]
@@ -36,8 +45,14 @@ class Seen(msgspec.Struct, frozen=True, kw_only=True):
     longest_s: int
 
 
-class NodesChange(msgspec.Struct, frozen=True, kw_only=True):
-    """The nodes of a cluster: how many ``came`` and ``went``, and how many there are."""
+class NodeSetChange(msgspec.Struct, frozen=True, kw_only=True):
+    """The change of one cluster's set of nodes.
+
+    Attributes:
+        came: The number of nodes that were added.
+        went: The number of nodes that were removed.
+        now: The number of nodes at the end of the period.
+    """
 
     cluster: str
     came: int
@@ -45,16 +60,16 @@ class NodesChange(msgspec.Struct, frozen=True, kw_only=True):
     now: int
 
 
-class StateChange(msgspec.Struct, frozen=True, kw_only=True):
-    """What a cluster was and is; ``before`` is empty if it has joined since."""
+class ClusterStateChange(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster's states at both ends of a period. `before` is empty if it joined meanwhile."""
 
     cluster: str
     before: tuple[str, ...]
     now: tuple[str, ...]
 
 
-class HeldChange(msgspec.Struct, frozen=True, kw_only=True):
-    """What the pods of a namespace hold, as requested."""
+class AllocationChange(msgspec.Struct, frozen=True, kw_only=True):
+    """The total requests of a namespace's placed pods at both ends of a period."""
 
     source: str
     namespace: str
@@ -62,49 +77,60 @@ class HeldChange(msgspec.Struct, frozen=True, kw_only=True):
     now: Resources
 
 
-class Changes(msgspec.Struct, frozen=True, kw_only=True):
-    """What has changed from one time to another (RFC 3339). ``placed`` and ``ended``: how many pods
-    in between; ``holders``: the greatest change first.
+class FederationChanges(msgspec.Struct, frozen=True, kw_only=True):
+    """The changes of clusters, nodes and pods in a period.
+
+    Attributes:
+        begin: The beginning of the period, in RFC 3339 format.
+        end: The end of the period, in RFC 3339 format.
+        clusters: The clusters that joined or whose state changed.
+        nodes: The clusters in which nodes were added or removed.
+        placed: The number of pods that were placed in the period.
+        ended: The number of pods that ended in the period.
+        waiting_before: The number of waiting pods at the beginning.
+        waiting: The number of waiting pods at the end.
+        longest_wait_s: The age of the oldest waiting pod at the end.
+        holders: The namespaces whose total requests changed, largest change first.
     """
 
     begin: str
     end: str
-    clusters: list[StateChange]
-    nodes: list[NodesChange]
+    clusters: list[ClusterStateChange]
+    nodes: list[NodeSetChange]
     placed: int
     ended: int
     waiting_before: int
     waiting: int
     longest_wait_s: int
-    holders: list[HeldChange]
+    holders: list[AllocationChange]
 
 
-async def read_changes(reader: StateReader, begin: Moment, end: Moment) -> Changes:
+async def read_changes(reader: StateReader, begin: Moment, end: Moment) -> FederationChanges:
     """Read what has changed between two points in time."""
     state, runs = await reader.state_at(begin.ends), RunTracker()
-    before = seen(state, begin.time_ns)
+    before = summarize_state(state, begin.time_ns)
     state.add_listener(runs)
     await reader.fold(state, end.ends)
-    return changes(
+    return compare_summaries(
         before,
-        seen(state, end.time_ns),
+        summarize_state(state, end.time_ns),
         (begin.time_ns, end.time_ns),
         placed=sum(run.placed_ms > 0 for run in (*runs.ended, *runs.running.values())),
         ended=len(runs.ended),
     )
 
 
-def seen(state: State, now_ns: int) -> Seen:
-    """What a state has."""
+def summarize_state(state: State, now_ns: int) -> StateSummary:
+    """Extract the clusters, nodes, requests and waiting pods from a state."""
     held = defaultdict[tuple[str, str], Resources](dict)
     for each in state.ledger.placements.values():
         if each.holds_capacity:
             owner = (each.source, each.namespace)
             held[owner] = add(held[owner], each.requests)
-    waiting = waiting_proxies(state)
+    waiting = list_waiting_proxies(state)
     now_s = now_ns // 1_000_000_000
     waits = (now_s - (parse_timestamp(proxy.created) or now_s) for proxy in waiting)
-    return Seen(
+    return StateSummary(
         clusters={name: states_of(state, each) for name, each in state.membership.members.items()},
         nodes={name: frozenset(nodes) for name, nodes in state.inventory.nodes.items()},
         held=held,
@@ -113,14 +139,16 @@ def seen(state: State, now_ns: int) -> Seen:
     )
 
 
-def changes(
-    before: Seen, now: Seen, times_ns: tuple[int, int], *, placed: int, ended: int
-) -> Changes:
-    """What has changed between two states of these times (Unix)."""
+def compare_summaries(
+    before: StateSummary, now: StateSummary, times_ns: tuple[int, int], *, placed: int, ended: int
+) -> FederationChanges:
+    """Compare the summaries of two states, whose Unix times are `times_ns`."""
     none: frozenset[str] = frozenset()
-    had = {name: (before.nodes.get(name, none), now.nodes.get(name, none)) for name in now.clusters}
+    node_names = {
+        name: (before.nodes.get(name, none), now.nodes.get(name, none)) for name in now.clusters
+    }
     holders = [
-        HeldChange(
+        AllocationChange(
             source=owner[0],
             namespace=owner[1],
             before=before.held.get(owner, {}),
@@ -129,17 +157,17 @@ def changes(
         for owner in sorted(before.held.keys() | now.held.keys())
         if before.held.get(owner, {}) != now.held.get(owner, {})
     ]
-    return Changes(
+    return FederationChanges(
         begin=format_iso_time(times_ns[0]),
         end=format_iso_time(times_ns[1]),
         clusters=[
-            StateChange(cluster=name, before=before.clusters.get(name, ()), now=states)
+            ClusterStateChange(cluster=name, before=before.clusters.get(name, ()), now=states)
             for name, states in sorted(now.clusters.items())
             if before.clusters.get(name) != states
         ],
         nodes=[
-            NodesChange(cluster=name, came=len(new - old), went=len(old - new), now=len(new))
-            for name, (old, new) in sorted(had.items())
+            NodeSetChange(cluster=name, came=len(new - old), went=len(old - new), now=len(new))
+            for name, (old, new) in sorted(node_names.items())
             if old != new
         ],
         placed=placed,
@@ -151,29 +179,36 @@ def changes(
     )
 
 
-def changes_view(found: Changes) -> RenderableType:
-    """The changes as text."""
-    lines = [build_text(f"From {_clock(found.begin)} to {_clock(found.end)} UTC:")]
-    for change in found.clusters:
+def changes_view(changes: FederationChanges) -> RenderableType:
+    """Format the changes in a period for `mcs status --since`."""
+    lines = [build_text(f"From {_format_time(changes.begin)} to {_format_time(changes.end)} UTC:")]
+    for change in changes.clusters:
         was, states = ", ".join(change.before), ", ".join(change.now)
         words = f": {was} → {states}" if was else f": joined, {states}"
         lines.append(build_text("  ", cluster(change.cluster), words))
-    for each in found.nodes:
-        moves = ((each.came, "came"), (each.went, "went"))
+    for each in changes.nodes:
+        moves = ((each.came, "added"), (each.went, "removed"))
         moved = " and ".join(f"{count:,} {what}" for count, what in moves if count)
         lines.append(build_text("  ", cluster(each.cluster), f" nodes: {each.now:,} ({moved})"))
     waits = (
-        f", the longest for {format_duration(found.longest_wait_s)}" if found.longest_wait_s else ""
+        f", the longest for {format_duration(changes.longest_wait_s)}"
+        if changes.longest_wait_s
+        else ""
     )
     lines += [
-        build_text(f"  pods placed: {found.placed:,}, ended: {found.ended:,}"),
-        build_text(f"  pods waiting: {found.waiting:,}{waits} (then {found.waiting_before:,})"),
+        build_text(f"  pods placed: {changes.placed:,}, ended: {changes.ended:,}"),
+        build_text(
+            f"  pods waiting: {changes.waiting:,}{waits} (previously {changes.waiting_before:,})"
+        ),
     ]
-    return Group(*map(to_rich_text, lines), *([_holders(found.holders)] if found.holders else []))
+    return Group(
+        *map(to_rich_text, lines),
+        *([_format_allocations(changes.holders)] if changes.holders else []),
+    )
 
 
-def _holders(rows: Sequence[HeldChange]) -> RenderableType:
-    """Who holds more or less than before."""
+def _format_allocations(rows: Sequence[AllocationChange]) -> RenderableType:
+    """Format a table of the namespaces whose total requests changed."""
     numbers = ("cores", "GPUs") if any(gpus(r.before) or gpus(r.now) for r in rows) else ("cores",)
     table = create_table("source", "namespace", *numbers, right=numbers)
     for row in rows[:_MAX_HOLDERS]:
@@ -189,11 +224,11 @@ def _holders(rows: Sequence[HeldChange]) -> RenderableType:
     return table
 
 
-def _by_difference(row: HeldChange) -> tuple[int, int]:
-    """The greatest change first: of GPUs, then of cores."""
+def _by_difference(row: AllocationChange) -> tuple[int, int]:
+    """Return a sort key that puts the largest change first, by GPUs and then by cores."""
     cores = row.now.get(CPU, 0) - row.before.get(CPU, 0)
     return -abs(gpus(row.now) - gpus(row.before)), -abs(cores)
 
 
-def _clock(time: str) -> str:
+def _format_time(time: str) -> str:
     return time[:19].replace("T", " ")

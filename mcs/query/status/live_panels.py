@@ -1,4 +1,4 @@
-"""Draws scenes with rich, for a terminal of any size."""
+"""Draws a `LiveScene` with rich, adapting it to the size of the terminal."""
 
 from __future__ import annotations
 
@@ -16,15 +16,16 @@ from mcs.query.status.live_scene import ClusterPanel, Pair, Scene
 from mcs.query.status.nodes import NodeGroup
 from mcs.text.rich_text import to_rich_text
 
-_MIN_BAR: Final = 6
-_MAX_BAR: Final = 40
-_MIN_PANEL: Final = 44  # columns that a cluster's panel needs
-_NODE_TEXT: Final = 27  # columns of a cluster's panel beside its bars
-_HEADINGS: Final = 3
-_BORDERS: Final = 2
-_MIN_TAIL: Final = 3
-_MIN_PAIRS: Final = 4
-_MIN_NODES: Final = 2
+_MIN_BAR_WIDTH: Final = 6
+_MAX_BAR_WIDTH: Final = 40
+_MIN_PANEL_WIDTH: Final = 44
+# The text and the border of a cluster's panel take this many columns beside the bar.
+_NODE_TEXT_WIDTH: Final = 27
+_HEADING_LINES: Final = 3
+_BORDER_LINES: Final = 2
+_MIN_EVENT_LINES: Final = 3
+_MIN_POD_LINES: Final = 4
+_MIN_NODE_LINES: Final = 2
 _PALETTE: Final = ("cyan", "magenta", "bright_blue", "yellow", "bright_cyan", "bright_magenta")
 _PHASES: Final = {
     "Running": "green",
@@ -37,53 +38,57 @@ _PHASES: Final = {
 
 
 def draw(scene: Scene, width: int, height: int) -> RenderableType:
-    """A scene in ``width`` columns and ``height`` lines."""
+    """Lay out a scene in `width` columns and `height` lines."""
     colours = {
-        place.cluster: _PALETTE[number % len(_PALETTE)] for number, place in enumerate(scene.places)
+        cluster.cluster: _PALETTE[number % len(_PALETTE)]
+        for number, cluster in enumerate(scene.places)
     }
-    per_row = max(1, min(len(scene.places), width // _MIN_PANEL))
+    per_row = max(1, min(len(scene.places), width // _MIN_PANEL_WIDTH))
     panel_rows = math.ceil(len(scene.places) / per_row)
-    left = height - _HEADINGS - 1 - _MIN_TAIL - _BORDERS - _MIN_PAIRS
-    nodes = max(_MIN_NODES, left // max(1, panel_rows) - _BORDERS)
-    most = max((len(place.gauges) for place in scene.places), default=0)
-    left += _MIN_PAIRS - panel_rows * (min(nodes, most) + _BORDERS)
-    rows = max(1, min(max(len(scene.pairs), scene.rows), left))
+    # The pods and the events get their minimum height first. The cluster panels then take what
+    # they need, the pods take what they need of the rest, and the events get all remaining lines.
+    free_lines = height - _HEADING_LINES - 1 - _MIN_EVENT_LINES - _BORDER_LINES - _MIN_POD_LINES
+    nodes = max(_MIN_NODE_LINES, free_lines // max(1, panel_rows) - _BORDER_LINES)
+    most = max((len(cluster.gauges) for cluster in scene.places), default=0)
+    free_lines += _MIN_POD_LINES - panel_rows * (min(nodes, most) + _BORDER_LINES)
+    rows = max(1, min(max(len(scene.pairs), scene.rows), free_lines))
     clusters = Table.grid(expand=True)
     for _ in range(per_row):
         clusters.add_column(ratio=1)
-    bar = max(_MIN_BAR, min(_MAX_BAR, width // per_row - _NODE_TEXT))
-    panels = [_place(place, scene, nodes, bar, colours) for place in scene.places]
+    bar = max(_MIN_BAR_WIDTH, min(_MAX_BAR_WIDTH, width // per_row - _NODE_TEXT_WIDTH))
+    panels = [_draw_cluster(cluster, scene, nodes, bar, colours) for cluster in scene.places]
     for first in range(0, len(panels), per_row):
         clusters.add_row(*panels[first : first + per_row])
-    tail = max(_MIN_TAIL, _MIN_TAIL + left - rows)
+    tail = max(_MIN_EVENT_LINES, _MIN_EVENT_LINES + free_lines - rows)
     return Group(
         Text("\n", no_wrap=True, overflow="ellipsis").join(
             [to_rich_text(scene.title, cut=True), to_rich_text(scene.heading, cut=True)]
         ),
         clusters,
-        _pairs(scene, rows, colours),
-        _tail(scene, tail),
+        _draw_pods(scene, rows, colours),
+        _draw_events(scene, tail),
     )
 
 
-def _place(
-    place: ClusterPanel, scene: Scene, nodes: int, bar: int, colours: dict[str, str]
+def _draw_cluster(
+    cluster: ClusterPanel, scene: Scene, nodes: int, bar: int, colours: dict[str, str]
 ) -> Panel:
+    """Draw a cluster's panel in at most `nodes` rows, combining surplus nodes in the last row."""
     grid = Table.grid(padding=(0, 1))
-    gauges = list(place.gauges)
+    gauges = list(cluster.gauges)
     if len(gauges) > nodes:
         rest = gauges[nodes - 1 :]
-        gauges[nodes - 1 :] = [_summed(rest)]
+        gauges[nodes - 1 :] = [_combine_nodes(rest)]
     for gauge in gauges:
         count = f"{gauge.pods} {scene.unit}{'s' if gauge.pods != 1 else ''}"
-        name = gauge.node.removeprefix(f"{place.cluster}-")
-        drawn = _bar(bar, gauge, colours[place.cluster])
+        name = gauge.node.removeprefix(f"{cluster.cluster}-")
+        drawn = _draw_bar(bar, gauge, colours[cluster.cluster])
         grid.add_row(Text(name, no_wrap=True), drawn, f"{gauge.free}m free", count)
-    title = f"[bold]{place.cluster}[/]" + (f" [red]{place.note}[/]" if place.note else "")
-    return Panel(grid, title=title, border_style=colours[place.cluster], box=box.ROUNDED)
+    title = f"[bold]{cluster.cluster}[/]" + (f" [red]{cluster.note}[/]" if cluster.note else "")
+    return Panel(grid, title=title, border_style=colours[cluster.cluster], box=box.ROUNDED)
 
 
-def _summed(gauges: list[NodeGroup]) -> NodeGroup:
+def _combine_nodes(gauges: list[NodeGroup]) -> NodeGroup:
     """Combine several nodes into one row."""
     return NodeGroup(
         node=f"+{len(gauges)}",
@@ -97,7 +102,7 @@ def _summed(gauges: list[NodeGroup]) -> NodeGroup:
     )
 
 
-def _bar(width: int, gauge: NodeGroup, colour: str) -> Text:
+def _draw_bar(width: int, gauge: NodeGroup, colour: str) -> Text:
     """Draw a bar of other pods, delegates, reservations and unused CPU."""
     bar, drawn, amount = Text(), 0, 0
     bound = max(0, sum(gauge.used.values()) - gauge.reserved)
@@ -111,7 +116,7 @@ def _bar(width: int, gauge: NodeGroup, colour: str) -> Text:
     return bar
 
 
-def _pairs(scene: Scene, rows: int, colours: dict[str, str]) -> Table:
+def _draw_pods(scene: Scene, rows: int, colours: dict[str, str]) -> Table:
     table = Table(box=None, header_style="bright_black", padding=(0, 2, 0, 1))
     for head in (scene.heads[0], "phase", "", scene.heads[1], "node", "phase"):
         table.add_column(head, min_width=9 if head == "phase" else 0, no_wrap=True)
@@ -126,17 +131,17 @@ def _pairs(scene: Scene, rows: int, colours: dict[str, str]) -> Table:
             Text(pair.delegate, _PHASES.get(pair.delegate, "yellow")),
         )
     if many:
-        table.add_row(Text(_more(scene.pairs[rows - 1 :]), "bright_black"))
+        table.add_row(Text(_summarize_hidden(scene.pairs[rows - 1 :]), "bright_black"))
     return table
 
 
-def _more(pairs: tuple[Pair, ...]) -> str:
+def _summarize_hidden(pairs: tuple[Pair, ...]) -> str:
     counts = Counter(pair.shows for pair in pairs)
     each = ", ".join(f"{count} {shows}" for shows, count in sorted(counts.items()))
     return f"and {len(pairs)} more: {each}"
 
 
-def _tail(scene: Scene, lines: int) -> Panel:
+def _draw_events(scene: Scene, lines: int) -> Panel:
     table = Table.grid()
     table.add_column(no_wrap=True, overflow="ellipsis")
     for words in scene.tail[-lines:]:

@@ -1,7 +1,7 @@
 """The data of a live view: clusters with their nodes, proxies with their delegates, and events.
 
-``mcs demo`` builds scenes from its clusters, ``mcs replay --follow`` from the replayed state;
-``live_panels`` draws them.
+`mcs demo` builds scenes from its clusters, and `mcs replay --follow` builds them from the replayed
+state. The `live_panels` module draws them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,12 @@ from mcs.text.styled_text import StyledText
 
 
 class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
-    """One cluster, its nodes in order. ``note``: what is wrong with it."""
+    """One cluster in a live view.
+
+    Attributes:
+        gauges: The CPU usage of each node, in display order.
+        note: The cluster's problems, or an empty string if it has none.
+    """
 
     cluster: str
     gauges: tuple[NodeGroup, ...]
@@ -26,7 +31,15 @@ class ClusterPanel(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Pair(msgspec.Struct, frozen=True, kw_only=True):
-    """A proxy and its delegate, or an ordinary pod, with their phases as text."""
+    """One row of a live view, which shows a proxy with its delegate, or an ordinary pod.
+
+    Attributes:
+        proxy: The name of the pod.
+        shows: The pod's phase, or what it waits for.
+        target: The cluster in which the pod is placed.
+        node: The node of the delegate.
+        delegate: The phase of the delegate.
+    """
 
     proxy: str
     shows: str
@@ -36,8 +49,18 @@ class Pair(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Scene(msgspec.Struct, frozen=True, kw_only=True):
-    """One picture. ``rows``: lines reserved for pairs; ``heads``: their column headings; ``unit``:
-    what the nodes count; ``tail``: events, newest last.
+    """Everything that a live view shows in one redraw.
+
+    Attributes:
+        title: The first line.
+        heading: The second line.
+        places: The panels of the clusters.
+        pairs: The rows of the table of pods.
+        tail: The latest events, newest last.
+        tail_title: The title of the panel of events.
+        rows: The number of lines to reserve for the table of pods.
+        heads: The headings of the pod column and the target column.
+        unit: The word for a pod in the counts beside the nodes.
     """
 
     title: StyledText
@@ -65,39 +88,37 @@ def build_cluster_panels(state: State) -> tuple[ClusterPanel, ...]:
     )
 
 
-def pairs_of(state: State) -> tuple[Pair, ...]:
-    """The proxies of a state: the unfinished ones, oldest first; then the finished ones, newest
-    first.
-    """
+def build_pod_rows(state: State) -> tuple[Pair, ...]:
+    """Return one row for each proxy: unfinished ones oldest first, then finished newest first."""
     proxies = sorted(state.backlog.proxies.values(), key=lambda proxy: (proxy.created, proxy.uid))
-    over = [proxy for proxy in proxies if _over(state, proxy)]
-    alive = [proxy for proxy in proxies if not _over(state, proxy)]
-    return tuple(_pair(state, proxy) for proxy in [*alive, *reversed(over)])
+    finished = [proxy for proxy in proxies if _is_finished(state, proxy)]
+    alive = [proxy for proxy in proxies if not _is_finished(state, proxy)]
+    return tuple(_build_row(state, proxy) for proxy in [*alive, *reversed(finished)])
 
 
-def _over(state: State, proxy: Proxy) -> bool:
+def _is_finished(state: State, proxy: Proxy) -> bool:
     latest = state.ledger.get_latest(proxy.uid)
     return proxy.ended and (latest is None or latest.stage >= PlacementStage.ENDED)
 
 
-def _pair(state: State, proxy: Proxy) -> Pair:
+def _build_row(state: State, proxy: Proxy) -> Pair:
     latest = state.ledger.get_latest(proxy.uid)
     name = f"{proxy.source} {proxy.namespace}/{proxy.name}"
     if latest is None or (not latest.live and proxy.waits):
-        return Pair(proxy=name, shows=_shows(proxy, None))
+        return Pair(proxy=name, shows=_describe_proxy(proxy, None))
     seen = latest.seen
     node = seen.node if seen is not None and seen.node else latest.node
     return Pair(
         proxy=name,
-        shows=_shows(proxy, latest),
+        shows=_describe_proxy(proxy, latest),
         target=latest.target,
         node=node,
-        delegate=_delegate(latest),
+        delegate=_describe_delegate(latest),
     )
 
 
-def _shows(proxy: Proxy, latest: Placement | None) -> str:
-    """The proxy's phase, or what it waits for."""
+def _describe_proxy(proxy: Proxy, latest: Placement | None) -> str:
+    """Return the proxy's phase, or a word for what it waits for."""
     if proxy.gone:
         return "gone"
     if proxy.released:
@@ -113,9 +134,9 @@ def _shows(proxy: Proxy, latest: Placement | None) -> str:
     return "gated" if proxy.closed_gates else "waiting"
 
 
-def _delegate(latest: Placement) -> str:
+def _describe_delegate(latest: Placement) -> str:
     if latest.stage is PlacementStage.DECIDED:
-        return "booked"
+        return "reserved"
     if latest.stage is PlacementStage.REJECTED:
         return "rejected"
     if latest.stage is PlacementStage.GONE:

@@ -1,6 +1,6 @@
 """Redraws a scene on the terminal while a program runs.
 
-The event loop redraws, not a thread, so it never sees data that is half updated.
+Drawing happens in the event loop and not in a thread, so it never reads half-updated data.
 """
 
 from __future__ import annotations
@@ -17,19 +17,18 @@ from rich.text import Text
 from mcs.query.status.live_panels import draw
 from mcs.query.status.live_scene import Scene
 
-_EVERY_S: Final = 1 / 8
-_ECHO: Final = 2  # columns left free: "^C" at a full line's end would move the picture by a line
+_REDRAW_INTERVAL_S: Final = 1 / 8
+# Two columns stay free. Otherwise the terminal's echo of "^C" would wrap and shift the view.
+_ECHO_COLUMNS: Final = 2
 
 
 class LiveView:
-    """Shows the scene that ``look`` returns, eight times a second; nothing for None.
+    """A terminal view that is redrawn eight times a second, and erased when its context exits."""
 
-    The view disappears at the end; ``print`` adds lasting lines above it.
-    """
-
-    def __init__(self, console: Console, look: Callable[[], Scene | None]) -> None:
+    def __init__(self, console: Console, get_scene: Callable[[], Scene | None]) -> None:
+        """Create a view that draws the result of `get_scene`, or nothing while that is None."""
         self._console = console
-        self._look = look
+        self._get_scene = get_scene
 
     async def __aenter__(self) -> Self:
         self._live = Live(
@@ -46,24 +45,25 @@ class LiveView:
     async def __aexit__(self, *_: object) -> None:
         self._task.cancel()
         await asyncio.wait({self._task})
-        self._look = lambda: None  # rich draws once more at the end, uncropped
+        # When it stops, rich draws once more without cropping, so give it nothing to draw.
+        self._get_scene = lambda: None
         self._live.stop()
 
     def refresh(self) -> None:
-        """Redraw now."""
+        """Redraw the view immediately."""
         self._live.refresh()
 
-    def print(self, what: RenderableType) -> None:
-        """Print a lasting line above the view."""
-        self._console.print(what)
+    def print(self, output: RenderableType) -> None:
+        """Print output above the view, where it remains after the view is erased."""
+        self._console.print(output)
 
     async def _redraw(self) -> None:
         while True:
             self.refresh()
-            await asyncio.sleep(_EVERY_S)
+            await asyncio.sleep(_REDRAW_INTERVAL_S)
 
     def _draw(self) -> RenderableType:
-        scene = self._look()
+        scene = self._get_scene()
         size = self._console.size
-        width = max(1, size.width - _ECHO)
+        width = max(1, size.width - _ECHO_COLUMNS)
         return Text() if scene is None else Constrain(draw(scene, width, size.height), width)

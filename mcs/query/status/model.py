@@ -31,13 +31,14 @@ from mcs.text.cluster_verdicts import explain_verdicts
 from mcs.text.styled_text import to_plain_text
 
 SILENT_S: Final = 10.0
-"""The active scheduler appends every five seconds at least; after so long without a decision, none
-is active.
+"""The time without a decision after which no scheduler is considered active.
+
+An active scheduler appends at least every five seconds.
 """
 MAX_WAITING: Final = 20
 """The number of waiting pods that get a forecast and a row in the table."""
-EXPLAINED_MOST: Final = 1000
-"""Waiting pods whose verdicts are computed; the others show those of their last deferral."""
+MAX_EXPLAINED: Final = 1000
+"""The number of waiting pods that get current verdicts. The rest show their last deferral."""
 _REMOVED: Final = ("removed",)
 
 
@@ -72,8 +73,14 @@ class MemberStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
-    """A waiting pod. ``reasons``: by cluster, as text; ``gates``: its open scheduling gates;
-    ``forecast``: when it starts, for the first ones.
+    """An elected pod that is not placed yet.
+
+    Attributes:
+        created: The pod's creationTimestamp.
+        gates: The scheduling gates that still block the pod.
+        reasons: Each cluster's verdict on the pod, as text.
+        verdicts: Each cluster's verdict on the pod, as data.
+        forecast: The expected start. Only the first pods in the queue have a forecast.
     """
 
     source: str
@@ -90,7 +97,7 @@ class WaitingPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RunningPods(msgspec.Struct, frozen=True, kw_only=True):
-    """The running pods of one source in one target, by phase."""
+    """The number of placed, unfinished pods from one source in one target, also by phase."""
 
     source: str
     target: str
@@ -99,7 +106,12 @@ class RunningPods(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SchedulerStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The scheduler. ``silent_s``: seconds since its last decision, None without any."""
+    """The status of the scheduler, as its decisions show it.
+
+    Attributes:
+        rules: The version of the scheduling rules.
+        silent_s: The seconds since the last decision, or None if there is no decision yet.
+    """
 
     term: int
     cycle: int
@@ -114,7 +126,16 @@ class SchedulerStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FederationStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The output of ``mcs status``, with the position and the digest of the state."""
+    """The status of a federation at one position in the log, as `mcs status` prints it.
+
+    Attributes:
+        skipped: The events and frames that were skipped, by reason.
+        observation: The sequence of the last folded observation.
+        decision: The sequence of the last folded decision.
+        digest: The digest of the state.
+        checkpoint: The checkpoint of the position, for `mcs verify --expect`.
+        behind_s: The age of the state in seconds.
+    """
 
     clusters: tuple[MemberStatus, ...]
     waiting: tuple[WaitingPod, ...]
@@ -147,7 +168,7 @@ def build_status(
     behind_s = max(0.0, now_s - state.now_ns / 1e9) if state.now_ns else 0.0
     return FederationStatus(
         clusters=summarize_clusters(state, behind_s=behind_s),
-        waiting=_waiting(state, forecasts),
+        waiting=_build_waiting_pods(state, forecasts),
         running=count_running(state),
         stuck=stuck_things(state),
         skipped=dict(sorted(state.skipped.items())),
@@ -189,7 +210,7 @@ def _summarize_cluster(state: State, member: ClusterMember, behind_s: float) -> 
 
 
 def states_of(state: State, member: ClusterMember) -> tuple[str, ...]:
-    """A cluster's states: ``ok``, or what is wrong."""
+    """Return a short text for each problem of a cluster, or only `ok` if it has none."""
     if member.removed:
         return _REMOVED
     words = []
@@ -215,8 +236,8 @@ def states_of(state: State, member: ClusterMember) -> tuple[str, ...]:
     return tuple(words) or ("ok",)
 
 
-def waiting_proxies(state: State) -> list[Proxy]:
-    """The proxies that wait to be placed, in the order of the queue; then those behind gates."""
+def list_waiting_proxies(state: State) -> list[Proxy]:
+    """Return the proxies that wait to be placed in queue order, followed by the gated ones."""
     queue = [state.backlog.proxies[uid] for _, _, uid in state.backlog.queue.waiting]
     gated = [proxy for proxy in state.backlog.proxies.values() if proxy.gated]
     return [*queue, *sorted(gated, key=lambda proxy: proxy.order)]
@@ -232,7 +253,7 @@ def count_deferred(state: State) -> int:
 
 
 def sum_target_capacity(state: State) -> Resources:
-    """Return the resources that all reachable targets have or can add, by their heartbeats."""
+    """Sum the current and the autoscalable capacity that all reachable targets report."""
     total: Resources = {}
     for member in state.membership.members.values():
         if TARGET in member.roles and not (member.lost or member.removed):
@@ -240,22 +261,24 @@ def sum_target_capacity(state: State) -> Resources:
     return total
 
 
-def _waiting(state: State, forecasts: Mapping[str, Forecast]) -> tuple[WaitingPod, ...]:
-    choosing = ClusterSelector(state, apart=True)
+def _build_waiting_pods(state: State, forecasts: Mapping[str, Forecast]) -> tuple[WaitingPod, ...]:
+    selector = ClusterSelector(state, apart=True)
     rows = []
-    for number, proxy in enumerate(waiting_proxies(state)):
+    for number, proxy in enumerate(list_waiting_proxies(state)):
         verdicts: dict[str, Verdict] = proxy.deferred or {}
         reasons: dict[str, str] = {}
-        if number < EXPLAINED_MOST and not proxy.closed_gates:
-            each = explain_verdicts(state, choosing, proxy)
-            verdicts = {row.cluster: row.verdict for row in each}
-            reasons = {row.cluster: to_plain_text(row.words) for row in each}
-        row = _row(proxy, reasons, verdicts)
+        if number < MAX_EXPLAINED and not proxy.closed_gates:
+            explained = explain_verdicts(state, selector, proxy)
+            verdicts = {row.cluster: row.verdict for row in explained}
+            reasons = {row.cluster: to_plain_text(row.words) for row in explained}
+        row = _build_waiting_pod(proxy, reasons, verdicts)
         rows.append(msgspec.structs.replace(row, forecast=forecasts.get(proxy.uid)))
     return tuple(rows)
 
 
-def _row(proxy: Proxy, reasons: dict[str, str], verdicts: dict[str, Verdict]) -> WaitingPod:
+def _build_waiting_pod(
+    proxy: Proxy, reasons: dict[str, str], verdicts: dict[str, Verdict]
+) -> WaitingPod:
     return WaitingPod(
         source=proxy.source,
         namespace=proxy.namespace,

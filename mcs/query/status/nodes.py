@@ -170,7 +170,12 @@ class _NodeReader:
         self.result = self._build(usage)
 
     def update(self, usage: NodeUsageTable, nodes: Mapping[str, NodeState]) -> bool:
-        """Read the changes, or return False if they are not all listed or nodes came or went."""
+        """Apply the changes of nodes since the last call.
+
+        Returns:
+            False if a new reader is needed, because nodes were added or removed, or because the
+            usage table has dropped some of the changes.
+        """
         if self._position < usage.since or len(nodes) != len(self._names):
             return False
         if self._position == usage.position:

@@ -9,7 +9,7 @@ from rich.console import Console
 
 from mcs.log.moments import Moment
 from mcs.query.playback import PlaybackStep, Player
-from mcs.query.status.live_scene import Scene, build_cluster_panels, pairs_of
+from mcs.query.status.live_scene import Scene, build_cluster_panels, build_pod_rows
 from mcs.query.status.live_view import LiveView
 from mcs.text.amounts import format_clock_time, format_duration
 from mcs.text.log_lines import format_log_line
@@ -45,7 +45,7 @@ class ReplayView(LiveView):
             title=build_text(verb(f"{format_clock_time(now_ns, date=True)} UTC"), f"   {speed}"),
             heading=build_text(quiet(f"{decision}, {observation}; {left} left")),
             places=build_cluster_panels(state),
-            pairs=pairs_of(state),
+            pairs=build_pod_rows(state),
             tail=tuple(self._tail),
             tail_title=f"events: {self._events}",
         )

@@ -1,4 +1,4 @@
-"""The tables of ``mcs status``."""
+"""Formats the output of `mcs status` for a terminal."""
 
 from __future__ import annotations
 
@@ -36,26 +36,29 @@ _MIN_DAYS_FOR_RATE: Final = 0.04
 _STATE_STYLES: Final = {"ok": "green", "cordoned": "yellow", "left": "yellow", "removed": "dim"}
 
 
-def status_view(view: FederationStatus) -> RenderableType:
-    """The output of ``mcs status``, without the checkpoint."""
-    parts: list[RenderableType] = [_heading(view), _clusters(view.clusters)]
-    if view.running:
-        parts += [_title("Running"), _running(view)]
-    if view.waiting:
-        parts += [_title(f"Waiting ({len(view.waiting)})"), _waiting(view.waiting)]
-    if view.stuck:
-        parts += [_title(f"Stuck ({len(view.stuck)})"), _stuck(view)]
-    if view.skipped:
+def status_view(status: FederationStatus) -> RenderableType:
+    """Format the output of `mcs status`, except for the checkpoint."""
+    parts: list[RenderableType] = [_format_scheduler(status), _format_clusters(status.clusters)]
+    if status.running:
+        parts += [_format_title("Running"), _format_running(status)]
+    if status.waiting:
         parts += [
-            _title("Skipped (unreadable, unknown or not permitted)"),
-            _skipped(view),
+            _format_title(f"Waiting ({len(status.waiting)})"),
+            _format_waiting(status.waiting),
         ]
-    parts.append(_footing(view))
+    if status.stuck:
+        parts += [_format_title(f"Stuck ({len(status.stuck)})"), _format_stuck(status)]
+    if status.skipped:
+        parts += [
+            _format_title("Skipped (unreadable, unknown or not permitted)"),
+            _format_skipped(status),
+        ]
+    parts.append(_format_footer(status))
     return Group(*parts)
 
 
 def checkpoint_line(checkpoint: str) -> Text:
-    """The checkpoint for ``mcs verify --expect``; print it with ``soft_wrap``, to copy it whole."""
+    """Format the checkpoint line. Print it with `soft_wrap`, so that it can be copied intact."""
     return to_rich_text(build_text(quiet(f"Checkpoint {checkpoint}")))
 
 
@@ -68,14 +71,14 @@ def format_log_size(size: LogSize) -> Text:
 
 
 def exported_view(folder: str, time_ns: int) -> RenderableType:
-    """The heading above the status of an exported log: its folder and time."""
+    """Format the heading that names the folder and the time of an exported log."""
     moment = format_clock_time(time_ns, date=True) if time_ns else "its beginning"
     text = f", state at {moment} UTC (its newest message)"
     return to_rich_text(build_text("Exported log ", command(folder), text))
 
 
-def _heading(view: FederationStatus) -> Text:
-    row = view.scheduler
+def _format_scheduler(status: FederationStatus) -> Text:
+    row = status.scheduler
     if row.silent_s is None:
         state: TextPiece = bad("has never been active: start one with `mcs scheduler`")
     elif row.active:
@@ -88,7 +91,7 @@ def _heading(view: FederationStatus) -> Text:
     return to_rich_text(build_text("Scheduler ", state, quiet(more)))
 
 
-def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
+def _format_clusters(rows: Sequence[MemberStatus]) -> RenderableType:
     if not rows:
         return to_rich_text(
             build_text(
@@ -105,14 +108,14 @@ def _clusters(rows: Sequence[MemberStatus]) -> RenderableType:
             Text(", ").join(words),
             "both" if len(row.roles) == 2 else "".join(row.roles),
             f"{ready}{row.nodes}",
-            _of(row, CPU),
-            _of(row, MEMORY),
+            _format_capacity(row, CPU),
+            _format_capacity(row, MEMORY),
             f"{format_duration(row.heard_s)} ago",
         )
     return table
 
 
-def _of(row: MemberStatus, resource: str) -> Text:
+def _format_capacity(row: MemberStatus, resource: str) -> Text:
     free, total = (
         format_amount(resource, row.free[resource]),
         format_amount(resource, row.total[resource]),
@@ -120,9 +123,9 @@ def _of(row: MemberStatus, resource: str) -> Text:
     return Text.assemble((free, "magenta"), (f" / {total}", "bright_black"))
 
 
-def _running(view: FederationStatus) -> Table:
+def _format_running(status: FederationStatus) -> Table:
     table = create_table("source", "", "target", "pods", "", right=("pods",))
-    for row in view.running:
+    for row in status.running:
         phases = ", ".join(f"{count} {phase}" for phase, count in sorted(row.phases.items()))
         table.add_row(
             to_rich_text(build_text(cluster(row.source))),
@@ -134,19 +137,19 @@ def _running(view: FederationStatus) -> Table:
     return table
 
 
-def _waiting(rows: Sequence[WaitingPod]) -> Table:
+def _format_waiting(rows: Sequence[WaitingPod]) -> Table:
     table = create_table("pod", "requests", "reason")
     for row in rows[:MAX_WAITING]:
         name = to_rich_text(
             build_text(cluster(row.source), " ", style_pod_name(row.namespace, row.name))
         )
-        table.add_row(name, to_rich_text(format_amounts(row.requests)), _reasons(row))
+        table.add_row(name, to_rich_text(format_amounts(row.requests)), _format_reasons(row))
     if len(rows) > MAX_WAITING:
         table.add_row(Text(f"… and {len(rows) - MAX_WAITING} more (--json)", "bright_black"))
     return table
 
 
-def _reasons(row: WaitingPod) -> Text:
+def _format_reasons(row: WaitingPod) -> Text:
     if row.gates:
         return to_rich_text(build_text(wait(f"gated by {', '.join(row.gates)}")))
     lines = [
@@ -158,25 +161,26 @@ def _reasons(row: WaitingPod) -> Text:
     return Text("\n").join(lines) if lines else to_rich_text(build_text(wait("not considered yet")))
 
 
-def _stuck(view: FederationStatus) -> Group:
-    """What each pod waits for, and below it the commands, each on one line to copy it whole."""
+def _format_stuck(status: FederationStatus) -> Group:
+    """Format what each stuck pod waits for, and the commands that resolve it."""
     lines = [Text()]
-    for row in view.stuck[:_MAX_STUCK]:
+    for row in status.stuck[:_MAX_STUCK]:
         lines.append(Text.assemble(" ", (row.what, "bold"), f" waits for {row.waits_for}"))
-        for each in row.commands:
-            if each in row.costs:
-                lines.append(to_rich_text(build_text("   ", quiet(f"{row.costs[each]}:"))))
-            line = to_rich_text(build_text("   ", command(each)))
+        for command_line in row.commands:
+            if command_line in row.costs:
+                lines.append(to_rich_text(build_text("   ", quiet(f"{row.costs[command_line]}:"))))
+            line = to_rich_text(build_text("   ", command(command_line)))
+            # A command must not wrap, so that the user can copy it.
             line.no_wrap, line.overflow = True, "ignore"
             lines.append(line)
-    if len(view.stuck) > _MAX_STUCK:
-        lines.append(Text(f" … and {len(view.stuck) - _MAX_STUCK} more (--json)", "bright_black"))
+    if len(status.stuck) > _MAX_STUCK:
+        lines.append(Text(f" … and {len(status.stuck) - _MAX_STUCK} more (--json)", "bright_black"))
     return Group(*lines, Text())
 
 
-def _skipped(view: FederationStatus) -> Table:
+def _format_skipped(status: FederationStatus) -> Table:
     table = create_table("count", "reason", "written by", "latest", right=("count",))
-    for kind, entry in view.skipped.items():
+    for kind, entry in status.skipped.items():
         stream = "dec" if Stream.of(entry.subject) is Stream.DECISIONS else "obs"
         last = build_text(f"{stream} {entry.sequence}", quiet(f"  {entry.subject}"))
         most = sorted(entry.writers, key=lambda name: (-entry.writers[name], name))
@@ -185,11 +189,11 @@ def _skipped(view: FederationStatus) -> Table:
     return table
 
 
-def _footing(view: FederationStatus) -> Text:
-    old = f", {format_duration(view.behind_s)} old" if view.behind_s > 5 else ""
-    place = f"decision {view.decision}, observation {view.observation}{old}"
-    return to_rich_text(build_text(quiet(f"State {view.digest[:16]}… at {place}")))
+def _format_footer(status: FederationStatus) -> Text:
+    old = f", {format_duration(status.behind_s)} old" if status.behind_s > 5 else ""
+    place = f"decision {status.decision}, observation {status.observation}{old}"
+    return to_rich_text(build_text(quiet(f"State {status.digest[:16]}… at {place}")))
 
 
-def _title(text: str) -> Text:
+def _format_title(text: str) -> Text:
     return Text(text, "bold")

@@ -1,8 +1,8 @@
-"""Pods that wait for an unreachable cluster, and the commands that resolve it.
+"""Finds the pods that wait for an unreachable cluster, and the commands that unblock them.
 
-The scheduler cannot resolve it, since the cluster may still run the pods: the cluster has to
-return, or an operator has to confirm that it is dead. A command by which pods can run twice comes
-last, with what it may cost, and without its confirmation.
+The scheduler cannot unblock these pods, because the cluster may still be running them. Either the
+cluster must return, or an operator must confirm that it is permanently gone. Commands that can make
+a pod run twice are listed last, with a warning and without their confirmation option.
 """
 
 from __future__ import annotations
@@ -18,8 +18,14 @@ from mcs.projections.state import State
 
 
 class StuckItem(msgspec.Struct, frozen=True, kw_only=True):
-    """What waits, for what, and the commands that resolve it, best first. ``costs``: what some of
-    them can do to pods; ``cluster``: the one to repair.
+    """A pod, a deletion or an agent that is blocked. The field names are JSON keys.
+
+    Attributes:
+        what: The name of the blocked item.
+        waits_for: A description of what the item waits for.
+        commands: The commands that can unblock the item, safest first.
+        costs: A warning for each command that can harm pods.
+        cluster: The cluster that needs repair.
     """
 
     what: str
@@ -29,29 +35,29 @@ class StuckItem(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str = ""
 
 
-CHECK: Final = "mcs check"
-"""It looks at the agent and at what lies between, and prints the command for each problem."""
+CHECK_COMMAND: Final = "mcs check"
+"""The command that diagnoses an agent and its connection, and prints a fix for each problem."""
 
 
 def stuck_things(state: State) -> tuple[StuckItem, ...]:
-    """Everything that waits for an unreachable cluster, in a total order."""
-    found = [
+    """Return the blocked placements, releases and agents, in a deterministic order."""
+    items = [
         stuck
         for id in sorted(state.ledger.placements)
-        if (stuck := _placement(state, state.ledger.placements[id])) is not None
+        if (stuck := _check_placement(state, state.ledger.placements[id])) is not None
     ]
-    found += [
+    items += [
         stuck
         for uid in sorted(state.backlog.proxies)
-        if (stuck := _released(state, uid)) is not None
+        if (stuck := _check_released(state, uid)) is not None
     ]
     members = sorted(state.membership.members.items())
-    found += [_conflict(member) for _, member in members if member.conflicting_uid]
-    return tuple(found)
+    items += [_build_conflict_item(member) for _, member in members if member.conflicting_uid]
+    return tuple(items)
 
 
-def unreachable(member: ClusterMember | None) -> str:
-    """Why a cluster cannot answer, or nothing."""
+def get_unreachable_reason(member: ClusterMember | None) -> str:
+    """Return why a cluster is unreachable, or an empty string if it is reachable."""
     if member is None:
         return "unknown"
     if member.removed:
@@ -61,61 +67,63 @@ def unreachable(member: ClusterMember | None) -> str:
     return "agent stopped" if member.left else ""
 
 
-def _placement(state: State, placement: Placement) -> StuckItem | None:
-    """A placement whose delegate cannot be created, observed or deleted."""
+def _check_placement(state: State, placement: Placement) -> StuckItem | None:
+    """Return an item if the placement's delegate cannot be created, observed or deleted."""
     target = placement.target
-    why = unreachable(state.membership.members.get(target))
+    reason = get_unreachable_reason(state.membership.members.get(target))
     pod = f"{placement.source}/{placement.namespace}/{placement.name}"
     if (
-        not why
+        not reason
         and placement.stuck
         and placement.stage is PlacementStage.DECIDED
         and placement.wanted
     ):
         waits = f"{target} to create it: {placement.problem}"
-        return StuckItem(what=pod, waits_for=waits, commands=(CHECK,), cluster=target)
-    if not why or not placement.live or why == "removed":
+        return StuckItem(what=pod, waits_for=waits, commands=(CHECK_COMMAND,), cluster=target)
+    if not reason or not placement.live or reason == "removed":
         return None
     proxy = state.backlog.proxies.get(placement.uid)
     if placement.intent >= Intent.WITHDRAWN or (proxy is not None and proxy.deleting):
-        waits = f"{target} ({why}) to delete its delegate"
+        waits = f"{target} ({reason}) to delete its delegate"
         release = shlex.join(["mcs", "release", pod])
-        costs = {release: f"it may run on until {target} is back, beside its replacement"}
+        costs = {release: f"the pod may keep running beside its replacement until {target} is back"}
         if proxy is None or not proxy.deleting:
             costs = {}
-        return _stuck(f"deletion of {pod}", waits, target, costs)
-    if why != "lost" or placement.phase.ended:
-        return None  # an agent restarts, or the pod has finished: nothing to resolve
-    return _stuck(pod, f"{target} ({why}) to return; it may be running there", target)
+        return _build_item(f"deletion of {pod}", waits, target, costs)
+    if reason != "lost" or placement.phase.ended:
+        # The agent is only restarting, or the pod has finished, so no action is needed.
+        return None
+    return _build_item(pod, f"{target} ({reason}) to return; it may be running there", target)
 
 
-def _released(state: State, uid: str) -> StuckItem | None:
-    """A released proxy whose source cluster has not removed it."""
+def _check_released(state: State, uid: str) -> StuckItem | None:
+    """Return an item if a proxy is released but its unreachable source has not deleted it."""
     proxy = state.backlog.proxies[uid]
-    why = unreachable(state.membership.members.get(proxy.source))
-    if not proxy.released or proxy.gone or not why or why == "removed":
+    reason = get_unreachable_reason(state.membership.members.get(proxy.source))
+    if not proxy.released or proxy.gone or not reason or reason == "removed":
         return None
     pod = f"{proxy.source}/{proxy.namespace}/{proxy.name}"
-    waits = f"the agent of {proxy.source} ({why}) to remove its finalizer"
-    return _stuck(pod, waits, proxy.source)
+    waits = f"the agent of {proxy.source} ({reason}) to remove its finalizer"
+    return _build_item(pod, waits, proxy.source)
 
 
-def _stuck(
+def _build_item(
     what: str, waits_for: str, cluster: str, costs: dict[str, str] | None = None
 ) -> StuckItem:
-    """What waits for ``cluster``: that is repaired, or given up at a cost."""
-    remove = shlex.join(["mcs", "cluster", "remove", cluster])  # quoted: others chose the name
-    dead = f"only if {cluster} is gone for good: what still runs there would run twice"
-    costs = {**(costs or {}), remove: dead}
-    commands = (CHECK, *costs)
+    """Build an item that suggests repairing a cluster or, as a last resort, removing it."""
+    # Quote the name for the shell, because it comes from the log and is not trusted.
+    remove = shlex.join(["mcs", "cluster", "remove", cluster])
+    warning = f"only if {cluster} is gone for good: pods that still run there would run twice"
+    costs = {**(costs or {}), remove: warning}
+    commands = (CHECK_COMMAND, *costs)
     return StuckItem(
         what=what, waits_for=waits_for, commands=commands, costs=costs, cluster=cluster
     )
 
 
-def _conflict(member: ClusterMember) -> StuckItem:
+def _build_conflict_item(member: ClusterMember) -> StuckItem:
     waits = (
         f"the name: its cluster has the kube-system uid {member.conflicting_uid}, "
         f"{member.name} has {member.uid}. Correct the agent's kubeconfig, or its --cluster"
     )
-    return _stuck(f"an agent of another cluster named {member.name}", waits, member.name)
+    return _build_item(f"an agent of another cluster named {member.name}", waits, member.name)

@@ -20,21 +20,23 @@ from mcs.projections.placement import Placement, PlacementStage
 from mcs.projections.proxy import Proxy
 from mcs.projections.state import State
 from mcs.quantities import CPU, MEMORY
-from mcs.query.status.model import count_running, summarize_clusters, waiting_proxies
+from mcs.query.status.model import count_running, list_waiting_proxies, summarize_clusters
 from mcs.query.status.nodes import NodeGroup, find_elected_usage, read_nodes
 from mcs.text.decision_text import describe_deferral_reasons
 from mcs.text.styled_text import to_plain_text
 
-CELLS: Final = 3000  # of all clusters: more nodes than that share cells
-_NAMED: Final = 50  # pods that are listed for a reason, or on their way
-_HELD: Final = 100  # rows of who holds what
-_SPELLED: Final = 4  # clusters whose reasons are spelled out
-_GATED: Final = "a scheduling gate of others is closed"
-_NEW: Final = "not looked at yet"
+MAX_NODE_CELLS: Final = 3000
+"""The number of node cells for all clusters together. With more nodes, several share a cell."""
+_MAX_LISTED_PODS: Final = 50
+_MAX_ALLOCATIONS: Final = 100
+# With more clusters than this, a reason does not say which cluster gave which verdict.
+_MAX_NAMED_CLUSTERS: Final = 4
+_GATED_REASON: Final = "blocked by a scheduling gate"
+_NEW_REASON: Final = "not considered yet"
 
 
-class PodName(msgspec.Struct, frozen=True, order=True):
-    """An elected pod; ``since``: when it was created."""
+class PodIdentity(msgspec.Struct, frozen=True, order=True):
+    """The identity of an elected pod. `since` is its creationTimestamp."""
 
     source: str
     namespace: str
@@ -52,7 +54,7 @@ class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
         whole: The allocatable CPU.
         free: The CPU that is available to new pods.
         pods: The number of elected pods, by source cluster.
-        cells: The nodes, in groups if the federation has more than `CELLS` of them.
+        cells: The nodes, in groups if the federation has more than `MAX_NODE_CELLS` of them.
     """
 
     name: str
@@ -65,24 +67,27 @@ class ClusterView(msgspec.Struct, frozen=True, kw_only=True):
     cells: tuple[NodeGroup, ...]
 
 
-class Waiting(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods that wait for the same reason; ``pods``: the first of them."""
+class WaitingGroup(msgspec.Struct, frozen=True, kw_only=True):
+    """The pods that wait for the same reason. `pods` lists only the first of them."""
 
     reason: str
     count: int
-    pods: tuple[PodName, ...]
+    pods: tuple[PodIdentity, ...]
 
 
-class Moving(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod on its way to ``target``. ``problem``: what keeps it from starting."""
+class StartingPod(msgspec.Struct, frozen=True, kw_only=True):
+    """A pod that is placed in `target` but has not started. `problem` says why, if known."""
 
-    pod: PodName
+    pod: PodIdentity
     target: str
     problem: str
 
 
-class Holding(msgspec.Struct, frozen=True, kw_only=True):
-    """What a user's pods in a namespace hold in one cluster; ``user``: empty if not known."""
+class AllocationRow(msgspec.Struct, frozen=True, kw_only=True):
+    """The total requests of one user's pods from one namespace in one target.
+
+    `user` is empty if the creator of the pods is unknown.
+    """
 
     source: str
     namespace: str
@@ -94,53 +99,61 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WebView(msgspec.Struct, frozen=True, kw_only=True):
-    """The federation at ``time_ms`` (Unix); counts are also of what is not listed."""
+    """The status of the federation at the Unix time `time_ms`, as the web UI draws it.
+
+    Attributes:
+        waiting: The waiting pods, grouped by reason, largest group first.
+        moving: The first pods that are placed but have not started.
+        moving_count: The number of such pods, including those that are not listed.
+        held: The allocations with the most CPU.
+        held_count: The number of allocations, including those that are not listed.
+    """
 
     time_ms: int
     decision: int
     observation: int
     clusters: tuple[ClusterView, ...]
-    waiting: tuple[Waiting, ...]
-    moving: tuple[Moving, ...]
+    waiting: tuple[WaitingGroup, ...]
+    moving: tuple[StartingPod, ...]
     moving_count: int
-    held: tuple[Holding, ...]
+    held: tuple[AllocationRow, ...]
     held_count: int
 
 
-class _Words(NamedTuple):
-    """Why a pod waits, and the verdicts that say so: of many clusters, these are long."""
+class _CachedReason(NamedTuple):
+    """The cached text of a pod's verdicts, which is slow to format for many clusters."""
 
     verdicts: Mapping[str, Verdict]
     reason: str
 
 
-_words: WeakKeyDictionary[State, dict[str, _Words]] = WeakKeyDictionary()
+_reason_cache: WeakKeyDictionary[State, dict[str, _CachedReason]] = WeakKeyDictionary()
 
 
 def build_web_view(state: State, time_ns: int) -> WebView:
     """Build the view of a state at the Unix time `time_ns`."""
     live = [each for each in state.ledger.placements.values() if each.holds_capacity]
     moving = [each for each in live if each.stage < PlacementStage.STARTED]
-    held = _held(live, state.backlog.users)
+    held = _sum_allocations(live, state.backlog.users)
     return WebView(
         time_ms=time_ns // 1_000_000,
         decision=state.decided.sequence,
         observation=state.observed.sequence,
-        clusters=_clusters(state),
-        waiting=_waiting(state),
-        moving=tuple(_moving(state, each) for each in moving[:_NAMED]),
+        clusters=_build_clusters(state),
+        waiting=_group_waiting(state),
+        moving=tuple(_build_starting_pod(state, each) for each in moving[:_MAX_LISTED_PODS]),
         moving_count=len(moving),
-        held=held[:_HELD],
+        held=held[:_MAX_ALLOCATIONS],
         held_count=len(held),
     )
 
 
-def _clusters(state: State) -> tuple[ClusterView, ...]:
+def _build_clusters(state: State) -> tuple[ClusterView, ...]:
     clusters = [cluster for cluster in summarize_clusters(state) if not cluster.is_removed]
     pods: dict[str, dict[str, int]] = {}
     for running in count_running(state):
         pods.setdefault(running.target, {})[running.source] = running.count
-    group_size = math.ceil(sum(cluster.nodes for cluster in clusters) / CELLS) or 1
+    group_size = math.ceil(sum(cluster.nodes for cluster in clusters) / MAX_NODE_CELLS) or 1
     elected = find_elected_usage(state)
     return tuple(
         ClusterView(
@@ -157,66 +170,70 @@ def _clusters(state: State) -> tuple[ClusterView, ...]:
     )
 
 
-def _waiting(state: State) -> tuple[Waiting, ...]:
+def _group_waiting(state: State) -> tuple[WaitingGroup, ...]:
     reasons: dict[str, list[Proxy]] = {}
-    known, words = _words.get(state, {}), dict[str, _Words]()
-    for proxy in waiting_proxies(state):
-        reason = _GATED if proxy.closed_gates else _NEW
+    cached, words = _reason_cache.get(state, {}), dict[str, _CachedReason]()
+    for proxy in list_waiting_proxies(state):
+        reason = _GATED_REASON if proxy.closed_gates else _NEW_REASON
         if proxy.deferred is not None and not proxy.closed_gates:
-            last = known.get(proxy.uid)
+            last = cached.get(proxy.uid)
             if last is None or last.verdicts is not proxy.deferred:
-                last = _Words(proxy.deferred, _reason(proxy.deferred))
+                last = _CachedReason(proxy.deferred, _summarize_verdicts(proxy.deferred))
             words[proxy.uid], reason = last, last.reason
         reasons.setdefault(reason, []).append(proxy)
-    _words[state] = words
+    _reason_cache[state] = words
     rows = [
-        Waiting(reason=reason, count=len(pods), pods=tuple(map(_named, pods[:_NAMED])))
+        WaitingGroup(
+            reason=reason, count=len(pods), pods=tuple(map(_identify, pods[:_MAX_LISTED_PODS]))
+        )
         for reason, pods in reasons.items()
     ]
     return tuple(sorted(rows, key=lambda row: (-row.count, row.reason)))
 
 
-def _reason(verdicts: Mapping[str, Verdict]) -> str:
-    """Why a pod waits; in few words, if it is the same for all clusters."""
+def _summarize_verdicts(verdicts: Mapping[str, Verdict]) -> str:
+    """Summarize why a pod waits, naming clusters only if there are few and they differ."""
     words = Counter(format_verdict(verdict) for verdict in verdicts.values())
     if len(words) == 1:
         return next(iter(words))
-    if len(verdicts) <= _SPELLED:
+    if len(verdicts) <= _MAX_NAMED_CLUSTERS:
         return to_plain_text(describe_deferral_reasons(verdicts))
     return "; ".join(text for text, _ in words.most_common())
 
 
-def _moving(state: State, placement: Placement) -> Moving:
+def _build_starting_pod(state: State, placement: Placement) -> StartingPod:
     proxy = state.backlog.proxies.get(placement.uid)
     named = (
-        _named(proxy)
+        _identify(proxy)
         if proxy is not None
-        else PodName(placement.source, placement.namespace, placement.name, placement.uid, "")
+        else PodIdentity(placement.source, placement.namespace, placement.name, placement.uid, "")
     )
-    return Moving(pod=named, target=placement.target, problem=placement.problem)
+    return StartingPod(pod=named, target=placement.target, problem=placement.problem)
 
 
-def _named(proxy: Proxy) -> PodName:
-    return PodName(proxy.source, proxy.namespace, proxy.name, proxy.uid, proxy.created)
+def _identify(proxy: Proxy) -> PodIdentity:
+    return PodIdentity(proxy.source, proxy.namespace, proxy.name, proxy.uid, proxy.created)
 
 
-def _held(live: list[Placement], users: Mapping[str, str]) -> tuple[Holding, ...]:
-    def place(each: Placement) -> tuple[str, str, str, str]:
+def _sum_allocations(live: list[Placement], users: Mapping[str, str]) -> tuple[AllocationRow, ...]:
+    def group_key(each: Placement) -> tuple[str, str, str, str]:
         return each.source, each.namespace, users.get(each.uid, ""), each.target
 
     rows = []
-    for (source, namespace, user, target), group in groupby(sorted(live, key=place), key=place):
+    for (source, namespace, user, target), group in groupby(
+        sorted(live, key=group_key), key=group_key
+    ):
         held = list(group)
-        asked = [each.requests for each in held]
+        requests = [each.requests for each in held]
         rows.append(
-            Holding(
+            AllocationRow(
                 source=source,
                 namespace=namespace,
                 user=user,
                 target=target,
                 pods=len(held),
-                cpu=sum(each.get(CPU, 0) for each in asked),
-                memory=sum(each.get(MEMORY, 0) for each in asked),
+                cpu=sum(each.get(CPU, 0) for each in requests),
+                memory=sum(each.get(MEMORY, 0) for each in requests),
             )
         )
     return tuple(sorted(rows, key=lambda row: -row.cpu))

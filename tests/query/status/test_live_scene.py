@@ -1,7 +1,7 @@
 """Scenes of a state: use of each cluster, proxies beside their delegates."""
 
 from mcs.events.observations import DelegateGone, DelegateRejected, End, Phase, Verb
-from mcs.query.status.live_scene import build_cluster_panels, pairs_of
+from mcs.query.status.live_scene import build_cluster_panels, build_pod_rows
 from tests.log_builder import World, delegate, deleted, node, pod, proxy
 
 NAMED = {"namespace": "default", "name": "d"}
@@ -15,7 +15,7 @@ def world_with(*proxies):
 
 
 def pair(world, number=0):
-    found = pairs_of(world.state)[number]
+    found = build_pod_rows(world.state)[number]
     return found.proxy, found.shows, found.target, found.node, found.delegate
 
 
@@ -25,7 +25,7 @@ def gauge(world, number):
     return found.node, found.others, found.reserved, bound, found.free, found.pods
 
 
-def test_a_booking_becomes_usage_when_its_delegate_is_observed_as_bound():
+def test_a_reservation_becomes_usage_when_its_delegate_is_observed_as_bound():
     world = world_with()
     world.cycle()
 
@@ -54,7 +54,7 @@ def test_a_pod_is_shown_from_waiting_to_its_end():
     assert pair(world) == (name, "waiting", "", "", "")
 
     world.cycle()
-    assert pair(world) == (name, "placed", "c1", "n2", "booked")
+    assert pair(world) == (name, "placed", "c1", "n2", "reserved")
 
     world.delegates("c1", "c1", delegate("u1.1"))
     assert pair(world) == (name, "placed", "c1", "n2", "Pending")
@@ -66,7 +66,7 @@ def test_a_pod_is_shown_from_waiting_to_its_end():
     assert pair(world) == (name, "Succeeded", "c1", "n1", "Succeeded")
 
 
-def test_a_deletion_is_shown_on_both_sides():
+def test_a_deletion_is_shown_for_the_proxy_and_the_delegate():
     world = world_with()
     world.cycle()
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING))
@@ -96,6 +96,6 @@ def test_ended_pods_come_last_and_the_newest_of_them_first():
         ended = delegate(f"{uid}.1", node="n1", phase=Phase.SUCCEEDED)
         world.delegates("c1", "c1", ended)
 
-    names = [found.proxy.removeprefix("c1 default/pod-") for found in pairs_of(world.state)]
+    names = [found.proxy.removeprefix("c1 default/pod-") for found in build_pod_rows(world.state)]
 
     assert names == ["u3", "u2", "u1"]

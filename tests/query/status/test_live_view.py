@@ -37,7 +37,7 @@ async def test_the_view_is_redrawn_regularly_and_removed_at_the_end():
     assert "\x1b[?25h" in console.file.getvalue()  # the cursor is shown again
 
 
-async def test_lines_leave_room_for_the_terminals_echo_of_an_interrupt():
+async def test_lines_leave_space_for_the_echo_of_ctrl_c():
     console = Console(file=io.StringIO(), width=60, height=30, force_terminal=True)
 
     async with asyncio.timeout(BOUND_S), LiveView(console, scene) as view:

@@ -1,4 +1,4 @@
-"""The overview: free capacity, clusters, waiting and running pods, the active scheduler."""
+"""Tests of the status model: capacity, clusters, pods and the scheduler."""
 
 import msgspec
 import pytest
@@ -47,7 +47,7 @@ def test_a_cluster_shows_the_states_that_prevent_placement():
 @pytest.mark.parametrize(
     ("verb", "state"), [(Verb.REMOVE, "being removed"), (Verb.CORDON, "cordoned")]
 )
-def test_a_command_shows_at_once(verb, state):
+def test_an_operator_command_appears_in_the_status_immediately(verb, state):
     world = World()
     world.join("c1", node("n1"))
     world.command(id="1", verb=verb, cluster="c1")
@@ -118,7 +118,7 @@ def test_skipped_frames_are_counted_with_their_last_position():
     }
 
 
-def test_the_overview_can_be_encoded_as_json():
+def test_the_status_can_be_encoded_as_json():
     world = World()
     world.join("c1", node("n1"))
 

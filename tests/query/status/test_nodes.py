@@ -1,4 +1,4 @@
-"""Cells of nodes, of which only changes are read again, compared with a sum over all pods."""
+"""Node usage that is updated incrementally equals the sum over all pods."""
 
 import pytest
 
@@ -11,7 +11,7 @@ from tests.random_histories import RandomWorld
 
 
 def summed(state, cluster):
-    """Millicores of each node: all, those of other pods, and of elected ones by source."""
+    """Return each node's allocatable CPU, and the use by other pods and by each source."""
     found = {}
     for name, observed in sorted(state.inventory.nodes.get(cluster, {}).items()):
         others, used = 0, {}
@@ -28,7 +28,7 @@ def summed(state, cluster):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_cells_show_what_is_used_after_every_change(seed):
+def test_node_cells_show_the_correct_usage_after_every_change(seed):
     compared = []
 
     def compare(state, _):
@@ -51,8 +51,8 @@ def test_cells_show_what_is_used_after_every_change(seed):
     assert max(compared) > 1
 
 
-def test_neighbours_share_a_cell(monkeypatch):
-    monkeypatch.setattr(module, "CELLS", 2)
+def test_adjacent_nodes_share_a_cell(monkeypatch):
+    monkeypatch.setattr(module, "MAX_NODE_CELLS", 2)
     world = RandomWorld(1).run(100)
     for cluster in build_web_view(world.state, 0).clusters:
         assert sum(each.nodes for each in cluster.cells) == cluster.nodes

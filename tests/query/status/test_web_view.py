@@ -1,4 +1,4 @@
-"""The data of the page: nodes by source, pods by reason, who holds what."""
+"""Tests of the web UI's view model: node usage, waiting pods and allocations."""
 
 from mcs.events.observations import Phase
 from mcs.quantities import CPU
@@ -16,7 +16,7 @@ def world_with(*proxies):
     return world
 
 
-def test_a_node_is_filled_by_its_pods_in_the_colour_of_their_source():
+def test_node_usage_is_split_by_source_cluster():
     world = world_with(proxy("u1", user="ann"))
     world.delegates("c1", "c1", delegate("u1.1", node="n1", phase=Phase.RUNNING, started=True))
 
@@ -39,20 +39,20 @@ def test_a_node_is_filled_by_its_pods_in_the_colour_of_their_source():
     )
 
 
-def test_pods_wait_by_reason_the_most_frequent_first():
+def test_waiting_pods_are_grouped_by_reason_largest_group_first():
     large = [proxy(f"u{number}", requests={CPU: 5000}) for number in range(3)]
     world = world_with(proxy("gated", gates=("g",)), *large)
 
     seen = build_web_view(world.state, world.state.now_ns)
     assert [(each.reason, each.count) for each in seen.waiting] == [
         ("not enough cpu on any one node", 3),
-        ("a scheduling gate of others is closed", 1),
+        ("blocked by a scheduling gate", 1),
     ]
     assert seen.waiting[1].pods[0].name == "pod-gated"
     assert count_deferred(world.state) == 3
 
 
-def test_a_pod_is_on_its_way_until_it_started():
+def test_a_placed_pod_is_listed_as_starting_until_it_runs():
     world = world_with(proxy("u1"))
     seen = build_web_view(world.state, world.state.now_ns)
     assert [(each.pod.name, each.target) for each in seen.moving] == [("pod-u1", "c1")]
@@ -62,7 +62,7 @@ def test_a_pod_is_on_its_way_until_it_started():
 
 
 def test_many_nodes_share_cells(monkeypatch):
-    monkeypatch.setattr(module, "CELLS", 2)
+    monkeypatch.setattr(module, "MAX_NODE_CELLS", 2)
     world = World()
     world.join("c1", *(node(f"n{number}") for number in range(5)))
 
