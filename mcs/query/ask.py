@@ -35,7 +35,7 @@ class AskResult(msgspec.Struct, frozen=True, kw_only=True):
 def simulate_submission(
     state: State, documents: Sequence[object], *, namespace: str, cluster: str
 ) -> AskResult:
-    """Submit the pods of manifests to a state, which is changed by this.
+    """Simulate creating the pods of manifests. This modifies the state.
 
     Args:
         state: A state that the caller does not need afterwards.

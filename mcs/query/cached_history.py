@@ -14,7 +14,7 @@ from mcs.projections.state import State
 from mcs.projections.timeline import TimeLine
 from mcs.projections.usage import Hours, hours, plus
 from mcs.query.cache.log_cache import LogCache
-from mcs.query.cache.message_index import about_place, places_in
+from mcs.query.cache.message_index import build_scope_key, get_scopes
 from mcs.query.errors import NotInLog
 from mcs.query.events import parse_pod
 from mcs.query.progress import QueryProgress
@@ -87,17 +87,17 @@ class CachedHistory:
     async def timeline(self, period: tuple[str, str] | None = None) -> TimeLine:
         """Return the timeline of the whole log, or a more detailed one of a period."""
         if period is None:
-            return self.cache.line()
-        return await self.cache.closely(*await self._locate_period(*period))
+            return self.cache.get_timeline()
+        return await self.cache.read_detailed_timeline(*await self._locate_period(*period))
 
     async def usage(self, since: str, until: str) -> PeriodUsage:
         """Return the resources that pods held between two points in time."""
         begin, end = await self._locate_period(since, until)
-        before = await self.cache.used(begin)
+        before = await self.cache.read_usage(begin)
         return PeriodUsage(
             from_ms=begin.time_ns // _NS_PER_MS,
             to_ms=end.time_ns // _NS_PER_MS,
-            rows=hours(plus(await self.cache.used(end), before, -1)),
+            rows=hours(plus(await self.cache.read_usage(end), before, -1)),
         )
 
     async def next_decision(self, scope: str, at: str, *, backward: bool) -> DecisionSummary | None:
@@ -109,7 +109,7 @@ class CachedHistory:
             backward: Whether to find the preceding decision.
         """
         moment = await self._reader.locate(at)
-        sequences = {sequence for _, sequence in self.cache.messages(about_place(scope))}
+        sequences = {sequence for _, sequence in self.cache.find_messages(build_scope_key(scope))}
         for sequence in sorted(sequences, reverse=backward):
             if (sequence <= moment.ends.decisions) != backward:
                 continue
@@ -121,7 +121,7 @@ class CachedHistory:
             if backward and time_ms >= moment.time_ns // _NS_PER_MS:
                 continue
             for line in LogFormatter().format_message(stored):
-                if line.event is not None and scope in places_in(line.event):
+                if line.event is not None and scope in get_scopes(line.event):
                     return DecisionSummary(time_ms=time_ms, text=to_plain_text(line.words))
         return None
 
@@ -159,5 +159,5 @@ class CachedHistory:
     async def _locate_period(self, since: str, until: str) -> tuple[Moment, Moment]:
         begin, end = await self._reader.locate(since), await self._reader.locate(until)
         if end.time_ns < begin.time_ns:
-            raise BadSettings("the span ends before it begins: exchange `from` and `to`")
+            raise BadSettings("the period ends before it begins: swap `from` and `to`")
         return begin, end

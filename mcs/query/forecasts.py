@@ -1,4 +1,4 @@
-"""Reviews how often forecasts held in a log, for `mcs status --forecasts`."""
+"""Measures how accurate forecasts were in a log, for `mcs status --forecasts`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class ForecastAccuracy(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         begin_ns: The Unix time at which the log begins.
-        within: How often pods started within the time forecast for nine cases in ten.
+        within: How often pods started within the forecast's 90th percentile.
         likely: How often pods started within the likely time.
         forecasts: Each forecast with its outcome, oldest first.
     """
@@ -57,22 +57,22 @@ def accuracy_to_json(accuracy: ForecastAccuracy) -> dict[str, object]:
 
 
 def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
-    """Format how many forecasts were made, and how many of them held."""
+    """Format how many forecasts were made, and how many of them were met."""
     count = len(accuracy.forecasts)
     if not count:
-        text = "No forecast could be made: no pod waited after enough others had ended."
+        text = "No forecast could be made: no pod waited after enough earlier pods had ended."
         return to_rich_text(build_text(text))
     lines = [
         build_text(
             f"{count} forecast{'s' if count != 1 else ''} ",
             f"for pods that waited since {format_clock_time(accuracy.begin_ns, date=True)} UTC, ",
-            "made from what the log held then",
+            "each based only on earlier events",
         ),
-        build_text("  nine in ten: ", _format_score(accuracy.within)),
-        build_text("  likely time: ", _format_score(accuracy.likely)),
+        build_text("  started within the 90% bound: ", _format_score(accuracy.within)),
+        build_text("  started within the likely time: ", _format_score(accuracy.likely)),
     ]
     if unknown := sum(review.forecast.likely_s is None for review in accuracy.forecasts):
-        text = f"  {unknown} said nothing: too few earlier runs of what ran then"
+        text = f"  {unknown} had no estimate: too few earlier runs of the running workloads"
         lines.append(build_text(quiet(text)))
     return Group(*map(to_rich_text, lines))
 
@@ -80,4 +80,4 @@ def format_accuracy(accuracy: ForecastAccuracy) -> RenderableType:
 def _format_score(result: Score) -> str:
     if not result.of:
         return "none to compare yet"
-    return f"{result.held} of {result.of} held ({result.held / result.of:.0%})"
+    return f"{result.held} of {result.of} ({result.held / result.of:.0%})"

@@ -29,7 +29,7 @@ from mcs.query.pods.pod_history import PodHistory, read_pod_histories
 from mcs.query.pods.pod_trace import read_spans
 from mcs.query.progress import QueryProgress
 from mcs.query.reader import PointInTime, StateReader
-from mcs.query.status.changes_since import Changes, read_changes
+from mcs.query.status.changes_since import FederationChanges, read_changes
 from mcs.query.status.log_size import LogSize, read_log_size
 from mcs.query.status.model import MAX_WAITING, FederationStatus, build_status
 from mcs.query.usage import UsageReport, read_usage
@@ -53,7 +53,7 @@ class History:
     - `BadSettings` or `BadName` if an argument is invalid.
     - `NoSuchMoment` if the log does not contain a point in time.
     - `LogLost` if the log is incomplete or damaged.
-    - `Unavailable` if NATS does not answer.
+    - `Unavailable` if NATS does not respond.
     """
 
     def __init__(self, reader: StateReader, fork: Fork, storage: Storage | None = None) -> None:
@@ -72,7 +72,7 @@ class History:
         return await self._reader.state_at((await self.locate(at)).ends)
 
     async def catch_up(self, state: State) -> None:
-        """Fold the messages that were appended since `at` returned a state into that state."""
+        """Update a state that `at` returned with the messages that were appended since then."""
         await self._reader.fold(state, await Ends.of(self._reader.log))
 
     async def fold(
@@ -100,7 +100,7 @@ class History:
             forecasts=forecast_if_quick(state, first),
         )
 
-    async def changes(self, since: PointInTime = "", until: PointInTime = "") -> Changes:
+    async def changes(self, since: PointInTime = "", until: PointInTime = "") -> FederationChanges:
         """Return what has changed in a period (`mcs status --since`)."""
         return await read_changes(self._reader, *await self._locate_period(since, until))
 
@@ -133,7 +133,7 @@ class History:
         end = await self.locate(until)
         start = await self.locate(since) if since else None
         if start is not None and start.time_ns > end.time_ns:
-            raise BadSettings("--since is later than --at")
+            raise BadSettings("--since is later than --at: swap the two values")
         return await prepare_player(self._reader, start, end, speed)
 
     # Pods
@@ -185,11 +185,11 @@ class History:
         return simulate_submission(await self.at(), documents, namespace=namespace, cluster=cluster)
 
     async def record(self, since: PointInTime = "", until: PointInTime = "") -> RecordedPeriod:
-        """Record a period, whose `what_if` simulates it under other conditions (`mcs what-if`)."""
+        """Record a period, so that its `what_if` can simulate alternatives (`mcs what-if`)."""
         return await record_period(self._reader, *await self._locate_period(since, until))
 
     async def review_forecasts(self) -> ForecastAccuracy:
-        """Return how often forecasts held in this log (`mcs status --forecasts`)."""
+        """Measure how accurate forecasts were in this log (`mcs status --forecasts`)."""
         return await review_forecasts(self._reader)
 
     # The log itself
@@ -249,5 +249,5 @@ class History:
         begin, end = await self._reader.locate_period(since, until)
         # Without `until`, the order can only be wrong because the clocks of hosts differ.
         if until and end.time_ns < begin.time_ns:
-            raise BadSettings("--until is before --since: exchange them")
+            raise BadSettings("--until is before --since: swap the two values")
         return begin, end

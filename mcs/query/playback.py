@@ -1,11 +1,11 @@
-"""Replays the log at its own pace, or faster or slower (``mcs replay``).
+"""Plays the log back at a multiple of its real speed, for `mcs replay`.
 
-Messages are shown in the order of the server's time. An observation is folded when it is shown,
-unless the next cycle was decided without it; then it waits for that cycle. So the state is always
-one that the scheduler had.
+Messages are played in the order of their NATS timestamps. An observation is folded when it is
+played, unless the next cycle was decided without it. In that case it is folded after that cycle, so
+that the state is always one that the scheduler had.
 
-    wind    fold everything before the start, at full speed
-    play    one beat for each message; a long time without visible events is shortened
+Playback has two phases. `fast_forward` folds everything before the start at full speed. `play` then
+yields one step for each message, and shortens long periods without visible events.
 """
 
 from __future__ import annotations
@@ -29,17 +29,23 @@ from mcs.query.progress import QueryProgress
 from mcs.query.reader import StateReader
 from mcs.text.log_lines import LogFormatter, LogLine
 
-_LOOK_S: Final = 1.0
-_MAX_HELD: Final = 10_000  # messages without visible events that are read ahead
-_YIELD_S: Final = 0.05  # other tasks run so often at least, also when playback is late
+_POLL_S: Final = 1.0
+# Messages are buffered until the next visible event, which determines the length of the pause.
+_MAX_BUFFERED: Final = 10_000
+# Other tasks get to run at least this often, even if playback is late.
+_YIELD_S: Final = 0.05
 
-Decisions = AsyncGenerator[Stored, None]
-"""The decisions to come."""
+DecisionIterator = AsyncGenerator[Stored, None]
+"""An iterator that reads decisions ahead of the playback."""
 
 
 class PlaybackSpeed(msgspec.Struct, frozen=True, kw_only=True):
-    """The speed of playback: ``speed`` seconds of history in a real one, and at most ``pause_s``
-    real seconds without a visible event.
+    """The speed and the start time of a playback.
+
+    Attributes:
+        speed: The seconds of log time that are played in one real second.
+        pause_s: The longest real time that may pass without a visible event.
+        since_ns: The Unix time at which playback starts.
     """
 
     speed: float = 1.0
@@ -48,8 +54,11 @@ class PlaybackSpeed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlaybackStep(msgspec.Struct, frozen=True, kw_only=True):
-    """One message and its lines. ``shortened_s``: seconds of history without visible events before
-    it, if they were shortened to ``pause_s``.
+    """One message of a playback, with its formatted events.
+
+    Attributes:
+        shortened_s: The length in log time of the pause before this message if that pause was
+            shortened, and 0 otherwise.
     """
 
     stored: Stored
@@ -58,9 +67,11 @@ class PlaybackStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Player:
-    """Plays a log from ``pace.since_ns``, which is at ``start``, to ``ends``.
+    """A player that folds a period of the log in real time, or faster or slower.
 
-    ``state`` is one before ``start``; it may be read between beats.
+    Attributes:
+        state: The state at the current position. It may be read between steps.
+        now_ns: The Unix time in the log that playback has reached.
     """
 
     def __init__(
@@ -73,6 +84,16 @@ class Player:
         ends: Ends,
         state: State | None = None,
     ) -> None:
+        """Prepare to play a period of a log.
+
+        Args:
+            log: The log to play.
+            clock: The clock that paces the playback.
+            pace: The speed and the start time.
+            start: The position of the start time.
+            ends: The position at which playback ends.
+            state: A state from before `start`. The default is the empty state.
+        """
         self.state = state or State()
         self.now_ns = pace.since_ns
         self._log = log
@@ -81,28 +102,35 @@ class Player:
         self._start = start
         self._ends = ends
         self._streams = MergedStreams(log, self.state)
-        self._due_s = self._rested_s = 0.0
+        self._due_s = self._yielded_s = 0.0
         self._played = 0
-        self._next = 0, 0  # the next decision, which was read ahead, and its ``based_on``
-        self._tip = ""  # its digest
+        # These are the sequence, the `based_on` and the digest of the decision that was read ahead.
+        self._next = 0, 0
+        self._tip = ""
 
-    async def wind(self, progress: Progress) -> None:
-        """Fold everything before the start. Raises LogLost, Unavailable."""
+    async def fast_forward(self, progress: Progress) -> None:
+        """Fold everything before the start at full speed.
+
+        Raises:
+            LogLost: The log is incomplete or damaged.
+            Unavailable: The log cannot be read.
+        """
         await self._streams.open()
         state, start = self.state, self._start
         while state.decided.sequence < start.decisions:
-            await self._streams.fold_next_decisions(timeout_s=_LOOK_S, upto=start.decisions)
+            await self._streams.fold_next_decisions(timeout_s=_POLL_S, upto=start.decisions)
             progress(state.decided.sequence + state.observed.sequence, start.total)
 
     async def play(self) -> AsyncGenerator[PlaybackStep, None]:
-        """One beat for each message up to the end.
+        """Yield one step for each message when it is due, up to the end of the period.
 
         Raises:
-            LogLost, Unavailable.
+            LogLost: The log is incomplete or damaged.
+            Unavailable: The log cannot be read.
         """
         formatter = LogFormatter()
-        held: list[PlaybackStep] = []
-        self._due_s = self._rested_s = self._clock.monotonic()
+        buffered: list[PlaybackStep] = []
+        self._due_s = self._yielded_s = self._clock.monotonic()
         self._tip, decided = self.state.tip, self.state.decided.sequence
         decisions = read_range(
             self._log, Stream.DECISIONS, after=decided, upto=self._ends.decisions
@@ -113,71 +141,73 @@ class Player:
                 async for stored in messages:
                     lines = tuple(formatter.format_message(stored))
                     if stored.time_ns < self._pace.since_ns:
-                        continue  # read only since it names pods
-                    held.append(PlaybackStep(stored=stored, lines=lines))
-                    if any(not line.quiet for line in lines) or len(held) >= _MAX_HELD:
-                        async for beat in self._release(held, decisions):
-                            yield beat
-                        held.clear()
-            async for beat in self._release(held, decisions):
-                yield beat
+                        # Earlier messages are only read so that the formatter learns pod names.
+                        continue
+                    buffered.append(PlaybackStep(stored=stored, lines=lines))
+                    if any(not line.quiet for line in lines) or len(buffered) >= _MAX_BUFFERED:
+                        async for step in self._play_buffered(buffered, decisions):
+                            yield step
+                        buffered.clear()
+            async for step in self._play_buffered(buffered, decisions):
+                yield step
             await self._streams.fold_observations_up_to(self._ends.observations)
         finally:
             await decisions.aclose()
             await self._streams.close()
 
-    async def _release(
-        self, held: Sequence[PlaybackStep], decisions: Decisions
+    async def _play_buffered(
+        self, buffered: Sequence[PlaybackStep], decisions: DecisionIterator
     ) -> AsyncGenerator[PlaybackStep, None]:
-        """Yield messages, of which the last one is visible, each when it is due."""
-        if not held:
+        """Fold and yield buffered steps when they are due. Only the last one can be visible."""
+        if not buffered:
             return
-        begun_ns = self.now_ns or held[0].stored.time_ns
-        whole_s = max(0, held[-1].stored.time_ns - begun_ns) / 1e9
-        real_s = min(whole_s / self._pace.speed, self._pace.pause_s)
-        shortened = whole_s / self._pace.speed > self._pace.pause_s
-        scale = real_s / whole_s if whole_s else 0.0
+        begun_ns = self.now_ns or buffered[0].stored.time_ns
+        log_time_s = max(0, buffered[-1].stored.time_ns - begun_ns) / 1e9
+        real_s = min(log_time_s / self._pace.speed, self._pace.pause_s)
+        shortened = log_time_s / self._pace.speed > self._pace.pause_s
+        scale = real_s / log_time_s if log_time_s else 0.0
         begun_s = self._due_s
-        for number, beat in enumerate(held):
-            passed_s = max(0, beat.stored.time_ns - begun_ns) / 1e9
+        for number, step in enumerate(buffered):
+            passed_s = max(0, step.stored.time_ns - begun_ns) / 1e9
             await self._wait(begun_s + passed_s * scale)
-            self.now_ns = max(self.now_ns, beat.stored.time_ns)
-            await self._fold(beat.stored, decisions)
-            if shortened and number == len(held) - 1:
-                yield msgspec.structs.replace(beat, shortened_s=whole_s)
+            self.now_ns = max(self.now_ns, step.stored.time_ns)
+            await self._fold(step.stored, decisions)
+            if shortened and number == len(buffered) - 1:
+                yield msgspec.structs.replace(step, shortened_s=log_time_s)
             else:
-                yield beat
+                yield step
 
     async def _wait(self, due_s: float) -> None:
-        """Wait until ``due_s``; if that is over, only let other tasks run now and then."""
+        """Sleep until `due_s`. If playback is late, only yield to other tasks occasionally."""
         self._due_s = due_s
         now_s = self._clock.monotonic()
-        if due_s > now_s or now_s - self._rested_s > _YIELD_S:
+        if due_s > now_s or now_s - self._yielded_s > _YIELD_S:
             await self._clock.sleep(max(0.0, due_s - now_s))
-            self._rested_s = self._clock.monotonic()
+            self._yielded_s = self._clock.monotonic()
 
-    async def _fold(self, stored: Stored, decisions: Decisions) -> None:
-        """Fold up to a message, but no observation that the next cycle did not know."""
+    async def _fold(self, stored: Stored, decisions: DecisionIterator) -> None:
+        """Fold up to a message, except for observations that the next cycle was not based on."""
         if Stream.of(stored.subject) is Stream.DECISIONS:
             while self.state.decided.sequence < stored.sequence:
-                await self._streams.fold_next_decisions(timeout_s=_LOOK_S, upto=stored.sequence)
-        upto = min(self._seen(stored), await self._horizon(decisions))
+                await self._streams.fold_next_decisions(timeout_s=_POLL_S, upto=stored.sequence)
+        upto = min(self._mark_played(stored), await self._find_fold_limit(decisions))
         if upto > self.state.observed.sequence:
             await self._streams.fold_observations_up_to(upto)
 
-    def _seen(self, stored: Stored) -> int:
-        """The last observation that was played."""
+    def _mark_played(self, stored: Stored) -> int:
+        """Record that a message was played, and return the last played observation's sequence."""
         if Stream.of(stored.subject) is Stream.OBSERVATIONS:
             self._played = stored.sequence
         return self._played
 
-    async def _horizon(self, decisions: Decisions) -> int:
-        """The last observation that may be folded before the next cycle."""
+    async def _find_fold_limit(self, decisions: DecisionIterator) -> int:
+        """Return the sequence of the last observation that may be folded before the next cycle."""
         while self._next[0] <= self.state.decided.sequence:
             stored = await anext(decisions, None)
             if stored is None:
                 return self._ends.observations
-            frame = _decoded(stored)
+            frame = _try_decode(stored)
+            # A frame that does not continue the digest chain was not written by a scheduler.
             if frame is not None and frame.previous == self._tip:
                 self._next = stored.sequence, frame.based_on
                 self._tip = digest(stored.subject, stored.data)
@@ -192,11 +222,13 @@ async def prepare_player(
     state = await reader.snapshot_before(begin)
     pace = PlaybackSpeed(speed=speed, since_ns=start.time_ns if start else 0)
     player = Player(reader.log, reader.clock, pace, start=begin, ends=end.ends, state=state)
-    await player.wind(lambda done, total: reader.on_progress(QueryProgress("reading", done, total)))
+    await player.fast_forward(
+        lambda done, total: reader.on_progress(QueryProgress("reading", done, total))
+    )
     return player
 
 
-def _decoded(stored: Stored) -> DecisionFrame | None:
+def _try_decode(stored: Stored) -> DecisionFrame | None:
     try:
         return codec.decode_decision(stored.subject, stored.data)[0]
     except BadFrame:

@@ -22,7 +22,7 @@ class QueryProgress(NamedTuple):
     unit: str = "messages"
 
     def describe(self, elapsed_s: float) -> str:
-        """Return a line with the rate and the remaining time of a step that has run so long."""
+        """Format the progress, the rate and the remaining time after `elapsed_s` seconds."""
         rate = self.done / elapsed_s
         left = f", {(self.total - self.done) / rate:.0f}s left" if rate else ""
         return f"{self.step}: {self.done:,} of {self.total:,} {self.unit}, {rate:,.0f}/s{left}"

@@ -21,7 +21,7 @@ PointInTime = str | Moment
 
 
 class ExportInfo(msgspec.Struct, frozen=True, kw_only=True):
-    """What queries need to know about a log that is read from an exported folder.
+    """The folder and the completeness of an exported log.
 
     Attributes:
         is_complete: False if the export was interrupted or is still running.
@@ -48,7 +48,7 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
     on_notice: NoticeCallback = ignore_report
 
     async def now_s(self, ends: Ends) -> float:
-        """Return the present as Unix time. For an exported log, it is that of the last message."""
+        """Return the current Unix time, or for an exported log the time of its last message."""
         return await newest_ns(self.log, ends) / 1e9 if self.export else self.clock.now()
 
     async def first_time_ns(self, stream: Stream) -> int:
@@ -84,9 +84,11 @@ class StateReader(msgspec.Struct, frozen=True, kw_only=True):
         begins_ns = await self.first_time_ns(Stream.OBSERVATIONS) or (await self.locate()).time_ns
         if since:
             is_trimmed = (await self.log.info(Stream.OBSERVATIONS)).first > 1 and not self.export
-            hint = "; `mcs export` keeps what NATS drops, for --log FOLDER" if is_trimmed else ""
+            hint = "; to keep older events, use `mcs export` and --log FOLDER" if is_trimmed else ""
             begins = f"the log begins at {format_clock_time(begins_ns, date=True)[:-4]} UTC"
-            self.on_notice(f"{begins}, so this is not all since {since}{hint}")
+            self.on_notice(
+                f"{begins}, so the result does not cover the whole period since {since}{hint}"
+            )
         return Moment(ends=Ends(0, 0), time_ns=begins_ns, decided_ns=0), end
 
     async def first_state(self) -> State:

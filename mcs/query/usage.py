@@ -51,7 +51,7 @@ async def read_usage(
     """
     fields = Holder.__struct_fields__
     if unknown := [name for name in by if name not in fields]:
-        raise BadSettings(f"cannot group usage by {unknown[0]!r}: use some of {', '.join(fields)}")
+        raise BadSettings(f"cannot group usage by {unknown[0]!r}: choose from {', '.join(fields)}")
     state, meter = await reader.state_at(begin.ends), UsageMeter()
     state.add_listener(meter)
     before = meter.upto(max(begin.time_ns, state.now_ns) // _NS_PER_MS)
@@ -84,7 +84,9 @@ def format_usage(report: UsageReport, by: Sequence[str]) -> RenderableType:
     times = " to ".join(format_clock_time(ns, date=True) for ns in (report.begin_ns, report.end_ns))
     return Group(
         to_rich_text(build_text("From ", times, " UTC")),
-        table if report.rows else to_rich_text(build_text(quiet("No elected pod held anything."))),
+        table
+        if report.rows
+        else to_rich_text(build_text(quiet("No elected pod used any resources."))),
     )
 
 

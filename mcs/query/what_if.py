@@ -65,7 +65,7 @@ class Alternatives(msgspec.Struct, frozen=True, kw_only=True):
                 raise BadSettings(f"--add {text!r}: use CLUSTER=N, such as gpu-west=20")
             added[match[1]] = int(match[2])
         if both := sorted(added.keys() & set(without)):
-            raise BadSettings(f"{both[0]}: leave out --without, or --add")
+            raise BadSettings(f"cluster {both[0]} is in both --without and --add: use only one")
         labels = [f"without {name}" for name in without]
         labels += [f"{name} +{count}" for name, count in added.items()]
         labels += [f"load {load:g}"] if load != 1 else []
@@ -174,7 +174,7 @@ def _check_clusters(recording: Recording, alternatives: Alternatives) -> None:
             if name not in supplied:
                 known = ", ".join(sorted(supplied)) or "none"
                 raise NotInLog(
-                    f"no cluster {name!r} had nodes in that time; those that had: {known}"
+                    f"no cluster {name!r} had nodes in that period; clusters with nodes: {known}"
                 )
 
 

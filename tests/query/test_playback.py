@@ -49,7 +49,7 @@ class Played:
         ends = self.ends or await Ends.of(log)
         self.player = Player(log, self.clock, self.pace, start=self.start, ends=ends)
         self.player.state = self.player._streams.state = State(CycleListener(self._check))
-        await self.player.wind(lambda *progress: self.progress.append(progress))
+        await self.player.fast_forward(lambda *progress: self.progress.append(progress))
         async for beat in self.player.play():
             self.beats.append(beat)
             self.times_s.append(self.clock.elapsed_s)
@@ -97,7 +97,7 @@ async def test_an_observation_is_folded_after_a_cycle_that_was_decided_without_i
     log.broker.streams[Stream.OBSERVATIONS].add("mcs.obs._clock", b"{}", world.now_ns + 10**9)
     ends = await Ends.of(log.connection)
     player = Player(log.connection, LeapingClock(), PlaybackSpeed(), start=NOTHING, ends=ends)
-    await player.wind(lambda *_: None)
+    await player.fast_forward(lambda *_: None)
     seen = [
         (beat.stored.subject[4:7], beat.stored.sequence, player.state.observed.sequence)
         async for beat in player.play()
@@ -177,7 +177,7 @@ async def test_the_clocks_of_the_streams_may_differ():
     assert played.states == list(range(1, world.state.cycle + 1))
 
 
-async def test_a_foreign_decision_is_played_over():
+async def test_playback_continues_past_a_decision_that_no_scheduler_wrote():
     log = WorldLog(history())
     log.broker.streams[Stream.DECISIONS].add("mcs.dec._._", b"{", 2 * 10**18)
 
