@@ -1,10 +1,9 @@
-"""Measures writing and reading an exported log, compared with plain gzip of the same bytes.
+"""Benchmark of writing and reading an exported log, compared with plain gzip.
 
     python -m bench.files [--short]
 
-The log is in memory, so this measures mcs and the disk, not NATS. The floors compress and
-decompress the same messages, in pieces of the size of our segments and at the same level, and sync
-them to disk.
+The log is in memory, so this measures mcs and the disk, not NATS. The baseline compresses and
+decompresses the same messages with the same segment size and gzip level, and syncs them to disk.
 """
 
 from __future__ import annotations
@@ -29,15 +28,18 @@ from mcs.ports import Stream
 from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker
 
-_EVENTS = 64  # in each frame
-_MEBI = 2**20
+_EVENTS_PER_FRAME = 64
+_MIB = 2**20
 
 
-def filled(frames: int) -> MemoryBroker:
-    """A log of frames as a source writes them."""
+def build_log(frames: int) -> MemoryBroker:
+    """Return an in-memory log with the given number of frames of `proxy.observed` events."""
     broker = MemoryBroker(SystemClock())
     for number in range(frames):
-        events = tuple(_proxy(number * _EVENTS + index) for index in range(_EVENTS))
+        events = tuple(
+            _build_proxy_observed(number * _EVENTS_PER_FRAME + index)
+            for index in range(_EVENTS_PER_FRAME)
+        )
         frame = ObservationFrame(
             cluster="c1", epoch=1, channel="proxy", number=number, events=events
         )
@@ -45,8 +47,9 @@ def filled(frames: int) -> MemoryBroker:
     return broker
 
 
-def _proxy(number: int) -> ProxyObserved:
+def _build_proxy_observed(number: int) -> ProxyObserved:
     name = f"step-{number}"
+    # Knuth's multiplicative hash makes uids and digests look random, so they compress poorly.
     return ProxyObserved(
         uid=f"{number * 2654435761 % 2**32:08x}-uid",
         namespace="default",
@@ -57,14 +60,16 @@ def _proxy(number: int) -> ProxyObserved:
     )
 
 
-def timed(work: Callable[[], object]) -> float:
-    """Seconds that ``work`` takes."""
+def measure_seconds(work: Callable[[], object]) -> float:
+    """Call `work`, and return its duration in seconds."""
     began = time.perf_counter()
     work()
     return time.perf_counter() - began
 
 
-def written(broker: MemoryBroker, folder: Path) -> None:
+def write_export(broker: MemoryBroker, folder: Path) -> None:
+    """Export the broker's log to a folder."""
+
     async def write() -> None:
         with open_archive(folder, SystemClock()) as archive:
             await export(broker.connect(), archive)
@@ -72,18 +77,21 @@ def written(broker: MemoryBroker, folder: Path) -> None:
     asyncio.run(write())
 
 
-def read(folder: Path) -> None:
-    async def all_of() -> None:
+def read_export(folder: Path) -> None:
+    """Read all observations of an exported log."""
+
+    async def read_all() -> None:
         log = open_folder(folder)
         last = (await log.info(Stream.OBSERVATIONS)).last
         reader, position = await log.read(Stream.OBSERVATIONS), 0
         while position < last:
             position = (await reader.next())[-1].sequence
 
-    asyncio.run(all_of())
+    asyncio.run(read_all())
 
 
-def packed(data: bytes, folder: Path) -> None:
+def write_gzip_segments(data: bytes, folder: Path) -> None:
+    """Compress `data` into segment files, as the baseline for an export."""
     for at in range(0, len(data), SEGMENT_BYTES):
         with (folder / f"{at}.gz").open("wb") as file:
             file.write(gzip.compress(data[at : at + SEGMENT_BYTES], GZIP_LEVEL, mtime=0))
@@ -91,34 +99,42 @@ def packed(data: bytes, folder: Path) -> None:
             os.fsync(file.fileno())
 
 
-def unpacked(folder: Path) -> None:
+def read_gzip_segments(folder: Path) -> None:
+    """Decompress all files in a folder, as the baseline for reading an export."""
     for path in sorted(folder.iterdir()):
         gzip.decompress(path.read_bytes())
 
 
 def main() -> None:
-    chosen = parse_arguments(__doc__)
-    frames = 500 if chosen.short else 5000
+    """Run the benchmark."""
+    options = parse_arguments(__doc__)
+    frames = 500 if options.short else 5000
     report = Report("files")
-    broker = filled(frames)
+    broker = build_log(frames)
     data = b"".join(each.data for each in broker.streams[Stream.OBSERVATIONS].messages)
-    size, events = len(data) / _MEBI, frames * _EVENTS
+    size, events = len(data) / _MIB, frames * _EVENTS_PER_FRAME
     with tempfile.TemporaryDirectory(prefix="mcs-bench-") as scratch:
         ours, bare = Path(scratch) / "ours", Path(scratch) / "bare"
         bare.mkdir()
-        mine, floor = timed(lambda: written(broker, ours)), timed(lambda: packed(data, bare))
-        report.add("export", size / mine, "MiB/s", size / floor)
-        report.add("export", events / mine, "events/s")
-        mine, floor = timed(lambda: read(ours)), timed(lambda: unpacked(bare))
-        report.add("read", size / mine, "MiB/s", size / floor)
-        report.add("read", events / mine, "events/s")
-        report.add("size", folder_size(ours), "MiB", folder_size(bare))
+        seconds, floor = (
+            measure_seconds(lambda: write_export(broker, ours)),
+            measure_seconds(lambda: write_gzip_segments(data, bare)),
+        )
+        report.add("export", size / seconds, "MiB/s", size / floor)
+        report.add("export", events / seconds, "events/s")
+        seconds, floor = (
+            measure_seconds(lambda: read_export(ours)),
+            measure_seconds(lambda: read_gzip_segments(bare)),
+        )
+        report.add("read", size / seconds, "MiB/s", size / floor)
+        report.add("read", events / seconds, "events/s")
+        report.add("size", measure_folder_mib(ours), "MiB", measure_folder_mib(bare))
     report.show()
 
 
-def folder_size(folder: Path) -> float:
-    """MiB of all files in a folder."""
-    return sum(path.stat().st_size for path in folder.iterdir()) / _MEBI
+def measure_folder_mib(folder: Path) -> float:
+    """Return the total size of the files in a folder, in MiB."""
+    return sum(path.stat().st_size for path in folder.iterdir()) / _MIB
 
 
 if __name__ == "__main__":

@@ -1,11 +1,12 @@
-"""Compares elected pods with plain ones, on two real control planes in the same run.
+"""Benchmark that compares elected pods with plain pods on two real control planes.
 
     python -m bench.kubernetes [--short] [--only burst,argo …]
 
-All pods are created in c1: plain ones, elected ones that stay there, and elected ones that run in
-c2. The kinds alternate, so that a busy machine slows all alike. There are enough nodes that
-capacity is never the limit; the request limits of kube-scheduler and KWOK are, for all kinds.
-Kubelets are simulated, but for `containers`, where a real one starts them.
+Three kinds of pods are created in c1: plain pods, local elected pods, and remote elected pods that
+run in c2. The kinds alternate, so that a busy machine slows them all equally. There are enough
+nodes for every pod, so the bottleneck is the API rate limits of kube-scheduler and KWOK.
+
+Kubelets are simulated, except in the case `containers`, which uses a real kubelet.
 """
 
 from __future__ import annotations
@@ -42,46 +43,47 @@ from tools.demo.argo_example import ArgoExample
 from tools.federation import Federation
 
 CASES = ("webhook", "single", "burst", "containers", "argo")
-FILES = {"alone": "single-cluster-parallel", "elected": "multi-cluster-parallel"}
+WORKFLOW_FILES = {"alone": "single-cluster-parallel", "elected": "multi-cluster-parallel"}
 
 
-async def webhook(bench: KubernetesBenchmark) -> None:
+async def measure_webhook(bench: KubernetesBenchmark) -> None:
     """Measure the latency that the webhook adds to a create, with dry runs."""
     client, path = bench.clients["c1"], f"{PODS_PATH}?dryRun=All"
-    took: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
+    latencies_ms: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
     before = await read_webhook_totals(client)
     for number in range(200 if bench.short else 1000):
         for kind in TARGET_BY_KIND:
             begun = time.perf_counter()
             await client.ask("POST", path, build_pod(f"dry-{number}", kind))
-            took[kind].append((time.perf_counter() - begun) * 1000)
+            latencies_ms[kind].append((time.perf_counter() - begun) * 1000)
     after = await read_webhook_totals(client)
-    _report(bench.report, "webhook: create, dry run,", took)
+    _report_latencies(bench.report, "webhook: create, dry run,", latencies_ms)
     mean = (after[0] - before[0]) / (after[1] - before[1]) * 1000
     bench.report.add("webhook: as the API server counts it, mean", mean, "ms")
 
 
-async def single(bench: KubernetesBenchmark) -> None:
-    """Measure one pod at a time, from its create to Running."""
-    took: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
+async def measure_single_pods(bench: KubernetesBenchmark) -> None:
+    """Measure the time from a pod's creation until it is Running, one pod at a time."""
+    latencies_ms: dict[PodKind, list[float]] = {kind: [] for kind in TARGET_BY_KIND}
     answered: dict[str, tuple[float, float]] = {}
     trace = await PlacementTrace.begin(bench.federation)
     async with bench.watches() as watches:
         pods = watches["c1"].pods
-        for number in range(-3, 30 if bench.short else 150):  # three to warm up
+        # The three rounds with negative numbers are a warm-up, and are not measured.
+        for number in range(-3, 30 if bench.short else 150):
             for kind in TARGET_BY_KIND:
                 (name,) = bench.names(1)
-                asked, done = await bench.create(name, kind)
+                requested, done = await bench.create(name, kind)
                 await watches["c1"].until(partial(watches["c1"].runs, name))
                 await asyncio.sleep(0.05)
                 await bench.delete([name])
                 for watch in watches.values():
                     await watch.until(watch.are_all_pods_deleted)
                 if number >= 0:
-                    took[kind].append(((pods[name].running or 0) - asked) * 1000)
+                    latencies_ms[kind].append(((pods[name].running or 0) - requested) * 1000)
                     if kind == "elsewhere":
-                        answered[name] = asked, done
-        _report(bench.report, "single: create to Running", took)
+                        answered[name] = requested, done
+        _report_latencies(bench.report, "single: create to Running", latencies_ms)
         await report_stages(
             bench.report,
             "single elsewhere",
@@ -93,74 +95,78 @@ async def single(bench: KubernetesBenchmark) -> None:
     await trace.close()
 
 
-def _report(report: Report, case: str, took: dict[PodKind, list[float]]) -> None:
-    """Report the milliseconds of elected pods, with plain ones as the floor, and the difference."""
-    plain = took.pop("plain")
-    for kind, ours in took.items():
+def _report_latencies(report: Report, case: str, latencies_ms: dict[PodKind, list[float]]) -> None:
+    """Report the latencies of elected pods, and how much they exceed those of plain pods."""
+    plain = latencies_ms.pop("plain")
+    for kind, ours in latencies_ms.items():
         for percent in (50, 99):
             value, floor = percentile(ours, percent), percentile(plain, percent)
             report.add(f"{case} {kind}, p{percent}", value, "ms", floor)
             report.add(f"{case} {kind}, added at p{percent}", value - floor, "ms")
 
 
-async def argo(report: Report) -> None:
-    """Run ten steps of ten seconds with the real Argo, in one cluster and in two.
+async def measure_argo(report: Report) -> None:
+    """Measure a real Argo workflow of ten 10-second steps, in one cluster and in two.
 
-    The floor is what the capacity allows: as many steps at a time as fit.
+    The baseline is the shortest duration that the clusters' free capacity allows.
     """
-    known = {each.run: each for each in scenarios(Keys())}
+    scenario_by_run = {each.run: each for each in scenarios(Keys())}
     async with ArgoExample() as example:
-        for run, file in FILES.items():
-            floor = fastest_s(known[run], await example.capacities())
+        for run, file in WORKFLOW_FILES.items():
+            floor = fastest_s(scenario_by_run[run], await example.capacities())
             ran = await example.run(file)
             assert ran.phase == "Succeeded", ran.workflow
             report.add(f"argo: {file}", ran.took_s, "s", floor)
 
 
 async def main() -> None:
-    """Run the chosen cases, on new control planes."""
-    chosen = parse_arguments(__doc__, only=",".join(CASES))
-    cases, report = chosen.only.split(","), Report("kubernetes")
+    """Run the options cases, on new control planes."""
+    options = parse_arguments(__doc__, only=",".join(CASES))
+    cases, report = options.only.split(","), Report("kubernetes")
     if set(cases) & {"webhook", "single", "burst"}:
-        await _pods(report, cases, short=chosen.short)
+        await _run_pod_cases(report, cases, short=options.short)
     if "containers" in cases:
-        await _containers(report, short=chosen.short)
+        await _run_container_case(report, short=options.short)
     if "argo" in cases:
-        await argo(report)
+        await measure_argo(report)
     report.show()
 
 
-async def _pods(report: Report, cases: list[str], *, short: bool) -> None:
+async def _run_pod_cases(report: Report, cases: list[str], *, short: bool) -> None:
     """Run the cases that create pods themselves, on one pair of control planes."""
-    async with _prepared(Federation("c1", "c2"), report, short=short) as bench:
+    async with _start_benchmark(Federation("c1", "c2"), report, short=short) as bench:
         for plane in bench.federation.planes.values():
             await plane.add_nodes(10, cpu="32", memory="128Gi", pods=250)
         await asyncio.sleep(PAUSE_S)
-        for case, run in (("webhook", webhook), ("single", single), ("burst", measure_bursts)):
+        for case, run in (
+            ("webhook", measure_webhook),
+            ("single", measure_single_pods),
+            ("burst", measure_bursts),
+        ):
             if case in cases:
                 await run(bench)
 
 
-async def _containers(report: Report, *, short: bool) -> None:
-    """Run bursts at home on a real kubelet."""
+async def _run_container_case(report: Report, *, short: bool) -> None:
+    """Measure bursts of local pods on a real kubelet."""
     install()
     federation = Federation("c1", node=NodeOptions())
-    async with _prepared(federation, report, short=short) as bench:
+    async with _start_benchmark(federation, report, short=short) as bench:
         await measure_container_bursts(bench)
 
 
 @asynccontextmanager
-async def _prepared(
+async def _start_benchmark(
     federation: Federation, report: Report, *, short: bool
 ) -> AsyncIterator[KubernetesBenchmark]:
-    """Start the clusters, with an open namespace each."""
+    """Start the federation, and create a namespace that has opted in to mcs in each cluster."""
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(federation)
         bench = KubernetesBenchmark(federation, report, short=short)
         for name, plane in federation.planes.items():
-            opened = {"apiVersion": "v1", "kind": "Namespace"}
+            namespace = {"apiVersion": "v1", "kind": "Namespace"}
             await plane.apply(
-                {**opened, "metadata": {"name": NAMESPACE, "labels": OPEN_NAMESPACE_LABELS}}
+                {**namespace, "metadata": {"name": NAMESPACE, "labels": OPEN_NAMESPACE_LABELS}}
             )
             await plane.api.wait(
                 f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/default", lambda _: True

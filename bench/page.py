@@ -1,15 +1,19 @@
-"""Measures the page of ``mcs ui`` on a long log, and on a large federation.
+"""Benchmark of the web UI (`mcs ui`) on a long log and on a large federation.
 
     python -m bench.page [--short] [--events N] [--clusters 100] [--nodes 5000]
 
-The log (``bench.recorded``) is copied to a real nats-server, with a snapshot near its end as a
-scheduler stores it. ``mcs ui`` runs as users start it, and is asked over HTTP.
+The log of `bench.recorded` is copied to a real nats-server, with a snapshot near its end. `mcs ui`
+runs as a separate process, and the benchmark sends HTTP requests to it. The cases are:
 
-    moment      any moment of the past: its answer; floor: to decode that state and encode it again
-    pod         a pod's story; floor: to get its messages from the server
-    start       from the start of the process to the first picture of the present
-    live        from storing an event to its arrival on a page; floor: its arrival at a bare reader
-    100 pages   CPU time of ``mcs ui`` for each change; floor: with one page
+- moment: The latency of a request for the state at a past point in time. The baseline is
+  serializing and restoring a state.
+- pod: The latency of a request for a pod's history. The baseline is fetching the pod's messages
+  from NATS.
+- start: The time from the start of the process to the first view of the current state.
+- live: The time from storing an event until a browser receives it. The baseline is the time until a
+  plain reader of the log receives it.
+- 100 pages: The CPU time of `mcs ui` for each change, with 100 connected browsers. The baseline is
+  one browser.
 """
 
 from __future__ import annotations
@@ -46,31 +50,34 @@ from mcs.projections.serialization import dump, restore
 from mcs.projections.state import State
 from mcs.testing.nats_server import embedded_server
 
-_BATCH: Final = 500  # messages
+_MESSAGES_PER_BATCH: Final = 500
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
-_TICKS: Final = os.sysconf("SC_CLK_TCK")
+_CLOCK_TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
 T = TypeVar("T")
-Page = aiohttp.ClientSession
+WebClient = aiohttp.ClientSession
 
 
-async def copy(log: JetStream, recording: Recording) -> None:
-    """Store a recording in the order in which it happened."""
+async def copy_recording(log: JetStream, recording: Recording) -> None:
+    """Append the messages of both streams to the log, in chronological order."""
     both = [each for messages in recording.messages.values() for each in messages]
     both.sort(key=lambda each: each.time_ns)
     await store(log, both)
 
 
 async def store(log: JetStream, messages: list[Stored]) -> None:
-    """Store messages in their order, and wait for an answer now and then."""
+    """Store messages in order, and wait for an acknowledgement only once per batch."""
     for number, each in enumerate(messages, start=1):
-        if number % _BATCH and number < len(messages):
+        if number % _MESSAGES_PER_BATCH and number < len(messages):
             await log.connection.publish(each.subject, each.data)
         else:
             await log.append([(each.subject, each.data)])
 
 
-async def snapshot(log: JetStream) -> State:
-    """Store a snapshot of the log's end, and the cycle after it, which bears it out."""
+async def store_snapshot(log: JetStream) -> State:
+    """Store a snapshot of the end of the log, and return its state.
+
+    Readers validate a snapshot against the next cycle, so this also appends a heartbeat cycle.
+    """
     state = State()
     await fold(log, state, await Ends.of(log))
     infos = {stream: await log.info(stream) for stream in Stream}
@@ -81,119 +88,126 @@ async def snapshot(log: JetStream) -> State:
 
 
 @contextlib.asynccontextmanager
-async def served(url: str) -> AsyncGenerator[tuple[Page, int], None]:
-    """A running ``mcs ui``: a client for it, and its process id."""
+async def start_web_ui(url: str) -> AsyncGenerator[tuple[WebClient, int], None]:
+    """Start `mcs ui`, and yield an HTTP client for it and its process id."""
     command = ["-m", "mcs", "ui", "--nats", url, "--listen", "127.0.0.1:0"]
     process = await asyncio.create_subprocess_exec(
         sys.executable, *command, stdout=asyncio.subprocess.PIPE
     )
     assert process.stdout is not None
     try:
-        found = re.search(r"http://\S+", (await process.stdout.readline()).decode())
-        assert found is not None, "mcs ui did not start"
-        async with aiohttp.ClientSession(found[0], read_bufsize=2**26) as client:
+        match = re.search(r"http://\S+", (await process.stdout.readline()).decode())
+        assert match is not None, "mcs ui did not start"
+        async with aiohttp.ClientSession(match[0], read_bufsize=2**26) as client:
             yield client, process.pid
     finally:
         process.terminate()
         await process.wait()
 
 
-async def follow(page: Page) -> AsyncGenerator[dict[str, Any], None]:
-    """The news that a page gets."""
-    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as answer:
-        async for line in answer.content:
+async def stream_updates(page: WebClient) -> AsyncGenerator[dict[str, Any], None]:
+    """Yield the live updates that the server pushes to a browser."""
+    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as response:
+        async for line in response.content:
             if line.startswith(b"data: "):
                 yield json.loads(line[6:])
 
 
-async def timed(work: Awaitable[T]) -> tuple[float, T]:
-    """Milliseconds of some work, and its result."""
+async def measure_ms(work: Awaitable[T]) -> tuple[float, T]:
+    """Await `work`, and return its duration in milliseconds and its result."""
     began = time.perf_counter()
     result = await work
     return 1000 * (time.perf_counter() - began), result
 
 
-def cpu_ms(pid: int) -> float:
-    """CPU time of a process so far."""
+def read_cpu_ms(pid: int) -> float:
+    """Return the user and system CPU time that a process has used, in milliseconds."""
+    # The command name may contain spaces, so count the fields from its closing parenthesis.
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return 1000 * (int(fields[11]) + int(fields[12])) / _TICKS
+    return 1000 * (int(fields[11]) + int(fields[12])) / _CLOCK_TICKS_PER_S
 
 
-def resident_mib(pid: int) -> float:
-    """Memory of a process."""
+def read_resident_mib(pid: int) -> float:
+    """Return the resident memory of a process, in MiB."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * _PAGE_BYTES / 2**20
 
 
-async def get(page: Page, what: str, **parameters: str) -> Any:
-    """An answer of the server."""
-    async with page.get(f"/api/{what}", params=parameters) as answer:
-        data = await answer.json()
-        assert answer.status == 200, data
+async def get(page: WebClient, route: str, **parameters: str) -> Any:
+    """Send a GET request to a route of the web UI's API, and return the JSON response."""
+    async with page.get(f"/api/{route}", params=parameters) as response:
+        data = await response.json()
+        assert response.status == 200, data
         return data
 
 
-async def past(report: Report, recording: Recording, rounds: int) -> None:
-    """Measure moments and stories of a long log."""
-    chance = random.Random(1)
+async def measure_history_queries(report: Report, recording: Recording, rounds: int) -> None:
+    """Measure the start-up of the web UI, and its queries about the history of a long log."""
+    rng = random.Random(1)
     async with embedded_server() as server:
         log = await connect(server.url)
         await apply_streams(log)
         print_progress(f"copying {recording.events:,} events to nats-server")
-        await copy(log, recording)
-        state = await snapshot(log)
+        await copy_recording(log, recording)
+        state = await store_snapshot(log)
         ends = await Ends.of(log)
         began = time.perf_counter()
-        async with served(server.url) as (page, pid), contextlib.aclosing(follow(page)) as news:
-            await anext(news)
+        async with (
+            start_web_ui(server.url) as (page, pid),
+            contextlib.aclosing(stream_updates(page)) as updates,
+        ):
+            await anext(updates)
             report.add("start: the present", 1000 * (time.perf_counter() - began), "ms")
-            async for each in news:
+            async for each in updates:
+                # `read` is the fraction of the log's history that the server has read.
                 if each["read"] == 1:
                     break
             read_s = time.perf_counter() - began
             report.add("start: the whole past", recording.events / read_s, "events/s")
-            await news.aclose()
-            moments = [
-                chance.randrange(ends.observations // 10, ends.observations) for _ in range(rounds)
+            await updates.aclose()
+            sequences = [
+                rng.randrange(ends.observations // 10, ends.observations) for _ in range(rounds)
             ]
-            took = [(await timed(get(page, "moment", at=f"obs:{at}")))[0] for at in moments]
-            floor = median([(await timed(again(state)))[0] for _ in range(5)])
-            report.add("moment: p50", median(took), "ms", floor)
-            report.add("moment: p99", percentile(took, 99), "ms", floor)
-            await pods(report, log, page, recording, rounds)
-            report.add("memory", resident_mib(pid), "MiB")
+            latencies_ms = [
+                (await measure_ms(get(page, "moment", at=f"obs:{at}")))[0] for at in sequences
+            ]
+            floor = median([(await measure_ms(round_trip_state(state)))[0] for _ in range(5)])
+            report.add("moment: p50", median(latencies_ms), "ms", floor)
+            report.add("moment: p99", percentile(latencies_ms, 99), "ms", floor)
+            await measure_pod_queries(report, log, page, recording, rounds)
+            report.add("memory", read_resident_mib(pid), "MiB")
         await log.close()
 
 
-async def again(state: State) -> None:
-    """The least work for a moment: decode a state and encode it."""
+async def round_trip_state(state: State) -> None:
+    """Serialize, restore and serialize a state, as the baseline for a point-in-time query."""
     dump(restore(dump(state)))
 
 
-async def pods(
-    report: Report, log: JetStream, page: Page, recording: Recording, rounds: int
+async def measure_pod_queries(
+    report: Report, log: JetStream, page: WebClient, recording: Recording, rounds: int
 ) -> None:
-    """Measure the stories of pods, of which one came early, one late …"""
+    """Measure requests for the history of pods that are spread evenly over the log."""
     placed = [each for each in recording.messages[Stream.DECISIONS] if b'"pod.placed"' in each.data]
-    took, floors = [], []
+    latencies_ms, floors = [], []
     for number in range(rounds):
         stored = placed[len(placed) * (2 * number + 1) // (2 * rounds)]
         event = next(each for each in json.loads(stored.data)["events"] if "placement" in each)
         name = f"{event['namespace']}/{event['name']}"
-        story_ms, stories = await timed(get(page, "pod", pod=name))
-        floor_ms, _ = await timed(_read(log, stories[0]["events"]))
-        took.append(story_ms)
+        story_ms, stories = await measure_ms(get(page, "pod", pod=name))
+        floor_ms, _ = await measure_ms(_fetch_messages(log, stories[0]["events"]))
+        latencies_ms.append(story_ms)
         floors.append(floor_ms)
-    report.add("pod: p50", median(took), "ms", median(floors))
-    report.add("pod: p99", percentile(took, 99), "ms", median(floors))
+    report.add("pod: p50", median(latencies_ms), "ms", median(floors))
+    report.add("pod: p99", percentile(latencies_ms, 99), "ms", median(floors))
 
 
-async def _read(log: JetStream, events: list[Any]) -> None:
+async def _fetch_messages(log: JetStream, events: list[Any]) -> None:
     for each in events:
         assert await log.get(Stream(each["stream"]), each["sequence"]) is not None
 
 
-async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
-    """Measure how fast changes come to a page, and what a hundred pages cost."""
+async def measure_live_updates(report: Report, clusters: int, nodes: int, rounds: int) -> None:
+    """Measure the latency of live updates, and their CPU cost with 100 connected browsers."""
     case = f"{clusters} clusters of {nodes:,} nodes"
     async with embedded_server() as server:
         log = await connect(server.url)
@@ -210,8 +224,11 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
             written.clear()
         reader = await log.read(Stream.OBSERVATIONS, after=feed.sequence)
         shape = generate_shapes(1)[0]
-        async with served(server.url) as (page, pid), contextlib.aclosing(follow(page)) as news:
-            async for each in news:
+        async with (
+            start_web_ui(server.url) as (page, pid),
+            contextlib.aclosing(stream_updates(page)) as updates,
+        ):
+            async for each in updates:
                 if each["read"] == 1 and each["picture"].get("observation") == feed.sequence:
                     break
             feed.resync("c0001", subjects.PROXY, ())
@@ -224,24 +241,24 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
                 while reader.position < feed.sequence:
                     await reader.next()
                 bare = time.perf_counter()
-                async for each in news:
+                async for each in updates:
                     if each["picture"].get("observation") == feed.sequence:
                         break
                 return 1000 * (time.perf_counter() - began), 1000 * (bare - began)
 
             async def cost() -> float:
-                before = cpu_ms(pid)
+                before = read_cpu_ms(pid)
                 for _ in range(rounds):
                     await change()
                     await asyncio.sleep(0.1)
-                return (cpu_ms(pid) - before) / rounds
+                return (read_cpu_ms(pid) - before) / rounds
 
             changes = [await change() for _ in range(rounds)]
-            took, floors = zip(*changes, strict=True)
-            report.add(f"live, {case}: p50", median(took), "ms", median(floors))
-            report.add(f"live, {case}: p99", percentile(took, 99), "ms", median(floors))
+            latencies_ms, floors = zip(*changes, strict=True)
+            report.add(f"live, {case}: p50", median(latencies_ms), "ms", median(floors))
+            report.add(f"live, {case}: p99", percentile(latencies_ms, 99), "ms", median(floors))
             one = await cost()
-            others = [asyncio.create_task(_watch(page)) for _ in range(99)]
+            others = [asyncio.create_task(_discard_updates(page)) for _ in range(99)]
             await asyncio.sleep(2)
             report.add(f"100 pages, {case}: CPU for a change", await cost(), "ms", one)
             for other in others:
@@ -251,9 +268,9 @@ async def live(report: Report, clusters: int, nodes: int, rounds: int) -> None:
         await log.close()
 
 
-async def _watch(page: Page) -> None:
-    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as answer:
-        async for _ in answer.content.iter_any():
+async def _discard_updates(page: WebClient) -> None:
+    async with page.get("/api/live", timeout=aiohttp.ClientTimeout(total=None)) as response:
+        async for _ in response.content.iter_any():
             pass
 
 
@@ -269,8 +286,8 @@ def main() -> None:
     if options.short:
         events, clusters, nodes, rounds = 100_000, 10, 500, 10
     report = Report("page")
-    asyncio.run(past(report, recorded(events), rounds))
-    asyncio.run(live(report, clusters, nodes, rounds))
+    asyncio.run(measure_history_queries(report, recorded(events), rounds))
+    asyncio.run(measure_live_updates(report, clusters, nodes, rounds))
     report.show()
 
 

@@ -1,10 +1,10 @@
-"""Generates a long log of a busy federation deterministically, with decisions by the real core.
+"""Deterministic generator for the log of a busy federation, with real scheduler decisions.
 
-There are eight clusters with forty nodes each. Every second of log time has heartbeats, local pods
-that are created and deleted, and proxies that arrive, are placed by ``schedule``, run and end, with
-realistic statuses and manifests. Events are grouped into frames as by the publisher: those of a
-burst together, single ones alone. The log is stored as an export, so every command can read it:
-``mcs verify --log FOLDER``.
+There are eight clusters with forty nodes each. Each simulated second contains heartbeats, ordinary
+pods that are created and deleted, and proxies that arrive, are placed by `schedule`, run and end.
+Events are grouped into frames as an agent's publisher groups them, so a burst shares one frame.
+
+The log is cached as an export, which every command can read, such as `mcs verify --log FOLDER`.
 """
 
 from __future__ import annotations
@@ -57,10 +57,11 @@ from mcs.projections.state import RULES, State
 from mcs.query.audit.export import export
 from mcs.testing.event_log import MemoryBroker
 
-GENERATION: Final = 5  # increase it when the same number of events gives another log
+# This number is part of the cache key. Increase it whenever the generator's output changes.
+GENERATION: Final = 5
 _CLUSTERS: Final = tuple(f"c{number}" for number in range(1, 9))
 _NODES: Final = 40
-_NS: Final = 1_000_000_000
+_NS_PER_S: Final = 1_000_000_000
 _STATUS: Final = msgspec.Raw(
     json.dumps(
         {
@@ -85,14 +86,14 @@ _STATUS: Final = msgspec.Raw(
 
 
 class Recording:
-    """Messages of both streams, and the number of events in them."""
+    """The messages of both streams, and the number of events in them."""
 
     def __init__(self) -> None:
         self.messages: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
         self.events = 0
 
     def broker(self) -> MemoryBroker:
-        """The recording as a log in memory."""
+        """Return a new in-memory broker that contains the recorded messages."""
         broker = MemoryBroker(SystemClock())
         for stream, messages in self.messages.items():
             for stored in messages:
@@ -100,19 +101,19 @@ class Recording:
         return broker
 
 
-class _Writer(ObservationWriter):
-    """Records what it writes, and what the scheduler's core decides in each cycle."""
+class _RecordingWriter(ObservationWriter):
+    """A writer that records observations, and runs the scheduler's core on them."""
 
     def __init__(self, seed: int) -> None:
-        super().__init__(self._observed)
+        super().__init__(self._fold_observation)
         self.recording = Recording()
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self.state = State()
         activated = PolicyActivated(rules=RULES, schema=SCHEMA, version="bench", policy=Policy())
         self._append((SchedulerClaimed(term=1, id="bench"), activated))
 
     def cycle(self) -> tuple[Decision, ...]:
-        """One scheduling cycle; a heartbeat if nothing is to be decided."""
+        """Run a scheduling cycle, and return its decisions. An empty cycle writes a heartbeat."""
         events = schedule(self.state)
         self._append(events or (SchedulerHeartbeat(),))
         return events
@@ -125,7 +126,7 @@ class _Writer(ObservationWriter):
             self._record(Stored(sequence, subject, self.now_ns, data))
             self.state.decide(sequence, subject, data, frame)
 
-    def _observed(self, stored: Stored) -> None:
+    def _fold_observation(self, stored: Stored) -> None:
         self.state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
         self._record(stored)
 
@@ -134,33 +135,33 @@ class _Writer(ObservationWriter):
         self.recording.events = self.events
 
 
-class _Federation:
-    """Generates the events, second by second."""
+class _EventGenerator:
+    """A generator of the observations that the agents of all clusters would write."""
 
-    def __init__(self, writer: _Writer) -> None:
-        self._writer, self._chance = writer, writer.chance
+    def __init__(self, writer: _RecordingWriter) -> None:
+        self._writer, self._rng = writer, writer.rng
         self._pods: dict[str, deque[str]] = {cluster: deque() for cluster in _CLUSTERS}
         self._running: deque[PodPlaced] = deque()
         self._serial = 0
         for cluster in _CLUSTERS:
             writer.join(cluster)
-            writer.resync(cluster, subjects.CAPACITY, map(_node, range(_NODES)))
+            writer.resync(cluster, subjects.CAPACITY, map(_build_node_observed, range(_NODES)))
             writer.resync(cluster, subjects.PROXY, ())
 
-    def second(self) -> None:
-        """One second of log time: heartbeats, pods, a burst of proxies, and four cycles."""
+    def generate_second(self) -> None:
+        """Generate one second of the log, with heartbeats and four scheduling cycles."""
         for cluster in _CLUSTERS:
-            self._heartbeat(cluster)
+            self._write_heartbeat(cluster)
         for _ in range(4):
             for cluster in _CLUSTERS:
-                self._local_pods(cluster)
-            self._arrive(self._chance.choice(_CLUSTERS), self._chance.choice((1, 1, 4, 32)))
-            self._act(self._writer.cycle())
+                self._churn_ordinary_pods(cluster)
+            self._add_proxies(self._rng.choice(_CLUSTERS), self._rng.choice((1, 1, 4, 32)))
+            self._start_delegates(self._writer.cycle())
             while len(self._running) > 600:
-                self._end(self._running.popleft())
-            self._writer.now_ns += _NS // 5
+                self._finish_pod(self._running.popleft())
+            self._writer.now_ns += _NS_PER_S // 5
 
-    def _heartbeat(self, cluster: str) -> None:
+    def _write_heartbeat(self, cluster: str) -> None:
         totals = {"cpu": 640_000, "memory": 40 * 64 * GIB, "pods": 4400}
         self._writer.observe(
             cluster,
@@ -175,13 +176,13 @@ class _Federation:
             ),
         )
 
-    def _local_pods(self, cluster: str) -> None:
-        """Create some local pods and delete as many; sometimes change a node."""
+    def _churn_ordinary_pods(self, cluster: str) -> None:
+        """Create some ordinary pods, delete the oldest beyond 400, and sometimes report a node."""
         events: list[Observation] = []
-        for _ in range(self._chance.choice((1, 2, 6))):
+        for _ in range(self._rng.choice((1, 2, 6))):
             self._serial += 1
             uid = f"pod-{self._serial:08d}-7d88-4aab-9e9c-5fac945d0000"
-            node = f"n{self._chance.randrange(_NODES)}"
+            node = f"n{self._rng.randrange(_NODES)}"
             requests = {"cpu": 100, "memory": GIB // 8}
             name = f"web-{self._serial}"
             events.append(
@@ -190,11 +191,12 @@ class _Federation:
             self._pods[cluster].append(uid)
         while len(self._pods[cluster]) > 400:
             events.append(PodGone(uid=self._pods[cluster].popleft()))
-        if self._chance.random() < 0.05:
-            events.append(_node(self._chance.randrange(_NODES)))
+        if self._rng.random() < 0.05:
+            events.append(_build_node_observed(self._rng.randrange(_NODES)))
         self._writer.observe(cluster, subjects.CAPACITY, *events)
 
-    def _arrive(self, source: str, count: int) -> None:
+    def _add_proxies(self, source: str, count: int) -> None:
+        """Report `count` new proxies in the source cluster."""
         events = []
         for _ in range(count):
             self._serial += 1
@@ -205,14 +207,14 @@ class _Federation:
                     namespace="default",
                     name=name,
                     created="2026-01-01T00:00:00Z",
-                    digest=f"{self._chance.getrandbits(128):032x}",
+                    digest=f"{self._rng.getrandbits(128):032x}",
                     requests={"cpu": 250, "memory": GIB // 2},
                 )
             )
         self._writer.observe(source, subjects.PROXY, *events)
 
-    def _act(self, decided: tuple[Decision, ...]) -> None:
-        """Act as the targets: delegates are pending, then bound, then running."""
+    def _start_delegates(self, decided: tuple[Decision, ...]) -> None:
+        """Report the delegate of each new placement as pending, then bound, then running."""
         by_channel: dict[tuple[str, str], list[PodPlaced]] = {}
         for event in decided:
             assert not isinstance(event, PlacementWithdrawn), "nothing is withdrawn in this log"
@@ -220,17 +222,21 @@ class _Federation:
                 by_channel.setdefault((event.target, event.source), []).append(event)
                 self._running.append(event)
         for placed in by_channel.values():
-            self._say(placed, Phase.PENDING)
-            self._say(placed, Phase.PENDING, bound=True)
-            self._say(placed, Phase.RUNNING, bound=True)
+            self._report_delegates(placed, Phase.PENDING)
+            self._report_delegates(placed, Phase.PENDING, bound=True)
+            self._report_delegates(placed, Phase.RUNNING, bound=True)
 
-    def _say(self, placed: list[PodPlaced], phase: Phase, *, bound: bool = False) -> None:
+    def _report_delegates(
+        self, placed: list[PodPlaced], phase: Phase, *, bound: bool = False
+    ) -> None:
         target, channel = placed[0].target, subjects.delegate_channel(placed[0].source)
-        events = [_delegate(each, phase, each.node if bound else "") for each in placed]
+        events = [
+            _build_delegate_observed(each, phase, each.node if bound else "") for each in placed
+        ]
         self._writer.observe(target, channel, *events)
 
-    def _end(self, placed: PodPlaced) -> None:
-        self._say([placed], Phase.SUCCEEDED, bound=True)
+    def _finish_pod(self, placed: PodPlaced) -> None:
+        self._report_delegates([placed], Phase.SUCCEEDED, bound=True)
         name = {"namespace": placed.namespace, "name": placed.name}
         gone = ProxyGone(uid=placed.uid, **name)
         self._writer.observe(placed.source, subjects.PROXY, gone)
@@ -240,31 +246,32 @@ class _Federation:
 
 
 def recorded(events: int) -> Recording:
-    """A log of about this many events, from the cache or generated now."""
+    """Return a log with at least this many events, and generate it if it is not cached."""
     folder = Path(tempfile.gettempdir()) / f"mcs-bench-log-{GENERATION}-{SCHEMA}.{RULES}-{events}"
     if not (folder / "whole").exists():
         shutil.rmtree(folder, ignore_errors=True)
-        print_progress(f"making a log of {events:,} events in {folder}")
-        _keep(_made(events), folder)
+        print_progress(f"generating a log of {events:,} events in {folder}")
+        _write_cache(_generate(events), folder)
     print_progress(f"reading {folder}")
-    return asyncio.run(_read(folder))
+    return asyncio.run(_read_cache(folder))
 
 
-def _made(events: int) -> Recording:
-    writer = _Writer(seed=4)
-    federation = _Federation(writer)
+def _generate(events: int) -> Recording:
+    writer = _RecordingWriter(seed=4)
+    federation = _EventGenerator(writer)
     while writer.recording.events < events:
-        federation.second()
+        federation.generate_second()
     return writer.recording
 
 
-def _keep(recording: Recording, folder: Path) -> None:
+def _write_cache(recording: Recording, folder: Path) -> None:
     with open_archive(folder, SystemClock()) as archive:
         asyncio.run(export(recording.broker().connect(), archive))
+    # This marker file is written last, so an interrupted export is never used as a cache.
     (folder / "whole").write_text(f"{recording.events}\n")
 
 
-async def _read(folder: Path) -> Recording:
+async def _read_cache(folder: Path) -> Recording:
     log, recording = open_folder(folder), Recording()
     for stream in Stream:
         reader, last = await log.read(stream), (await log.info(stream)).last
@@ -275,7 +282,7 @@ async def _read(folder: Path) -> Recording:
     return recording
 
 
-def _node(number: int) -> NodeObserved:
+def _build_node_observed(number: int) -> NodeObserved:
     return NodeObserved(
         name=f"n{number}",
         allocatable={"cpu": 16_000, "memory": 64 * GIB, "pods": 110},
@@ -283,7 +290,7 @@ def _node(number: int) -> NodeObserved:
     )
 
 
-def _delegate(placed: PodPlaced, phase: Phase, node: str) -> DelegateObserved:
+def _build_delegate_observed(placed: PodPlaced, phase: Phase, node: str) -> DelegateObserved:
     return DelegateObserved(
         placement=placed.placement,
         namespace=placed.namespace,

@@ -1,11 +1,11 @@
-"""Measures replaying and verifying a long log, and deciding it again.
+"""Benchmark of replaying, verifying and simulating a long log.
 
     python -m bench.replay [--short] [--events N] [--profile FILE]
 
-The log (``bench.recorded``) is generated once and cached in the temporary folder. It is read into
-memory first. Then the functions behind ``mcs status``, ``verify`` and ``what-if`` fold it from
-there, without a disk or a server. Seconds are CPU time. The floor is msgspec decoding the same
-frames into the same structs.
+The log of `bench.recorded` is generated once and cached in the temporary folder. It is read into
+memory first, so the functions behind `mcs status`, `mcs verify` and `mcs what-if` use neither a
+disk nor a server. All durations are CPU time. The baseline is msgspec decoding the same frames into
+the same structs.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ _observations = msgspec.json.Decoder(ObservationFrame)
 _decisions = msgspec.json.Decoder(DecisionFrame)
 
 
-def decode(recording: Recording) -> float:
-    """Seconds to decode every frame."""
+def measure_decoding(recording: Recording) -> float:
+    """Return the CPU seconds that it takes to decode every frame."""
     began = time.process_time()
     for stored in recording.messages[Stream.OBSERVATIONS]:
         _observations.decode(stored.data)
@@ -42,8 +42,8 @@ def decode(recording: Recording) -> float:
     return time.process_time() - began
 
 
-def replay(recording: Recording, into: State | None = None) -> float:
-    """Seconds to fold the log to its end, as ``mcs status`` does, or ``into`` a given state."""
+def measure_replay(recording: Recording, into: State | None = None) -> float:
+    """Return the CPU seconds that it takes to fold the log into `into`, or into a new state."""
 
     async def run() -> float:
         log, state = recording.broker().connect(), into or State()
@@ -56,25 +56,30 @@ def replay(recording: Recording, into: State | None = None) -> float:
     return asyncio.run(run())
 
 
-def verified(recording: Recording) -> tuple[float, int, int]:
-    """Seconds to verify the log, and the number of decisions and cycles."""
+def measure_verify(recording: Recording) -> tuple[float, int, int]:
+    """Verify the log, and return the CPU seconds and the numbers of decisions and cycles."""
 
     async def run() -> tuple[float, int, int]:
         log = recording.broker().connect()
         gc.collect()
         began = time.process_time()
-        found = await verify(log, now_s=0)
+        result = await verify(log, now_s=0)
         seconds = time.process_time() - began
-        assert found.whole, found.differences
-        return seconds, found.counts.derived_decisions, found.counts.derived
+        assert result.whole, result.differences
+        return seconds, result.counts.derived_decisions, result.counts.derived
 
     return asyncio.run(run())
 
 
-def decided_again(recording: Recording) -> tuple[float, float, int]:
-    """Seconds to read the log for ``mcs what-if``, and for each of its runs; the number of pods."""
+def measure_what_if(recording: Recording) -> tuple[float, float, int]:
+    """Measure `mcs what-if` on the log.
+
+    Returns:
+        The CPU seconds for reading the log, the CPU seconds for one simulation, and the number of
+        simulated pods.
+    """
     recorder = Recorder(begin_ms=0)
-    read_s = replay(recording, State(recorder))
+    read_s = measure_replay(recording, State(recorder))
     demand = recorder.recording(0)
     gc.collect()
     began = time.process_time()
@@ -82,12 +87,12 @@ def decided_again(recording: Recording) -> tuple[float, float, int]:
     return read_s, time.process_time() - began, len(outcome.runs)
 
 
-def profiled(path: str, work: Callable[[], object]) -> None:
-    """Run ``work`` under cProfile; read the file with ``python -m pstats`` or snakeviz."""
+def write_profile(path: str, work: Callable[[], object]) -> None:
+    """Run `work` under cProfile, and write a file for `python -m pstats` or snakeviz."""
     profile = cProfile.Profile()
     profile.runcall(work)
     profile.dump_stats(path)
-    print_progress(f"profile in {path}")
+    print_progress(f"wrote the profile to {path}")
 
 
 def main() -> None:
@@ -96,12 +101,13 @@ def main() -> None:
     events = 100_000 if options.short else options.events
     recording = recorded(events)
     if options.profile:
-        profiled(options.profile, lambda: replay(recording))
+        write_profile(options.profile, lambda: measure_replay(recording))
         return
     rounds = range(options.rounds)
-    pairs = [(decode(recording), replay(recording)) for _ in rounds]  # alternately
+    # The measurements alternate, so that a busy machine slows both equally.
+    pairs = [(measure_decoding(recording), measure_replay(recording)) for _ in rounds]
     floor, folded = (median(times) for times in zip(*pairs, strict=True))
-    seconds, decisions, cycles = verified(recording)
+    seconds, decisions, cycles = measure_verify(recording)
     report = Report("replay")
     count = recording.events
     messages = sum(len(each) for each in recording.messages.values())
@@ -110,9 +116,9 @@ def main() -> None:
     report.add("verify", decisions / seconds, "decisions/s")
     report.add("verify", cycles / seconds, "cycles/s")
     report.add("verify", count / seconds, "events/s", count / folded)
-    read_s, again_s, pods = decided_again(recording)
+    read_s, simulate_s, pods = measure_what_if(recording)
     report.add("what-if: reading, a pod", 1e6 * read_s / pods, "us", 1e6 * floor / pods)
-    report.add("what-if: each run, a pod", 1e6 * again_s / pods, "us", 1e6 * floor / pods)
+    report.add("what-if: each run, a pod", 1e6 * simulate_s / pods, "us", 1e6 * floor / pods)
     report.show()
 
 

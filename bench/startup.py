@@ -1,11 +1,10 @@
-"""Measures a scheduler's start from a snapshot and the messages after it.
+"""Benchmark of a scheduler's start from a snapshot and the messages after it.
 
     python -m bench.startup [--short] [--tail 100000] [--pods 15000]
 
-The log is that of ``bench.replay``; the snapshot is of the cycle with about ``--tail`` events after
-it. Folding is measured in CPU seconds on the in-memory log, saving and loading in wall time on a
-real nats-server. Then a large state is measured: the size of its snapshot, and how long the
-scheduler pauses to take it.
+The log comes from `bench.recorded`, and the snapshot is taken about `--tail` events before its end.
+Folding is measured in CPU time on the in-memory log. Saving and loading are measured in wall time
+on a real nats-server. The benchmark also measures the snapshot of a large state with `--pods` pods.
 """
 
 from __future__ import annotations
@@ -18,8 +17,8 @@ import zlib
 from collections.abc import Callable
 from typing import TypeVar
 
-from bench.recorded import _CLUSTERS, Recording, _Federation, _Writer, recorded
-from bench.replay import decode
+from bench.recorded import _CLUSTERS, Recording, _EventGenerator, _RecordingWriter, recorded
+from bench.replay import measure_decoding
 from bench.report import Report, median, parse_arguments, print_progress
 from mcs.adapters.nats.event_log import connect
 from mcs.adapters.nats.object_store import JetStreamSnapshots
@@ -40,36 +39,39 @@ T = TypeVar("T")
 _MIB = 1 << 20
 
 
-class _Taken(Exception):
-    """Stops a fold at the wanted cycle."""
+class _SnapshotTaken(Exception):
+    """A signal that stops the fold once the snapshot has been taken."""
 
 
-def timed(work: Callable[[], T], clock: Callable[[], float] = time.process_time) -> tuple[float, T]:
-    """Seconds of some work, and its result."""
+def measure_seconds(
+    work: Callable[[], T], clock: Callable[[], float] = time.process_time
+) -> tuple[float, T]:
+    """Call `work`, and return its duration in seconds and its result."""
     gc.collect()
     began = clock()
     result = work()
     return clock() - began, result
 
 
-async def infos_of(log: EventLog) -> dict[Stream, StreamInfo]:
+async def fetch_stream_infos(log: EventLog) -> dict[Stream, StreamInfo]:
+    """Return the current `StreamInfo` of both streams."""
     return {stream: await log.info(stream) for stream in Stream}
 
 
-async def snapshot_before(recording: Recording, tail: int) -> tuple[bytes, Recording]:
-    """A snapshot of the first cycle with at most ``tail`` events after it, and these messages."""
+async def take_snapshot_before_tail(recording: Recording, tail: int) -> tuple[bytes, Recording]:
+    """Return a snapshot from about `tail` events before the end, and the messages after it."""
     log = recording.broker().connect()
-    infos, ends = await infos_of(log), await Ends.of(log)
+    infos, ends = await fetch_stream_infos(log), await Ends.of(log)
     total = sum(len(messages) for messages in recording.messages.values())
-    behind = total - int(total * tail / recording.events)
+    snapshot_position = total - int(total * tail / recording.events)
     taken: list[bytes] = []
 
     def before_cycle(state: State, _: DecisionFrame) -> None:
-        if state.position >= behind:
+        if state.position >= snapshot_position:
             taken.append(pack(state, infos, time.time()))
-            raise _Taken
+            raise _SnapshotTaken
 
-    with contextlib.suppress(_Taken):
+    with contextlib.suppress(_SnapshotTaken):
         await fold(log, State(CycleListener(before_cycle)), ends)
     head, _ = unpack(taken[0])
     rest = Recording()
@@ -77,11 +79,11 @@ async def snapshot_before(recording: Recording, tail: int) -> tuple[bytes, Recor
         Stream.DECISIONS: recording.messages[Stream.DECISIONS][head.decided.sequence :],
         Stream.OBSERVATIONS: recording.messages[Stream.OBSERVATIONS][head.observed.sequence :],
     }
-    rest.events = sum(_events(rest))
+    rest.events = sum(_count_events_per_frame(rest))
     return taken[0], rest
 
 
-def _events(recording: Recording) -> list[int]:
+def _count_events_per_frame(recording: Recording) -> list[int]:
     observed = recording.messages[Stream.OBSERVATIONS]
     decided = recording.messages[Stream.DECISIONS]
     return [
@@ -90,10 +92,10 @@ def _events(recording: Recording) -> list[int]:
     ]
 
 
-async def start(recording: Recording, packed: bytes) -> tuple[float, float]:
-    """Seconds to restore the snapshot, and seconds to fold the messages after it."""
+async def measure_start(recording: Recording, packed: bytes) -> tuple[float, float]:
+    """Return the CPU seconds for restoring the snapshot, and for folding the messages after it."""
     log = recording.broker().connect()
-    infos, ends = await infos_of(log), await Ends.of(log)
+    infos, ends = await fetch_stream_infos(log), await Ends.of(log)
     snapshots = MemorySnapshots({"a": packed})
     gc.collect()
     began = time.process_time()
@@ -104,19 +106,19 @@ async def start(recording: Recording, packed: bytes) -> tuple[float, float]:
     return taken - began, time.process_time() - taken
 
 
-def big_state(pods: int) -> State:
-    """The state of a federation with this many running delegates."""
+def build_large_state(pods: int) -> State:
+    """Return the state of a federation with at least this many running delegates."""
     print_progress(f"placing {pods:,} pods")
-    writer = _Writer(seed=4)
-    federation = _Federation(writer)
+    writer = _RecordingWriter(seed=4)
+    federation = _EventGenerator(writer)
     while len(writer.state.ledger.placements) < pods:
-        federation._arrive(writer.chance.choice(_CLUSTERS), 250)  # noqa: SLF001 (of this bench)
-        federation._act(writer.cycle())  # noqa: SLF001 (as above)
+        federation._add_proxies(writer.rng.choice(_CLUSTERS), 250)  # noqa: SLF001
+        federation._start_delegates(writer.cycle())  # noqa: SLF001
     return writer.state
 
 
-async def stored(report: Report, case: str, packed: bytes) -> None:
-    """Measure saving to and loading from a real nats-server."""
+async def measure_storage(report: Report, case: str, packed: bytes) -> None:
+    """Measure how long it takes to save a snapshot to a real nats-server, and to load it."""
     async with embedded_server() as server:
         log = await connect(server.url)
         await apply_streams(log)
@@ -131,16 +133,19 @@ async def stored(report: Report, case: str, packed: bytes) -> None:
     report.add(f"{case}: load from NATS", (loaded - saved) * 1e3, "ms")
 
 
-def weighed(report: Report, case: str, state: State) -> bytes:
-    """Report size and time to write in a forked process (its pause: ``bench.scale``)."""
+def measure_snapshot(report: Report, case: str, state: State) -> bytes:
+    """Report the size of a state's snapshot and the time to write and restore it, and return it.
+
+    A scheduler writes snapshots in a forked process. `bench.scale` measures the pause of that fork.
+    """
     infos = {stream: StreamInfo(1, 1, "bench") for stream in Stream}
-    writing = [timed(lambda: pack(state, infos, 0.0)) for _ in range(3)]
+    writing = [measure_seconds(lambda: pack(state, infos, 0.0)) for _ in range(3)]
     packed = writing[-1][1]
-    small = zlib.compress(packed, 1)
+    compressed = zlib.compress(packed, 1)
     report.add(f"{case}: size", len(packed) / _MIB, "MiB")
-    report.add(f"{case}: size stored", len(small) / _MIB, "MiB")
+    report.add(f"{case}: size stored", len(compressed) / _MIB, "MiB")
     report.add(f"{case}: write", median([took for took, _ in writing]) * 1e3, "ms")
-    restored = median([timed(lambda: unpack(packed))[0] for _ in range(3)])
+    restored = median([measure_seconds(lambda: unpack(packed))[0] for _ in range(3)])
     report.add(f"{case}: restore and check", restored * 1e3, "ms")
     return packed
 
@@ -151,18 +156,20 @@ def main() -> None:
     tail = 20_000 if options.short else options.tail
     recording = recorded(100_000 if options.short else 1_000_000)
     report = Report("startup")
-    packed, rest = asyncio.run(snapshot_before(recording, tail))
+    packed, rest = asyncio.run(take_snapshot_before_tail(recording, tail))
     rounds = range(options.rounds)
-    runs = [(decode(rest), *asyncio.run(start(recording, packed))) for _ in rounds]
+    runs = [
+        (measure_decoding(rest), *asyncio.run(measure_start(recording, packed))) for _ in rounds
+    ]
     floor, taking, folding = (median(times) for times in zip(*runs, strict=True))
     case = f"tail of {rest.events:,} events"
     report.add(f"{case}: snapshot and fold", taking + folding, "s", floor)
     report.add(f"{case}: fold", rest.events / folding, "events/s", rest.events / floor)
-    weighed(report, "state of this log", unpack(packed)[1])
-    asyncio.run(stored(report, "state of this log", packed))
+    measure_snapshot(report, "state of this log", unpack(packed)[1])
+    asyncio.run(measure_storage(report, "state of this log", packed))
     pods = 2_000 if options.short else options.pods
-    big = weighed(report, f"{pods:,} pods", big_state(pods))
-    asyncio.run(stored(report, f"{pods:,} pods", big))
+    big = measure_snapshot(report, f"{pods:,} pods", build_large_state(pods))
+    asyncio.run(measure_storage(report, f"{pods:,} pods", big))
     report.show()
 
 

@@ -1,9 +1,9 @@
-"""What must be true at the end, when all faults have ended and nothing changes any more.
+"""Checks for the end of a run, when all faults are over and nothing changes any more.
 
-I2  Every proxy has finished like its delegate, is gone, or waits for a reason that is true now. No
-    delegate outlives its proxy, or uses the claim of another cluster.
-I5  The nodes and requests in the log are those of the clusters.
-I8  A proxy is placed, or gets a reason, within a bound (``check_answers``).
+- I2: Every proxy has finished like its delegate, is gone, or waits for a reason that is still true.
+  No delegate outlives its proxy or uses a volume claim of another cluster.
+- I5: The nodes and requests in the log match those in the clusters.
+- I8: Every proxy is placed, or gets a reason for waiting, before a deadline.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ BOUND_ELSEWHERE = "BoundElsewhere"
 
 
 class FinalState:
-    """Checks pods once, at the end."""
+    """A checker for the state of all proxies and delegates at the end of a run."""
 
     def __init__(
         self,
@@ -37,9 +37,9 @@ class FinalState:
         self._capacity, self._waiting = capacity, waiting
 
     def check(self, violations: Violations) -> None:
-        """I2."""
+        """Report every unfinished proxy and every orphaned delegate as a violation of I2."""
         for proxy in self._history.proxies.values():
-            for problem in self._problems(proxy) if not proxy.gone else ():
+            for problem in self._find_problems(proxy) if not proxy.gone else ():
                 violations.add("I2", f"proxy {proxy} {problem}")
         for delegates in self._history.delegates.values():
             for delegate in delegates:
@@ -47,10 +47,10 @@ class FinalState:
                     delegate.manifest["spec"]
                 ):
                     violations.add("I2", f"delegate {delegate} uses the claim of another cluster")
-                home = delegate.source in self._history.nodes
+                source_exists = delegate.source in self._history.nodes
                 if (
                     not delegate.gone
-                    and home
+                    and source_exists
                     and not delegate.local
                     and delegate.source not in self._logged.removed
                 ):
@@ -58,27 +58,28 @@ class FinalState:
                     if owner is None or owner.gone:
                         violations.add("I2", f"delegate {delegate} outlives its proxy")
 
-    def _problems(self, proxy: TrackedPod) -> Iterator[str]:
+    def _find_problems(self, proxy: TrackedPod) -> Iterator[str]:
         delegates = self._history.delegates.get(proxy.uid, [])
         running = [each for each in delegates if each.could_run]
         if proxy.deleting:
             finalizers = proxy.manifest["metadata"].get("finalizers")
             yield f"is still being deleted, with finalizers {finalizers}"
         elif proxy.ended:
-            yield from self._finished(proxy)
+            yield from self._compare_result(proxy)
             for delegate in running:
                 yield f"has ended, and its delegate {delegate} could run ({delegate.phase})"
         elif not proxy.node and proxy.local:
             conditions = (proxy.manifest.get("status") or {}).get("conditions") or ()
             if not any(each.get("reason") == "Unschedulable" for each in conditions):
-                yield "runs at home, and no scheduler says why it waits"
+                yield "is a local pod without a node, but is not marked Unschedulable"
         elif not proxy.node:
             yield from self._waiting.find_problems(proxy)
         else:
             shown = [f"{each} {each.phase}" for each in delegates]
             yield f"has not ended: it is {proxy.phase} on {proxy.node}, with {shown}"
 
-    def _finished(self, proxy: TrackedPod) -> Iterator[str]:
+    def _compare_result(self, proxy: TrackedPod) -> Iterator[str]:
+        """Yield the differences between a finished proxy and the result of its last delegate."""
         placements = self._logged.list_placements(proxy.uid)
         ends = [self._logged.ends.get(each.placement, "") for each in placements]
         reason = (proxy.manifest.get("status") or {}).get("reason", "")
@@ -94,11 +95,12 @@ class FinalState:
             yield f"is {proxy.phase}, but {placements[-1].placement} was reported as {ends[-1]}"
         for delegate in self._history.delegates.get(proxy.uid, []):
             if self._logged.was_never_reported(delegate):
-                continue  # another one was made (seed 56130)
+                # The proxy's result comes from a delegate that replaced this one (seed 56130).
+                continue
             if delegate.placement == placements[-1].placement and ends[-1] == proxy.phase:
-                mine, theirs = get_exit_codes(proxy), get_exit_codes(delegate)
-                if delegate.phase == proxy.phase and mine != theirs:
-                    yield f"shows exit codes {mine}; its delegate ended with {theirs}"
+                shown_codes, real_codes = get_exit_codes(proxy), get_exit_codes(delegate)
+                if delegate.phase == proxy.phase and shown_codes != real_codes:
+                    yield f"shows exit codes {shown_codes}; its delegate ended with {real_codes}"
 
 
 def check_inventory(
@@ -110,10 +112,10 @@ def check_inventory(
     *,
     plain_state: ReferenceState,
 ) -> None:
-    """I5: the scheduler's inventory and the plain state agree with the clusters.
+    """Check that the scheduler's inventory and the reference state match the clusters (I5).
 
-    ``forged``: see ``check_known``; what an agent reports after such a resync is not accepted (seed
-    2862).
+    `forged` holds the sequences of forged resyncs. A cluster whose last capacity resync is forged
+    is skipped, because its agent's later frames are not accepted (seed 2862).
     """
     for name, member in sorted(state.membership.members.items()):
         if name not in clusters or member.removed or member.left or member.lost:
@@ -138,23 +140,23 @@ def check_inventory(
                     violations.add("I5", f"{text}; the cluster, with {real.get(node)}")
         used = capacity.sum_requests(name)
         for node in sorted({*used, *real, *observed}):
-            taken = _some(used.get(node, {}))
+            taken = _drop_zeros(used.get(node, {}))
             for whose, load in (
                 ("the scheduler", state.inventory.get_used(name, node)),
                 ("the log", plain_state.used((name, node))),
             ):
-                if _some(load) != taken:
-                    text = f"{whose} has {_some(load)} of {name}/{node} as used"
+                if _drop_zeros(load) != taken:
+                    text = f"{whose} has {_drop_zeros(load)} of {name}/{node} as used"
                     violations.add("I5", f"{text}; its pods use {taken}")
 
 
 def check_known(
     violations: Violations, state: State, clusters: Collection[str], forged: Collection[int] = ()
 ) -> None:
-    """I2: each cluster's last resync is complete; otherwise pods would wait forever.
+    """Check that the last resync of each channel is complete, or pods would wait forever (I2).
 
-    ``forged``: sequences of resyncs that another member began in a cluster's name. They may stay
-    open (seed 1370): permissions prevent them, not the fold.
+    `forged` holds the sequences of resyncs that another member began in a cluster's name. These may
+    stay incomplete, because NATS permissions prevent them, and the fold does not (seed 1370).
     """
     for name, member in sorted(state.membership.members.items()):
         if name not in clusters or member.removed or member.left:
@@ -177,18 +179,19 @@ def check_answers(
     bound_s: float,
     since_s: float,
 ) -> None:
-    """I8: each of these proxies was placed or got a reason at most ``bound_s`` after its creation,
-    or after ``since_s`` if that is later.
+    """Check that each proxy was placed or got a reason for waiting within `bound_s` (I8).
+
+    The time counts from the proxy's creation, or from `since_s` if that is later.
     """
     for uid in sorted(uids):
         proxy = history.proxies[uid]
         begun_s = max(proxy.seen_s, since_s)
         answered_s = logged.answered_s.get(uid, violations.now_s())
         if answered_s - begun_s > bound_s:
-            known = "was answered" if uid in logged.answered_s else "has no answer"
+            known = "got a decision" if uid in logged.answered_s else "has no decision"
             text = f"proxy {proxy} {known} after {answered_s - begun_s:.1f} s"
             violations.add("I8", f"{text}; the bound is {bound_s:g} s")
 
 
-def _some(amounts: Resources) -> Resources:
+def _drop_zeros(amounts: Resources) -> Resources:
     return {name: amounts[name] for name in sorted(amounts) if amounts[name]}

@@ -1,7 +1,8 @@
-"""Records every message when it is stored, and replays the log behind it.
+"""An independent record of every stored message, from which the log is replayed.
 
-I6  Acknowledged messages are in the log, byte for byte, and stay there. After an injected loss the
-    replay ends if it had read further; processes must report that loss.
+It checks I6: every acknowledged message is in the log, byte for byte, and stays there. If an
+injected fault loses messages that the replay has already read, the replay stops. The schedulers and
+agents must then report the loss.
 """
 
 from __future__ import annotations
@@ -24,12 +25,20 @@ from simulator.checkers.violations import Violations
 Frame = ObservationFrame | DecisionFrame
 
 STRAY: Final = "stray"
-"""State digest of decisions that a fault stored: they must have no effect."""
+"""The state digest that marks decisions which a fault injected, and which must have no effect."""
 
 
 class Journal:
-    """Observes a broker. ``listeners`` are called for each message when it is stored; ``damaged``
-    is set when messages are lost.
+    """A broker observer that keeps a copy of every message and replays the copies.
+
+    Attributes:
+        checker: The listener that checks each replayed frame.
+        replayed: The state that the replay has reached.
+        listeners: Callbacks for each stored message and its frame. The frame is None if the message
+            is unreadable or is an injected decision.
+        damaged: Whether the log has lost messages.
+        stopped: Whether the replay cannot continue.
+        dumped: A serialized state from between two cycles, for checking restores.
     """
 
     def __init__(self, broker: MemoryBroker, violations: Violations) -> None:
@@ -38,12 +47,10 @@ class Journal:
         self.listeners: list[Callable[[Stored, Frame | None], None]] = []
         self.damaged = False
         self.stopped = False
-        """The replay cannot continue."""
         self._broker, self._violations = broker, violations
         self._kept: dict[Stream, list[Stored]] = {stream: [] for stream in Stream}
         self._first = dict.fromkeys(Stream, 1)
         self.dumped = b""
-        """A dump of the state between two cycles."""
 
     def begin(self) -> None:
         """Read existing messages, then observe new ones."""
@@ -56,17 +63,17 @@ class Journal:
     # -- called by the broker ------------------------------------------------------------------
 
     def stored(self, stream: Stream, message: Stored) -> None:
-        """See ``mcs.testing.event_log.Observer``."""
+        """Keep a copy of a newly stored message, and pass it to the listeners."""
         self._kept[stream].append(message)
-        frame = _frame(stream, message)
+        frame = _decode_frame(stream, message)
         for listener in self.listeners:
             listener(message, frame)
 
     def trimmed(self, stream: Stream, first: int) -> None:
-        """See ``mcs.testing.event_log.Observer``."""
+        """Ignore a regular trim, because the replay still needs the trimmed messages."""
 
     def lost(self, stream: Stream, last: int) -> None:
-        """See ``mcs.testing.event_log.Observer``."""
+        """Drop the messages after sequence `last`, and stop the replay if it has read any."""
         kept = self._kept[stream]
         if not kept or kept[-1].sequence <= last:
             return
@@ -81,7 +88,7 @@ class Journal:
     def acknowledged(
         self, process: str, stream: Stream, sequence: int, messages: Sequence[tuple[str, bytes]]
     ) -> None:
-        """An append was acknowledged."""
+        """Check that the messages of an acknowledged append, ending at `sequence`, are stored."""
         if self.damaged:
             return
         for number, (subject, data) in enumerate(messages, sequence - len(messages) + 1):
@@ -95,21 +102,21 @@ class Journal:
                 )
 
     def get(self, stream: Stream, sequence: int) -> Stored | None:
-        """A message as it was stored, or None."""
+        """Return a message as it was originally stored, or None if there is none."""
         at = sequence - self._first[stream]
         return self._kept[stream][at] if 0 <= at < len(self._kept[stream]) else None
 
     def last(self, stream: Stream) -> int:
-        """The last sequence."""
+        """Return the sequence of the last message in a stream."""
         return self._first[stream] + len(self._kept[stream]) - 1
 
     def forged(self) -> set[int]:
-        """Sequences of forged resyncs."""
-        found = set()
+        """Return the sequences of the resyncs that one cluster forged in the name of another."""
+        sequences = set()
         for stored in self._kept[Stream.OBSERVATIONS]:
             if b'"reason":"forged"' in stored.data:
-                found.add(stored.sequence)
-        return found
+                sequences.add(stored.sequence)
+        return sequences
 
     # -- replay --------------------------------------------------------------------------------
 
@@ -123,10 +130,10 @@ class Journal:
                 self._stop("I3", str(error))
 
     def end_of(self, state: State) -> None:
-        """Fold a state from its position to the end of the log.
+        """Fold the rest of the log into a state.
 
         Raises:
-            LogLost: the state is not from this log.
+            LogLost: The state was not folded from this log.
         """
         while not self.stopped and self._step(state):
             pass
@@ -138,19 +145,22 @@ class Journal:
             stored = self.get(Stream.OBSERVATIONS, state.observed.sequence + 1)
             if stored is None:
                 last = state.observed.sequence
-                self._stop("I6", f"a decision is based on {sequence}, observations end at {last}")
+                self._stop(
+                    "I6", f"a decision is based on {sequence}, but observations end at {last}"
+                )
                 return
             state.observe(stored.sequence, stored.subject, stored.time_ns, stored.data)
 
     def _step(self, state: State) -> bool:
-        """Fold the next frame of a cycle; returns False if there is none."""
+        """Fold the next decision frame, and return whether the replay can continue."""
         stored = self.get(Stream.DECISIONS, state.decided.sequence + 1)
         if stored is None:
             return False
         opened = state.open(stored.sequence, stored.subject, stored.data)
         if opened is None and f'"state_digest":"{STRAY}"'.encode() in stored.data:
             return True
-        if opened is None:  # only schedulers write here
+        # Apart from injected frames, only schedulers write decisions, so all must be readable.
+        if opened is None:
             text = f"decision {stored.sequence} cannot be read, or breaks the chain of digests"
             self._stop("I4", text)
             return False
@@ -158,14 +168,14 @@ class Journal:
         self.observe_to(state, frame.based_on)
         if self.stopped:
             return False
-        # At each power of two: the last dump is from the middle of the log or later.
+        # Dump at each cycle that is a power of two, so the last dump is from the log's second half.
         if state is self.replayed and not frame.index and not frame.cycle & (frame.cycle - 1):
             self.dumped = dump(state)
         state.decide(stored.sequence, stored.subject, stored.data, frame)
         return True
 
     def check_kept(self) -> None:
-        """I6: stored messages are still there, byte for byte."""
+        """Check that the broker still has every untrimmed message, byte for byte (I6)."""
         for name, kept in self._kept.items():
             stream = self._broker.streams.get(name)
             for message in kept:
@@ -181,7 +191,7 @@ class Journal:
             self._violations.add(invariant, text)
 
 
-def _frame(stream: Stream, message: Stored) -> Frame | None:
+def _decode_frame(stream: Stream, message: Stored) -> Frame | None:
     try:
         if stream is Stream.DECISIONS:
             frame = codec.decode_decision(message.subject, message.data)[0]

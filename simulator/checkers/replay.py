@@ -1,13 +1,15 @@
-"""Replays the log: derives every decision again, and runs the other checkers of the log.
+"""Checker that replays the log and recomputes every decision.
 
-I3  Each cycle has the digests of the state and of the observations that the replay has reached.
-I4  Each cycle is what ``schedule`` returns in that state, byte for byte. A claim depends on chance
-    and operators; its content is checked by its own rule.
-I9  An accepted frame is on its own cluster's subject.
+- I3: Each cycle has the same state digest and observations digest as the replay.
+- I4: Each cycle equals, byte for byte, what `schedule` returns in the replayed state. A leadership
+  claim cannot be recomputed, so `find_claim_problem` validates its content instead.
+- I9: An accepted frame is on the subject of its own cluster.
 
-``ReferenceState`` checks which frames count and what is free (I1, I5, I6), ``CauseChecker`` why
-something ends or is tried again (I1, I7), ``GangPlacementChecker`` which pods are placed together
-(I5).
+It also passes each frame to three other checkers:
+
+- `ReferenceState` checks which frames are accepted and how much capacity is free (I1, I5, I6).
+- `CauseChecker` checks why a placement ends or is retried (I1, I7).
+- `GangPlacementChecker` checks which pods are placed together (I5).
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ from simulator.checkers.gang_placements import GangPlacementChecker
 from simulator.checkers.reference_state import ReferenceState
 from simulator.checkers.violations import Violations
 
-_COMMANDS: Final = subjects.operator("")
+_COMMAND_SUBJECT_PREFIX: Final = subjects.operator("")
 
 
 class ReplayChecker(Listener):
@@ -57,17 +59,19 @@ class ReplayChecker(Listener):
     ) -> None:
         """Check whether the frame was rightly accepted or ignored."""
         if admission is not None:
-            self._account(state, message, admission)
-        elif message.subject.startswith(_COMMANDS):
+            self._check_admission(state, message, admission)
+        elif message.subject.startswith(_COMMAND_SUBJECT_PREFIX):
             self.causes.record_commands(message.frame)
 
     def before_decision(self, state: State, message: DecodedDecision) -> None:
         """Compare the frame with the one that is recomputed in the replayed state."""
         self._sequence, subject, data, frame = message
         if frame.index != self._next_index:
-            self._find("I4", frame, f"has frame {frame.index} instead of {self._next_index}")
+            self._add_violation(
+                "I4", frame, f"has frame {frame.index} instead of {self._next_index}"
+            )
         if frame.index == 0:
-            self._begin(state, frame)
+            self._begin_cycle(state, frame)
         if frame.index < len(self._expected) and self._expected[frame.index] != (subject, data):
             self._report_difference(frame, subject, data)
         self._events += frame.events
@@ -82,44 +86,54 @@ class ReplayChecker(Listener):
             self.plain.decide(frame.cycle, self._events)
             self._events, self._expected = [], ()
 
-    def _begin(self, state: State, frame: DecisionFrame) -> None:
+    def _begin_cycle(self, state: State, frame: DecisionFrame) -> None:
+        """Check the first frame of a cycle against the state, and recompute the cycle."""
         if frame.cycle != state.cycle + 1:
-            self._find("I4", frame, f"follows cycle {state.cycle}")
+            self._add_violation("I4", frame, f"follows cycle {state.cycle}")
         if frame.based_on != state.observed.sequence:
             text = f"is based on {frame.based_on}, but the replay is at {state.observed.sequence}"
-            self._find("I3", frame, text)
+            self._add_violation("I3", frame, text)
         if frame.observations_digest != state.observed.digest:
-            self._find("I3", frame, f"was decided over other observations up to {frame.based_on}")
+            self._add_violation(
+                "I3", frame, f"was decided over other observations up to {frame.based_on}"
+            )
         kind = get_reproducibility(state, frame)
         if kind is Reproducibility.FOREIGN_RULES:
-            self._find("I4", frame, f"has rules {state.rules}, which this version does not know")
+            self._add_violation(
+                "I4", frame, f"has rules {state.rules}, which this version does not know"
+            )
             return
-        if frame.state_digest != (mine := state.digest()):
-            self._find("I3", frame, f"was decided in state {frame.state_digest}; replay has {mine}")
+        if frame.state_digest != (expected := state.digest()):
+            self._add_violation(
+                "I3", frame, f"was decided in state {frame.state_digest}; replay has {expected}"
+            )
         claims = kind is Reproducibility.CLAIMED
         if claims and (problem := find_claim_problem(state, frame)):
-            self._find("I4", frame, f"is a wrong claim: {problem}")
+            self._add_violation("I4", frame, f"is an invalid claim: {problem}")
         if frame.term != state.term + claims:
-            self._find("I4", frame, f"has term {frame.term}, but {state.term} is active")
+            self._add_violation("I4", frame, f"has term {frame.term}, but {state.term} is active")
         self.cycles += not claims
         self._expected = recompute_cycle(state, frame).messages
         if len(self._expected) != frame.count:
-            text = f"has {frame.count} frames; derived again, {len(self._expected)}"
-            self._find("I4", frame, text)
+            text = f"has {frame.count} frames, but recomputing it gives {len(self._expected)}"
+            self._add_violation("I4", frame, text)
 
     def _report_difference(self, frame: DecisionFrame, subject: str, data: bytes) -> None:
-        mine_subject, mine = self._expected[frame.index]
-        pairs = zip(data, mine, strict=False)
+        expected_subject, expected = self._expected[frame.index]
+        pairs = zip(data, expected, strict=False)
         same = next((at for at, (left, right) in enumerate(pairs) if left != right), len(data))
-        text = f"differs on {subject}: {_excerpt(data, same)}; derived again on {mine_subject}: "
-        self._find("I4", frame, text + _excerpt(mine, same))
+        excerpt = _format_excerpt(data, same)
+        text = f"differs on {subject}: {excerpt}; recomputed on {expected_subject}: "
+        self._add_violation("I4", frame, text + _format_excerpt(expected, same))
 
-    def _find(self, invariant: str, frame: DecisionFrame, text: str) -> None:
+    def _add_violation(self, invariant: str, frame: DecisionFrame, text: str) -> None:
         cycle = f"cycle {frame.cycle} (decision {self._sequence})"
         self._violations.add(invariant, f"{cycle} {text}")
 
-    def _account(self, state: State, message: DecodedObservation, verdict: FrameAdmission) -> None:
-        """Pass a frame to the other checkers, if it counts by their own rules."""
+    def _check_admission(
+        self, state: State, message: DecodedObservation, verdict: FrameAdmission
+    ) -> None:
+        """Compare a frame's admission with the reference state's, and pass on accepted frames."""
         sequence, subject, digest, frame = message
         expected = self.plain.admit(frame, sequence, digest)
         if (verdict is FrameAdmission.ACCEPTED) != expected:
@@ -136,6 +150,6 @@ class ReplayChecker(Listener):
             self.groups.observe(frame)
 
 
-def _excerpt(data: bytes, at: int) -> str:
-    """The text around position ``at``."""
+def _format_excerpt(data: bytes, at: int) -> str:
+    """Return the text around byte offset `at`."""
     return "…" + data[max(0, at - 80) : at + 200].decode(errors="replace") + "…"

@@ -1,11 +1,11 @@
-"""Runs the example workflows of `examples/argo` on two real control planes, with Argo in the first.
+"""Runner for the workflows in `examples/argo`, on two real control planes.
 
-System pods leave room for three steps of 200m CPU in cluster1, and for four in cluster2. With
-``containers`` each cluster has a real node, and steps run with Argo's executor. Otherwise it has
-three nodes of KWOK, on which nothing runs.
+Argo runs in cluster1. System pods leave enough free capacity for three steps of 200m CPU in
+cluster1, and for four steps in cluster2. With `containers`, each cluster has a real node, and steps
+run with Argo's executor. Otherwise each cluster has three KWOK nodes, which run no containers.
 
     async with ArgoExample() as example:
-        ran = await example.run("multi-cluster-parallel")
+        result = await example.run("multi-cluster-parallel")
 """
 
 import asyncio
@@ -35,19 +35,29 @@ FOLDER = Path(__file__).parents[2] / "examples" / "argo"
 CLUSTERS = ("cluster1", "cluster2")
 NAMESPACE = "default"
 TIMEOUT_S = 300.0
-ROOM = {"cluster1": 3, "cluster2": 4}  # for steps
-STEP_MILLI = 200
-_WORKFLOW = "workflows.argoproj.io/workflow"
-_NODE = "workflows.argoproj.io/node-name"
-_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
-_LOOK_S = 0.25
+STEP_SLOTS = {"cluster1": 3, "cluster2": 4}
+"""The number of workflow steps that fit into each cluster at the same time."""
+STEP_MILLICORES = 200
+_WORKFLOW_LABEL = "workflows.argoproj.io/workflow"
+_NODE_NAME_ANNOTATION = "workflows.argoproj.io/node-name"
+_PODS_PATH = f"/api/v1/namespaces/{NAMESPACE}/pods"
+_POLL_INTERVAL_S = 0.25
 _keys = Keys()
 
 
 @dataclass(kw_only=True)
 class StepPod:
-    """A workflow step: its pod in cluster1, and the pod that ran, which may be the same. Times are
-    Unix seconds, in whole seconds as in Kubernetes.
+    """The pods of one workflow step.
+
+    Times are Unix seconds. Kubernetes timestamps have no fractions of a second.
+
+    Attributes:
+        name: The name of the pod that Argo created.
+        label: The name of the step in the workflow.
+        pod: The pod that Argo created in cluster1.
+        worker: The pod that runs the containers. It is `pod` itself or its delegate, and is empty
+            until the delegate exists.
+        cluster: The cluster of `worker`.
     """
 
     name: str
@@ -57,40 +67,45 @@ class StepPod:
     cluster: str = ""
 
     @property
-    def at_home(self) -> bool:
-        """Whether it runs in cluster1 itself."""
+    def is_local(self) -> bool:
+        """Whether the step is a local pod of cluster1, and not a proxy."""
         return not is_proxy_spec(self.pod["spec"])
 
     @property
     def elected(self) -> bool:
-        """Whether mcs chooses its cluster."""
-        return not self.at_home or _keys.placement in self.pod["metadata"]["annotations"]
+        """Whether mcs chooses the step's cluster."""
+        return not self.is_local or _keys.placement in self.pod["metadata"]["annotations"]
 
     @property
     def created_s(self) -> float:
-        """When Argo created it."""
-        return unix(self.pod["metadata"]["creationTimestamp"])
+        """The time at which Argo created the pod."""
+        return parse_timestamp(self.pod["metadata"]["creationTimestamp"])
 
     @property
     def node(self) -> str:
-        """The real node on which it ran."""
+        """The name of the real node that runs the step, or an empty string."""
         return str(self.worker.get("spec", {}).get("nodeName", ""))
 
     @property
     def times(self) -> tuple[float | None, float | None]:
-        """When it started to run, and when it ended."""
+        """The start and end time of the main container, each None until it is known."""
         for status in self.worker.get("status", {}).get("containerStatuses", []):
             if status["name"] == "main":
                 state = status.get("state", {})
                 ended = state.get("terminated", {})
                 began = ended.get("startedAt") or state.get("running", {}).get("startedAt")
-                return _maybe(began), _maybe(ended.get("finishedAt"))
+                return _parse_optional_timestamp(began), _parse_optional_timestamp(
+                    ended.get("finishedAt")
+                )
         return None, None
 
 
 @dataclass(kw_only=True)
-class Ran:
-    """A workflow that ended; ``took_s``: from its submission until Argo reported its end."""
+class WorkflowResult:
+    """The result of a finished workflow.
+
+    `took_s` is the time from its submission until Argo reported its end.
+    """
 
     name: str
     phase: str
@@ -100,7 +115,7 @@ class Ran:
 
 
 class ArgoExample:
-    """Both clusters and the controller; an async context manager that cleans up at the end."""
+    """An async context manager that runs both clusters and the Argo controller."""
 
     def __init__(self, *, containers: bool = False) -> None:
         self.containers = containers
@@ -113,14 +128,16 @@ class ArgoExample:
             if self._argo:
                 self.argo = (await stack.enter_async_context(self._argo)).argo
                 for name in CLUSTERS:
-                    await self._fill(name)
+                    await self._limit_free_capacity(name)
             else:
                 await stack.enter_async_context(self.federation)
                 for name in CLUSTERS:
-                    await self._furnish(name)
+                    await self._set_up_kwok_cluster(name)
                 source = self.federation.planes[CLUSTERS[0]]
                 self.argo = await stack.enter_async_context(ArgoController(source))
-            await self.federation.wait("the scheduler knows all nodes and pods", self._known)
+            await self.federation.wait(
+                "the scheduler knows all nodes and pods", self._is_inventory_complete
+            )
             self._stack = stack.pop_all()
         return self
 
@@ -133,13 +150,13 @@ class ArgoExample:
         await self._stack.aclose()
 
     async def capacities(self) -> dict[str, Capacity]:
-        """Free capacity of the clusters in the scheduler's state, folded from the log."""
-        state = await self._state()
+        """Return the free capacity of each cluster, as folded from the log."""
+        state = await self._fold_state()
         return {name: capacity(state.inventory, name) for name in CLUSTERS}
 
     async def run(
         self, file: str, progress: Callable[[float, list[StepPod]], None] = lambda _, __: None
-    ) -> Ran:
+    ) -> WorkflowResult:
         """Submit `examples/argo/<file>.yaml` in cluster1 and wait until it ends."""
         plane = self.federation.planes[CLUSTERS[0]]
         begun = time.monotonic()
@@ -147,30 +164,31 @@ class ArgoExample:
             *("create", "-f", str(FOLDER / f"{file}.yaml"), "-n", NAMESPACE, "-o", "name")
         )
         name = output.strip().rpartition("/")[2]
-        watching = asyncio.create_task(self._watch(name, begun, progress))
+        watching = asyncio.create_task(self._report_progress(name, begun, progress))
         try:
             path = f"/apis/argoproj.io/v1alpha1/namespaces/{NAMESPACE}/workflows/{name}"
-            workflow = await plane.api.wait(path, _ended, TIMEOUT_S)
+            workflow = await plane.api.wait(path, _has_ended, TIMEOUT_S)
         finally:
             watching.cancel()
         took_s = time.monotonic() - begun
         steps = await self.steps(name)
         phase = str(workflow["status"]["phase"])
-        return Ran(name=name, phase=phase, took_s=took_s, workflow=workflow, steps=steps)
+        return WorkflowResult(name=name, phase=phase, took_s=took_s, workflow=workflow, steps=steps)
 
     async def steps(self, workflow: str) -> list[StepPod]:
-        """The current steps of a workflow, in the order in which Argo created them."""
+        """Return the current steps of a workflow, in the order in which Argo created them."""
         pods = {
-            name: await plane.api.items(_PODS) for name, plane in self.federation.planes.items()
+            name: await plane.api.items(_PODS_PATH)
+            for name, plane in self.federation.planes.items()
         }
         steps: dict[str, StepPod] = {}
         for pod in pods[CLUSTERS[0]]:
             meta = pod["metadata"]
-            if meta.get("labels", {}).get(_WORKFLOW) != workflow:
+            if meta.get("labels", {}).get(_WORKFLOW_LABEL) != workflow:
                 continue
-            label = meta["annotations"][_NODE].removeprefix(workflow).lstrip(".[")
+            label = meta["annotations"][_NODE_NAME_ANNOTATION].removeprefix(workflow).lstrip(".[")
             step = StepPod(name=meta["name"], label=label.rpartition(".")[2], pod=pod)
-            if step.at_home:
+            if step.is_local:
                 step.worker, step.cluster = pod, CLUSTERS[0]
             steps[meta["uid"]] = step
         for cluster, items in pods.items():
@@ -180,7 +198,8 @@ class ArgoExample:
                     steps[uid].worker, steps[uid].cluster = pod, cluster
         return sorted(steps.values(), key=lambda step: (step.created_s, step.label))
 
-    async def _furnish(self, name: str) -> None:
+    async def _set_up_kwok_cluster(self, name: str) -> None:
+        """Give a cluster the objects that Argo needs, three KWOK nodes and their system pods."""
         plane = self.federation.planes[name]
         installed = ["--installed"] if name == CLUSTERS[0] else []
         await plane.apply(
@@ -192,21 +211,22 @@ class ArgoExample:
             for pod, milli in pods.items():
                 await _add_system_pod(plane, f"{pod}-{node_name}", node_name, milli)
 
-    async def _fill(self, name: str) -> None:
-        """Leave room for some steps on the cluster's real node."""
+    async def _limit_free_capacity(self, name: str) -> None:
+        """Add a system pod to the cluster's real node, so that only a few steps fit beside it."""
         plane, node_name = self.federation.planes[name], f"{name}-node"
         node = await plane.api.get(f"/api/v1/nodes/{node_name}")
         free = parse(CPU, node["status"]["allocatable"][CPU])
-        await _add_system_pod(plane, "system", node_name, free - ROOM[name] * STEP_MILLI)
+        await _add_system_pod(plane, "system", node_name, free - STEP_SLOTS[name] * STEP_MILLICORES)
 
-    async def _known(self) -> bool:
-        state = await self._state()
+    async def _is_inventory_complete(self) -> bool:
+        """Return whether the log contains all nodes and system pods."""
+        state = await self._fold_state()
         pods = sum(len(pods) for name in CLUSTERS for pods in SYSTEM_PODS[name])
         expected = (len(CLUSTERS), 1) if self.containers else (pods, 3)
         nodes = {len(state.inventory.nodes.get(name, {})) for name in CLUSTERS}
         return (len(state.inventory.charges), *nodes) == expected
 
-    async def _state(self) -> State:
+    async def _fold_state(self) -> State:
         log, state = await self.federation.connect(), State()
         try:
             await fold(log, state, await Ends.of(log))
@@ -214,12 +234,12 @@ class ArgoExample:
             await log.close()
         return state
 
-    async def _watch(
+    async def _report_progress(
         self, name: str, begun: float, progress: Callable[[float, list[StepPod]], None]
     ) -> None:
         while True:
             progress(time.monotonic() - begun, await self.steps(name))
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
 
 
 async def _add_system_pod(plane: ControlPlane, name: str, node: str, milli: int) -> None:
@@ -229,14 +249,14 @@ async def _add_system_pod(plane: ControlPlane, name: str, node: str, milli: int)
     await plane.api.create("/api/v1/namespaces/kube-system/pods", body)
 
 
-def unix(text: str) -> float:
-    """Unix seconds of a Kubernetes timestamp."""
+def parse_timestamp(text: str) -> float:
+    """Convert a Kubernetes timestamp to Unix seconds."""
     return datetime.fromisoformat(text).timestamp()
 
 
-def _maybe(text: str | None) -> float | None:
-    return unix(text) if text else None
+def _parse_optional_timestamp(text: str | None) -> float | None:
+    return parse_timestamp(text) if text else None
 
 
-def _ended(workflow: Object) -> bool:
+def _has_ended(workflow: Object) -> bool:
     return workflow.get("status", {}).get("phase") in {"Succeeded", "Failed", "Error"}

@@ -1,8 +1,8 @@
-"""`make demo-kubernetes`: the demo on two real control planes, with the real Argo controller.
+"""The demo on two real control planes with the real Argo controller (`make demo-kubernetes`).
 
-It submits workflows (`examples/argo`) in cluster1, one after the other. As root it runs them in
-real containers, with Argo's executor; otherwise KWOK plays the kubelets. The log is kept in a
-folder, where `mcs` can read it.
+It submits the workflows in `examples/argo` to cluster1, one after the other. As root, it runs them
+in real containers with Argo's executor. Otherwise KWOK simulates the kubelets. The log is saved in
+a folder that `mcs` commands can read.
 
     python -m tools.demo.demo_kubernetes [--dir mcs-demo-kubernetes] [--fresh]
 """
@@ -30,90 +30,95 @@ from mcs.errors import BadSettings
 from mcs.names import Keys
 from mcs.testing.workflows import Outcome
 from tools.cluster.kubelet import KubeletUnavailable, install
-from tools.demo.argo_example import CLUSTERS, NAMESPACE, ArgoExample, Ran, StepPod
+from tools.demo.argo_example import CLUSTERS, NAMESPACE, ArgoExample, StepPod, WorkflowResult
 from tools.installation import parts
 
-FILES = {
+WORKFLOW_FILES = {
     "alone": "single-cluster-parallel",
     "elected": "multi-cluster-parallel",
     "dag": "multi-cluster-dag",
 }
-DATA = "passing-data"
+DATA_WORKFLOW = "passing-data"
 _COLUMNS = "NAME:.metadata.name,STATUS:.status.phase,NODE:.spec.nodeName,STARTED:.status.startTime"
 
 
 class WorkflowFailed(RuntimeError):
-    """A workflow did not succeed."""
+    """The error for a workflow that did not succeed."""
 
 
-async def demo(folder: Path, console: Console, *, fresh: bool) -> list[ScenarioResult]:
-    """Run all three workflows; returns their results."""
+async def run_demo(folder: Path, console: Console, *, fresh: bool) -> list[ScenarioResult]:
+    """Run the workflow of each demo scenario, save the log, and return the results."""
     run = new_run(folder, fresh=fresh)
-    reason = containers_missing()
+    reason = find_container_problem()
     kubelets = f"KWOK in place of kubelets ({reason})" if reason else "two kubelets"
     console.print(
         f"starting NATS, two control planes, {kubelets}, the scheduler, two agents, Argo …"
     )
     async with ArgoExample(containers=not reason) as example:
-        console.print(f"Argo handles a workflow every {example.argo.requeue_s:g} s (default: 10 s)")
-        played = [await _play(example, each, console) for each in scenarios(Keys())]
+        console.print(
+            f"Argo reconciles each workflow every {example.argo.requeue_s:g} s (default: 10 s)"
+        )
+        played = [await _run_scenario(example, each, console) for each in scenarios(Keys())]
         if example.containers:
-            await _pass_data(example, console)
+            await _run_data_workflow(example, console)
         for cluster in CLUSTERS:
             await _show_pods(example, cluster, console)
         nats = example.federation.nats
         nats.stop()
         shutil.copytree(nats.store / "jetstream", run / "nats" / "data" / "jetstream")
     console.print(summary(played, charts=False))
-    console.print(what_next(played, folder, _program()), soft_wrap=True)
+    console.print(what_next(played, folder, _find_mcs_command()), soft_wrap=True)
     return played
 
 
-async def _play(example: ArgoExample, scenario: Scenario, console: Console) -> ScenarioResult:
+async def _run_scenario(
+    example: ArgoExample, scenario: Scenario, console: Console
+) -> ScenarioResult:
     capacities = await example.capacities()
     fastest = fastest_s(scenario, capacities)
-    file = FILES[scenario.run]
+    file = WORKFLOW_FILES[scenario.run]
     console.print(Text(f"\n{scenario.title} (examples/argo/{file}.yaml)", "bold"))
     console.print(heading(scenario, fastest, capacities), soft_wrap=True)
-    ran = await example.run(file, _Progress(console))
+    ran = await example.run(file, _ProgressPrinter(console))
     played = ScenarioResult(
         scenario=scenario,
         fastest_s=fastest,
         capacities=capacities,
         outcomes=(Outcome(step=ran.name, phase=ran.phase, ended_s=ran.took_s),),
-        works=tuple(_work(ran, step, step.name) for step in ran.steps),
+        works=tuple(_to_step_run(ran, step, step.name) for step in ran.steps),
     )
-    labelled = tuple(_work(ran, step, step.label) for step in ran.steps)
+    labelled = tuple(_to_step_run(ran, step, step.label) for step in ran.steps)
     took = f"workflow {ran.name}: {ran.phase} after {ran.took_s:.1f} s, at best {fastest:.0f} s"
     console.print(Text(took, "green" if played.succeeded else "red"))
     console.print(chart(msgspec.structs.replace(played, works=labelled)))
     return played
 
 
-async def _pass_data(example: ArgoExample, console: Console) -> None:
-    """Run steps that pass data between clusters, and show what each gave to the next."""
-    console.print(Text(f"\nSteps that pass data (examples/argo/{DATA}.yaml)", "bold"))
-    ran = await example.run(DATA, _Progress(console))
+async def _run_data_workflow(example: ArgoExample, console: Console) -> None:
+    """Run a workflow whose steps pass data between clusters, and print each step's outputs."""
+    console.print(Text(f"\nSteps that pass data (examples/argo/{DATA_WORKFLOW}.yaml)", "bold"))
+    ran = await example.run(DATA_WORKFLOW, _ProgressPrinter(console))
     if ran.phase != "Succeeded":
         raise WorkflowFailed(f"workflow {ran.name}: {ran.phase}: {ran.workflow['status']}")
     outputs = {
         node["displayName"]: node.get("outputs", {})
         for node in ran.workflow["status"]["nodes"].values()
     }
-    table = Table("step", "ran in", "gave to the next step", box=box.SIMPLE_HEAD)
+    table = Table("step", "ran in", "outputs", box=box.SIMPLE_HEAD)
     for step in ran.steps:
-        given = outputs[step.label]
+        step_outputs = outputs[step.label]
         texts = [
-            f"parameter {each['name']}: {each['value']}" for each in given.get("parameters", [])
+            f"parameter {each['name']}: {each['value']}"
+            for each in step_outputs.get("parameters", [])
         ]
-        texts += [f"artifact {each['name']}" for each in given.get("artifacts", [])]
-        texts += [f"result: {given['result']}"] if "result" in given else []
+        texts += [f"artifact {each['name']}" for each in step_outputs.get("artifacts", [])]
+        texts += [f"result: {step_outputs['result']}"] if "result" in step_outputs else []
         table.add_row(step.label, step.cluster, ", ".join(texts))
     console.print(table)
 
 
-class _Progress:
-    """Prints a line whenever a step has made progress."""
+class _ProgressPrinter:
+    """A callback that prints the number of steps per cluster and phase whenever it changes."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
@@ -126,15 +131,15 @@ class _Progress:
             phase = step.worker.get("status", {}).get("phase", "Pending")
             phases.setdefault(where, Counter())[phase] += 1
         line = "   ".join(
-            f"{where}: " + ", ".join(f"{count} {phase}" for phase, count in sorted(found.items()))
-            for where, found in sorted(phases.items())
+            f"{where}: " + ", ".join(f"{count} {phase}" for phase, count in sorted(counts.items()))
+            for where, counts in sorted(phases.items())
         )
         if line != self._last:
             self._console.print(f"{passed_s:5.1f} s  {line}", soft_wrap=True)
             self._last = line
 
 
-def _work(ran: Ran, step: StepPod, name: str) -> StepRun:
+def _to_step_run(ran: WorkflowResult, step: StepPod, name: str) -> StepRun:
     started, ended = step.times
     return StepRun(
         run=ran.name,
@@ -158,8 +163,8 @@ async def _show_pods(example: ArgoExample, cluster: str, console: Console) -> No
     console.print(Text(table.rstrip()), soft_wrap=True)
 
 
-def containers_missing() -> str:
-    """Why there are no real containers here; empty if there are."""
+def find_container_problem() -> str:
+    """Install the kubelet, and return why real containers cannot run, or "" if they can."""
     try:
         install()
     except KubeletUnavailable as reason:
@@ -167,25 +172,31 @@ def containers_missing() -> str:
     return ""
 
 
-def _program() -> str:
-    """The command that calls mcs in the reader's shell."""
+def _find_mcs_command() -> str:
+    """Return the command that runs mcs in the user's shell."""
     return "mcs" if shutil.which("mcs") else os.path.relpath(Path(sys.executable).with_name("mcs"))
 
 
 def main() -> int:
-    """Exit code: 0 if every workflow succeeded, 2 for an unusable folder, 130 if interrupted."""
+    """Run the demo, and return the exit code.
+
+    Returns:
+        0 if every workflow succeeded, 1 if one failed, 2 if the folder is unusable, and 130 if the
+        demo was interrupted.
+    """
     raw = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=raw)
     parser.add_argument("--dir", type=Path, default=Path("mcs-demo-kubernetes"))
     parser.add_argument("--fresh", action="store_true", help="remove earlier runs first")
-    chosen = parser.parse_args()
+    options = parser.parse_args()
     console = Console(highlight=False, width=None if sys.stdout.isatty() else 120)
     for part in ("etcd", "kubernetes", "kwok", "argo"):
-        parts.locate(part)  # builds what is missing, and prints that
+        # Build missing programs before the demo, because a build prints its own progress.
+        parts.locate(part)
     try:
-        played = asyncio.run(demo(chosen.dir, console, fresh=chosen.fresh))
+        played = asyncio.run(run_demo(options.dir, console, fresh=options.fresh))
     except KeyboardInterrupt:
-        console.print("interrupted; only a completed demo leaves a log")
+        console.print("the demo was interrupted, so its log was not saved")
         return 130
     except BadSettings as error:
         console.print(Text(str(error), "red"), soft_wrap=True)

@@ -1,4 +1,4 @@
-"""Unfinished pods and false reasons are found at the end."""
+"""The final checks detect unfinished pods and false reasons for waiting."""
 
 import pytest
 
@@ -13,26 +13,26 @@ from tests.simulator.checkers.checked_world import KEYS, CheckedWorld, container
 
 DELEGATES = subjects.delegate_channel("c1")
 PLACE = {"source": "c1", "namespace": "default", "name": "p"}
-FITS_NOT = "no cluster takes the pod: c1: not enough cpu on any one node"
+DOES_NOT_FIT = "no cluster takes the pod: c1: not enough cpu on any one node"
 
 
 def codes(code):
     return {"containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": code}}}]}
 
 
-class Ends(CheckedWorld):
+class FinalWorld(CheckedWorld):
     def ends(self, *, of="I2"):
-        """What the last question brings to light."""
+        """Run the final checks, and return the violations of one invariant."""
         return [text for text in self.found(end=True) if text.startswith(of)]
 
-    async def says(self, message, *, reason="WaitingForCluster", name="p"):
+    async def set_waiting_reason(self, message, *, reason="WaitingForCluster", name="p"):
         condition = {"type": "PodScheduled", "status": "False", "reason": reason}
         await self.status(name, conditions=[{**condition, "message": message}])
 
 
 async def federation(cpu="1", **proxy):
-    """A cluster that has joined, with one node and one proxy."""
-    world = Ends("c1")
+    """Return a world with one cluster, one node and one proxy, and the proxy's uid."""
+    world = FinalWorld("c1")
     await world.add_node_to_cluster(cpu)
     uid = await world.proxy(**proxy)
     world.join("c1", node(cpu=int(float(cpu) * 1000)))
@@ -59,7 +59,7 @@ async def ended(code=0, phase="Succeeded"):
     return world, uid
 
 
-async def test_a_proxy_that_ended_as_its_delegate_did():
+async def test_a_proxy_that_ended_like_its_delegate_passes():
     world, _ = await ended(code=3, phase="Failed")
     await world.status("p", "Failed", **codes(3))
 
@@ -67,14 +67,14 @@ async def test_a_proxy_that_ended_as_its_delegate_did():
     assert world.ends(of="I5") == []
 
 
-async def test_an_end_is_awaited_until_it_is_reported():
+async def test_a_placement_is_open_until_its_end_is_reported():
     world, uid = await placed()
     assert world.checkers.logged.has_open_placement(uid)
     world, uid = await ended()
     assert not world.checkers.logged.has_open_placement(uid)
 
 
-async def test_i2_another_phase_than_the_delegates():
+async def test_i2_a_proxy_with_a_different_phase_than_its_delegate_is_detected():
     world, _ = await ended()
     await world.status("p", "Failed", **codes(0))
 
@@ -82,7 +82,7 @@ async def test_i2_another_phase_than_the_delegates():
     assert "is Failed, but" in text and "was reported as Succeeded" in text
 
 
-async def test_an_end_reported_after_the_release_is_not_shown():
+async def test_a_released_proxy_need_not_show_a_later_result():
     world, uid = await placed()
     world.decide(
         ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.CLUSTER_REMOVED, **PLACE)
@@ -95,7 +95,7 @@ async def test_an_end_reported_after_the_release_is_not_shown():
     assert world.ends() == []
 
 
-async def test_i2_another_exit_code_than_the_delegates():
+async def test_i2_a_proxy_with_a_different_exit_code_than_its_delegate_is_detected():
     world, _ = await ended(code=3, phase="Failed")
     await world.status("p", "Failed", **codes(1))
 
@@ -103,7 +103,7 @@ async def test_i2_another_exit_code_than_the_delegates():
     assert "exit codes {'main': 1}" in text and "ended with {'main': 3}" in text
 
 
-async def test_i2_an_end_that_was_never_reported():
+async def test_i2_a_proxy_that_ends_before_its_delegate_is_detected():
     world, _ = await placed()
     await world.status("p", "Failed")
 
@@ -112,7 +112,7 @@ async def test_i2_an_end_that_was_never_reported():
     assert "its delegate c1/default/d" in running and "could run" in running
 
 
-async def test_i2_still_running_and_still_being_deleted():
+async def test_i2_unfinished_and_terminating_proxies_are_detected():
     world, _ = await placed()
     await world.proxy("q")
     await world.clusters["c1"].delete(PODS, "q", namespace="default", grace_s=0)
@@ -124,7 +124,7 @@ async def test_i2_still_running_and_still_being_deleted():
     assert "is still being deleted, with finalizers" in deleting
 
 
-async def test_i2_a_delegate_that_outlives_its_proxy():
+async def test_i2_a_delegate_that_outlives_its_proxy_is_detected():
     world, uid = await ended()
     await world.status("p", "Succeeded", **codes(0))
     world.decide(ProxyReleased(uid=uid, placement=f"{uid}.1", reason=Cause.PROXY_DELETED, **PLACE))
@@ -135,9 +135,9 @@ async def test_i2_a_delegate_that_outlives_its_proxy():
     assert "delegate c1/default/d" in text and "outlives its proxy" in text
 
 
-async def test_a_proxy_with_a_true_reason():
+async def test_a_proxy_that_waits_for_a_true_reason_passes():
     world, _ = await federation(spec={"containers": [container("1100m")]})
-    await world.says(FITS_NOT)
+    await world.set_waiting_reason(DOES_NOT_FIT)
 
     assert world.ends() == []
 
@@ -145,15 +145,15 @@ async def test_a_proxy_with_a_true_reason():
 @pytest.mark.parametrize(
     ("message", "words"),
     [
-        (FITS_NOT, "the pod fits on node n1"),
-        (FITS_NOT.replace("c1:", "c9:"), "names c9, which is not a target"),
-        (FITS_NOT.replace("c1:", "c9:"), "does not name c1"),
+        (DOES_NOT_FIT, "the pod fits on node n1"),
+        (DOES_NOT_FIT.replace("c1:", "c9:"), "names c9, which is not a target"),
+        (DOES_NOT_FIT.replace("c1:", "c9:"), "does not name c1"),
         ("never mind", "lists no clusters"),
     ],
 )
-async def test_i2_a_false_reason(message, words):
+async def test_i2_a_false_waiting_message_is_detected(message, words):
     world, _ = await federation()
-    await world.says(message)
+    await world.set_waiting_reason(message)
 
     assert any(words in text for text in world.ends())
 
@@ -166,61 +166,63 @@ async def test_i2_a_false_reason(message, words):
         ("it fits, in a later cycle", "that is not a known reason"),
     ],
 )
-async def test_i2_a_wrong_reason(said, words):
+async def test_i2_a_wrong_reason_for_excluding_a_cluster_is_detected(said, words):
     world, _ = await federation(spec={"containers": [container("1100m")]})
-    await world.says(f"no cluster takes the pod: c1: {said}")
+    await world.set_waiting_reason(f"no cluster takes the pod: c1: {said}")
 
     (text,) = world.ends()
     assert words in text and f"shows {said!r} for c1" in text
 
 
-async def test_i2_a_reason_without_the_pin():
+async def test_i2_a_reason_that_ignores_the_pinned_cluster_is_detected():
     world, _ = await federation(**{KEYS.clustername: "c2"})
-    await world.says(f"{FITS_NOT}; c2: no such target cluster")
+    await world.set_waiting_reason(f"{DOES_NOT_FIT}; c2: no such target cluster")
 
     (text,) = world.ends()
     assert "it is pinned to c2" in text
 
 
-async def test_nodes_may_rule_out_a_cluster():
+async def test_an_unmatched_node_selector_is_a_valid_reason():
     world, _ = await federation(spec={"nodeSelector": {"a": "b"}, "containers": [container("1m")]})
-    await world.says("no cluster takes the pod: c1: unmatched node selector (a)")
+    await world.set_waiting_reason("no cluster takes the pod: c1: unmatched node selector (a)")
 
     assert world.ends() == []
 
 
-async def test_i2_no_reason_at_all():
+async def test_i2_a_proxy_that_waits_without_a_reason_is_detected():
     world, _ = await federation()
 
     (text,) = world.ends()
     assert "waits without a reason" in text
 
 
-async def test_i2_waiting_with_a_delegate_that_has_started():
+async def test_i2_a_waiting_proxy_with_a_started_delegate_is_detected():
     world, _ = await placed()
     await world.status("d", "Running")
-    await world.says(FITS_NOT)
+    await world.set_waiting_reason(DOES_NOT_FIT)
 
     (text,) = world.ends()
     assert "waits, though its delegate has started" in text
 
 
-async def test_i2_tried_without_a_delegate():
+async def test_i2_a_proxy_that_waits_for_a_missing_delegate_is_detected():
     world, _ = await federation()
-    await world.says("waits for a node in cluster c1", reason="WaitingForDelegate")
+    await world.set_waiting_reason("waits for a node in cluster c1", reason="WaitingForDelegate")
 
     (text,) = world.ends()
     assert "shows WaitingForDelegate, but has no delegate" in text
 
 
 @pytest.mark.parametrize("true", [True, False])
-async def test_i2_rejected_or_not(true):
+async def test_i2_a_proxy_may_show_only_a_rejection_that_happened(true):
     world, uid = await federation(spec={"containers": [container("1100m")]})
     if true:
         place(world, uid)
         event = DelegateRejected(placement=f"{uid}.1", namespace="default", name="d", reason="r")
         world.observe("c1", DELEGATES, ResyncStarted(), event)
-    await world.says(f"cluster c1 rejected it: r: m; {FITS_NOT}", reason="DelegateRejected")
+    await world.set_waiting_reason(
+        f"cluster c1 rejected it: r: m; {DOES_NOT_FIT}", reason="DelegateRejected"
+    )
 
     assert [("never happened" in text) for text in world.ends()] == ([] if true else [True])
 
@@ -244,7 +246,7 @@ async def test_a_forged_resync_may_stay_open():
     assert not world.ends(of="I5")
 
 
-async def test_i5_a_booking_that_was_never_freed():
+async def test_i5_a_reservation_that_was_never_freed_is_detected():
     world, _ = await placed()
     await world.delete("d", by="")
 
@@ -253,7 +255,7 @@ async def test_i5_a_booking_that_was_never_freed():
     assert "its pods use {}" in log
 
 
-async def test_i2_an_incomplete_resync_and_a_gap():
+async def test_i2_an_incomplete_resync_and_a_gap_are_detected():
     world, _ = await federation()
     assert not any("resync" in text for text in world.ends())
     world.observe("c1", subjects.PROXY, ResyncStarted())
@@ -264,7 +266,7 @@ async def test_i2_an_incomplete_resync_and_a_gap():
     assert "c1/proxy has not ended since" in endless
 
 
-async def test_i8_a_pod_that_waits_too_long():
+async def test_i8_a_pod_that_waits_too_long_for_a_decision_is_detected():
     world, uid = await federation()
     began_s = world.clock.monotonic()
     world.tick(seconds=30)
@@ -274,10 +276,10 @@ async def test_i8_a_pod_that_waits_too_long():
         world.checkers.check_answers(29, [uid])
 
     assert raised.value.invariant == "I8"
-    assert uid in raised.value.text and "has no answer after 30.0 s" in raised.value.text
+    assert uid in raised.value.text and "has no decision after 30.0 s" in raised.value.text
 
 
-def test_effective_requests():
+def test_effective_requests_include_init_containers_sidecars_and_overhead():
     side = {**container("100m"), "restartPolicy": "Always"}
     spec = {
         "containers": [container("200m"), container("300m")],

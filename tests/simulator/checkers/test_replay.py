@@ -1,4 +1,4 @@
-"""Violations in the log are found."""
+"""The replay checker and the journal detect violations in the log."""
 
 import msgspec
 import pytest
@@ -18,13 +18,13 @@ DELEGATES = subjects.delegate_channel("c1")
 
 
 def placed(world):
-    """A log with one placement in it."""
+    """Write a log with one placement, and return its `PodPlaced` event."""
     world.join("c1", node(), proxies=(proxy(),))
     (event,) = [each for each in world.cycle() if isinstance(each, PodPlaced)]
     return event
 
 
-def again(event, attempt, **fields):
+def with_attempt(event, attempt, **fields):
     return msgspec.structs.replace(event, placement=f"{event.uid}.{attempt}", **fields)
 
 
@@ -42,10 +42,10 @@ def test_a_correct_log_violates_nothing():
     assert world.checkers.journal.replayed.digest() == world.state.digest()
 
 
-def test_i1_two_live_placements():
+def test_i1_two_live_placements_are_detected():
     world = CheckedWorld()
     event = placed(world)
-    world.decide(again(event, 2))
+    world.decide(with_attempt(event, 2))
 
     assert any(text.startswith("I1: ") and "u1.2" in text for text in world.found())
     with pytest.raises(Violation) as raised:
@@ -53,7 +53,7 @@ def test_i1_two_live_placements():
     assert raised.value.invariant in {"I1", "I4"}
 
 
-def test_i1_a_placement_decided_twice():
+def test_i1_a_placement_decided_twice_is_detected():
     world = CheckedWorld()
     event = placed(world)
     world.observe("c1", DELEGATES, ResyncStarted(), delegate(event.placement, node="n1"))
@@ -67,7 +67,7 @@ def test_i1_a_placement_decided_twice():
     assert not any("while" in text for text in world.found())
 
 
-def test_i3_a_cycle_decided_in_another_state():
+def test_i3_a_cycle_decided_in_another_state_is_detected():
     world = CheckedWorld()
     placed(world)
     world.state.backlog.proxies["u1"].attempts += 1
@@ -88,7 +88,7 @@ def test_i4_a_broken_chain_ends_the_replay():
     assert world.checkers.journal.stopped
 
 
-def test_i3_other_observations_than_the_decision_had():
+def test_i3_a_wrong_observations_digest_is_detected():
     world = CheckedWorld()
     placed(world)
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
@@ -98,7 +98,7 @@ def test_i3_other_observations_than_the_decision_had():
     assert any("I3: " in text and "other observations" in text for text in world.found())
 
 
-def test_i4_a_cycle_that_does_not_follow_from_its_state():
+def test_i4_a_cycle_that_differs_from_the_recomputed_one_is_detected():
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy(),))
     world.mark()
@@ -106,7 +106,7 @@ def test_i4_a_cycle_that_does_not_follow_from_its_state():
     assert any(text.startswith("I4: ") and "pod.placed" in text for text in world.found())
 
 
-def test_i4_a_missing_frame_of_a_cycle():
+def test_i4_a_missing_frame_of_a_cycle_is_detected():
     world = CheckedWorld()
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
     frame = msgspec.structs.replace(cycle.frames[0], index=1, count=2)
@@ -115,7 +115,7 @@ def test_i4_a_missing_frame_of_a_cycle():
     assert any("I4: " in text and "frame 1 instead of 0" in text for text in world.found())
 
 
-def test_i4_a_claim_of_a_term_that_is_not_the_next():
+def test_i4_a_claim_that_skips_terms_is_detected():
     world = CheckedWorld()
     cycle = frame_cycle(world.state, 7, (SchedulerClaimed(term=7, id="x"),))
     world.broker.store(cycle.messages)
@@ -123,7 +123,7 @@ def test_i4_a_claim_of_a_term_that_is_not_the_next():
     assert any("I4: " in text and "term 7 follows term 1" in text for text in world.found())
 
 
-def test_i4_a_decision_of_an_old_term():
+def test_i4_a_decision_of_an_old_term_is_detected():
     world = CheckedWorld()
     world.decide(SchedulerClaimed(term=2, id="x"))
     cycle = frame_cycle(world.state, 1, (SchedulerHeartbeat(),))
@@ -132,20 +132,20 @@ def test_i4_a_decision_of_an_old_term():
     assert any("I4: " in text and "has term 1, but 2 is active" in text for text in world.found())
 
 
-def test_i5_a_booking_where_nothing_is_free():
+def test_i5_a_reservation_on_a_full_node_is_detected():
     world = CheckedWorld()
     event = placed(world)
     world.observe("c1", subjects.PROXY, proxy("u2"))
-    world.decide(msgspec.structs.replace(again(event, 1), uid="u2", placement="u2.1"))
+    world.decide(msgspec.structs.replace(with_attempt(event, 1), uid="u2", placement="u2.1"))
     assert not any("I5" in text for text in world.found())
     world.observe("c1", subjects.CAPACITY, pod("other", "n1", 500))
     world.observe("c1", subjects.PROXY, proxy("u3"))
-    world.decide(msgspec.structs.replace(again(event, 1), uid="u3", placement="u3.1"))
+    world.decide(msgspec.structs.replace(with_attempt(event, 1), uid="u3", placement="u3.1"))
 
     assert any("I5: " in text and "1100 of 1000 cpu" in text for text in world.found())
 
 
-def test_a_release_frees_bookings_but_not_running_delegates():
+def test_a_release_frees_reservations_but_not_running_delegates():
     world = CheckedWorld()
     world.join("c1", node(), proxies=(proxy("u1"), proxy("u2")))
     world.cycle()
@@ -163,16 +163,16 @@ def test_a_release_frees_bookings_but_not_running_delegates():
 
 
 @pytest.mark.parametrize(("where", "why"), [("elsewhere", "never observed"), ("n2", "cordoned")])
-def test_i5_a_booking_on_a_node_that_takes_no_pods(where, why):
+def test_i5_a_reservation_on_an_unknown_or_cordoned_node_is_detected(where, why):
     world = CheckedWorld()
     event = placed(world)
     world.observe("c1", subjects.CAPACITY, node("n2", cordoned=True))
-    world.decide(again(event, 2, node=where))
+    world.decide(with_attempt(event, 2, node=where))
 
     assert any("I5: " in text and why in text for text in world.found())
 
 
-def test_i6_a_frame_that_is_folded_twice(monkeypatch):
+def test_i6_a_frame_that_is_folded_twice_is_detected(monkeypatch):
     world = CheckedWorld()
     placed(world)
     honest = Membership.admit
@@ -193,9 +193,9 @@ def test_i6_an_acknowledged_message_is_missing():
     world = CheckedWorld()
     placed(world)
     last = world.broker.streams[Stream.OBSERVATIONS].last
-    tell = world.checkers.acknowledged
-    tell("scheduler-1", Stream.OBSERVATIONS, last + 1, [(subjects.TICKS, b"{}")])
-    tell("scheduler-1", Stream.OBSERVATIONS, last, [(subjects.TICKS, b"{}")])
+    acknowledge = world.checkers.acknowledged
+    acknowledge("scheduler-1", Stream.OBSERVATIONS, last + 1, [(subjects.TICKS, b"{}")])
+    acknowledge("scheduler-1", Stream.OBSERVATIONS, last, [(subjects.TICKS, b"{}")])
 
     first, second = world.found()
     assert first.startswith("I6: ") and "but is not stored" in first
@@ -211,7 +211,7 @@ def test_i6_a_stored_message_has_changed():
     assert any("I6: " in text and "has changed" in text for text in world.found(end=True))
 
 
-def test_an_injected_loss_is_no_violation():
+def test_an_injected_loss_is_not_a_violation():
     world = CheckedWorld()
     placed(world)
     assert world.found() == []
@@ -222,7 +222,7 @@ def test_an_injected_loss_is_no_violation():
     assert world.checkers.journal.stopped
 
 
-def test_a_trim_loses_nothing():
+def test_trimming_the_log_is_not_a_violation():
     world = CheckedWorld()
     placed(world)
     world.broker.trim(Stream.OBSERVATIONS, 3)
@@ -230,7 +230,7 @@ def test_a_trim_loses_nothing():
     assert world.found(end=True) == []
 
 
-def test_i9_a_frame_of_another_cluster_that_counts(monkeypatch):
+def test_i9_an_accepted_frame_on_another_clusters_subject_is_detected(monkeypatch):
     world = CheckedWorld()
     placed(world)
 
