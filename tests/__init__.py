@@ -1,5 +1,5 @@
-"""Tests of mcs; CONTRIBUTING.md lists the folders.
+"""Tests of mcs. CONTRIBUTING.md describes the folders.
 
-A folder whose fixtures start programs is a package: fixtures with the scope ``package`` then end
-with its last test. In other folders they would run until the end of the session.
+A folder whose fixtures start programs is a Python package, so that fixtures with the scope
+`package` end after its last test. Otherwise they would run until the end of the session.
 """

@@ -1,8 +1,9 @@
-"""What the controllers of clouds do with nodes, after their source: a stand-in for tests.
+"""Stand-ins for the node controllers of cloud providers, modelled on their source code.
 
-`monitor` and `initialize` do what kubernetes/cloud-provider does in controllers/nodelifecycle and
-controllers/node. Each cloud says in its own way whether a node's machine exists: `InstanceExists`
-in cloud-provider-gcp, -azure, -aws and -vsphere. No node of these tests has a machine.
+`monitor` and `initialize` follow controllers/nodelifecycle and controllers/node in
+kubernetes/cloud-provider. Each cloud has its own check for whether a node's machine exists
+(`InstanceExists` in cloud-provider-gcp, -azure, -aws and -vsphere). No node in these tests has a
+machine.
 """
 
 import re
@@ -15,7 +16,7 @@ REGION = "topology.kubernetes.io/region"
 
 
 class UnknownId(Exception):
-    """The cloud cannot read the node's providerID."""
+    """The error of a cloud that cannot parse a node's providerID."""
 
 
 def gce(provider_id):
@@ -35,7 +36,7 @@ def azure(provider_id):
 
 
 def vsphere(_provider_id):
-    """It looks for any id, and finds nothing."""
+    """Report that the machine does not exist, because vSphere looks up any providerID."""
     return False
 
 
@@ -58,7 +59,7 @@ async def monitor(cluster, exists):
 
 
 async def initialize(cluster):
-    """Copy the region from the label of older versions."""
+    """Copy each node's region from the deprecated beta label to the current one."""
     for node in (await cluster.list(NODES)).items:
         region = (node.metadata.labels or {}).get(BETA_REGION)
         if region is not None:

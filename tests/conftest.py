@@ -16,11 +16,13 @@ settings.register_profile(
     "mcs",
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=True,  # the same cases for the same code
+    # The same code always gets the same examples.
+    derandomize=True,
 )
 settings.load_profile("mcs")
 
-for name in ("COLUMNS", "LINES"):  # set by readline in pytest, inherited by its workers
+# readline sets these variables in pytest, and its workers would inherit them.
+for name in ("COLUMNS", "LINES"):
     os.environ.pop(name, None)
 
 # The tests start hundreds of mcs processes. Without a bytecode cache, each of them would compile
@@ -28,7 +30,9 @@ for name in ("COLUMNS", "LINES"):  # set by readline in pytest, inherited by its
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
-LONGEST = (  # minutes each; those that mostly wait run beside those that need a core
+# Each of these modules takes minutes. The order pairs modules that mostly wait with modules that
+# need a CPU core.
+LONGEST = (
     "tests/control_planes/test_outages.py",
     "tests/containers/test_same_pod.py",
     "tests/install/test_install.py",
@@ -42,7 +46,7 @@ LONGEST = (  # minutes each; those that mostly wait run beside those that need a
 
 
 def pytest_collection_modifyitems(items):
-    """Begin with the longest modules: at the end, one worker would run them while others idle."""
+    """Run the longest modules first, so that no worker is left with one while the others idle."""
     places = {module: place for place, module in enumerate(LONGEST)}
     items.sort(key=lambda item: places.get(item.nodeid.partition("::")[0], len(LONGEST)))
 

@@ -59,12 +59,12 @@ def delegate(placement, **fields):
 
 
 def namespace(name="default", value="ALL"):
-    """A namespace that takes delegates of every cluster."""
+    """Return the observation of a namespace that accepts delegates from every cluster."""
     return ObjectObserved(kind="Namespace", name=name, namespace=name, value=value)
 
 
 def excluded(reason, detail=""):
-    """A filter's verdict on a cluster."""
+    """Return a filter's verdict on a cluster."""
     return Excluded(reason=Exclusion(reason), detail=detail)
 
 
@@ -80,7 +80,7 @@ def pod(uid, node_name, cpu, priority=0):
 
 
 def pods(*each):
-    """Pods in columns, each given as (uid, node, cpu), and maybe its priority."""
+    """Return a columnar event for pods given as (uid, node, cpu) and an optional priority."""
     nodes = tuple(dict.fromkeys(node for _, node, *_ in each))
     asks = tuple(dict.fromkeys((*ask, 0)[:2] for _, _, *ask in each))
     return PodsObserved(
@@ -101,8 +101,10 @@ class World:
 
     def __init__(self, policy=None):
         self.state = State()
-        self.observations = []  # (sequence, subject, time_ns, data)
-        self.decisions = []  # (sequence, subject, data, frame)
+        # Each item is (sequence, subject, time_ns, data).
+        self.observations = []
+        # Each item is (sequence, subject, data, frame).
+        self.decisions = []
         self.now_ns = 1_700_000_000_000_000_000
         self.epochs = {}
         self.channels = {}
@@ -132,7 +134,7 @@ class World:
         return sequence
 
     def resync(self, cluster, channel, *events, **fields):
-        """Resync a channel; namespace ``default`` always takes delegates."""
+        """Resync a channel; namespace `default` always takes delegates."""
         if channel == subjects.CAPACITY:
             events = (namespace(), *events)
         started = self.observe(cluster, channel, ResyncStarted(), **fields)
@@ -140,7 +142,7 @@ class World:
         return started
 
     def observe(self, cluster, channel, *events, epoch=None, number=None, schema=SCHEMA):
-        """Write a cluster's next frame on a channel; returns its sequence."""
+        """Write a cluster's next frame on a channel, and return its sequence."""
         subject = subjects.observation(cluster, channel)
         last, previous = self.channels.get((cluster, channel), (-1, ""))
         frame = ObservationFrame(
@@ -192,7 +194,7 @@ class World:
         return message[0]
 
     def cycle(self):
-        """Decide, append and fold one cycle; returns its events."""
+        """Decide, append and fold one cycle, and return its events."""
         events = schedule(self.state)
         if events:
             self._append(events)

@@ -11,7 +11,7 @@ VARIABLE = "OTEL_EXPORTER_OTLP_ENDPOINT"
 
 
 class Collector(http.server.ThreadingHTTPServer):
-    """``spans``: (attributes of the resource, span) in the order of their arrival."""
+    """A collector whose `spans` are (resource attributes, span) pairs in order of arrival."""
 
     def __init__(self, port=0):
         super().__init__(("127.0.0.1", port), Handler)
@@ -60,7 +60,7 @@ def collecting(port=0):
 
 
 def attributes(owner):
-    """The attributes of a resource, a span or an event."""
+    """Return the attributes of a resource, a span or an event."""
     return {
         each.key: getattr(each.value, each.value.WhichOneof("value")) for each in owner.attributes
     }

@@ -1,4 +1,4 @@
-"""A proxy on loopback, for CONNECT and SOCKS5, as a bastion or `ssh -D` is one."""
+"""A CONNECT and SOCKS5 proxy on loopback, as a stand-in for a bastion or `ssh -D`."""
 
 import asyncio
 import base64
@@ -8,7 +8,7 @@ BASIC = base64.b64encode(b"u:s:p@:s").decode()
 
 
 class Proxy:
-    """``asked``: the places to which it was to connect. It connects to port ``target`` instead."""
+    """A proxy that records requested destinations in `asked`, but connects to port `target`."""
 
     def __init__(self, target=0, *, login=False):
         self.target, self.login, self.asked = target, login, []

@@ -35,7 +35,7 @@ DEPENDENCIES = (
 
 
 class RandomWorld(World):
-    """A log with random events; calls ``before_cycle(state, events)`` for each cycle."""
+    """A log with random events; calls `before_cycle(state, events)` for each cycle."""
 
     def __init__(self, seed, before_cycle=None):
         self.random = random.Random(seed)
@@ -127,7 +127,7 @@ class RandomWorld(World):
         self.proxies(chosen.source, event)
 
     def edit_proxy(self):
-        """Change annotations and the like of a proxy, as the agent or a resync shows it."""
+        """Change a proxy's annotations or similar metadata, in an update or a resync."""
         known = list(self.state.backlog.proxies.values())
         if not known:
             return
@@ -189,7 +189,7 @@ class RandomWorld(World):
         self.capacity(self.random.choice(self.joined), event)
 
     def change_pool(self):
-        """A pool can grow, to some size, or does not."""
+        """Change the limit of a node pool, or disable its autoscaling."""
         seen = NodePoolObserved(
             name="burst",
             nodes=self.random.randrange(3),
@@ -252,7 +252,7 @@ class RandomWorld(World):
 
 
 def fold_tail(state, world):
-    """Fold what ``state`` has not folded yet, in the order of history; check I3 at every cycle."""
+    """Fold what `state` has not folded yet, in the order of history; check I3 at every cycle."""
     for sequence, subject, data, frame in world.decisions[state.decided.sequence :]:
         while state.observed.sequence < frame.based_on:
             state.observe(*world.observations[state.observed.sequence])

@@ -1,4 +1,4 @@
-"""Writes docs/reference.md from the definitions of the commands: ``python -m tests.reference``."""
+"""Writes docs/reference.md from the definitions of the commands: `python -m tests.reference`."""
 
 import inspect
 import re
@@ -33,17 +33,17 @@ SHARED = {
 
 
 def options_of(decorator):
-    """The options that a decorator adds to a command."""
+    """Return the options that a decorator adds to a command."""
     return shown(click.command(decorator(lambda: None)))
 
 
 def shown(command):
-    """A command's options, without those that nobody needs to see."""
+    """Return a command's options, without the hidden ones."""
     return [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
 
 
 def walk(command, path=("mcs",)):
-    """Yield every command below ``command``, with its path of names."""
+    """Yield every command below `command`, with its path of names."""
     context = click.Context(command)
     yield path, command
     if isinstance(command, click.Group):
@@ -52,7 +52,7 @@ def walk(command, path=("mcs",)):
 
 
 def page():
-    """The text of the page."""
+    """Return the text of the page."""
     parts, shared = [HEAD], {}
     for title, decorator in SHARED.items():
         rows = [row(each) for each in options_of(decorator)]

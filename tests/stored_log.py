@@ -10,7 +10,7 @@ from mcs.query.audit.export import export
 
 
 class StoredLog:
-    """An ``EventLog`` for reading any messages, in the order of the lists."""
+    """An `EventLog` for reading any messages, in the order of the lists."""
 
     def __init__(self, observations, decisions):
         self.streams = {
@@ -20,7 +20,7 @@ class StoredLog:
 
     @classmethod
     def of(cls, world):
-        """The log of a ``World``; a decision gets the time of the observation it is based on."""
+        """Build the log of a `World`. Each decision gets the time of its last observation."""
         observations = [Stored(*message) for message in world.observations]
         times = {stored.sequence: stored.time_ns for stored in observations}
         decisions = [
@@ -74,7 +74,7 @@ class _Reader:
 
 
 def exported(world, folder):
-    """The path of a new folder with the log of a ``World``, as `mcs export` writes it."""
+    """Return the path of a new folder with the log of a `World`, as `mcs export` writes it."""
     with open_archive(folder, SystemClock()) as archive:
         asyncio.run(export(StoredLog.of(world), archive))
     return str(folder)

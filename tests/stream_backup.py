@@ -5,14 +5,14 @@ import json
 
 
 async def asked(connection, subject, question=b""):
-    """The answer of JetStream's API, which is no error."""
+    """Send a request to the JetStream API, assert its success, and return the response."""
     answer = json.loads((await connection.request(subject, question, timeout=20)).data)
     assert "error" not in answer, answer
     return answer
 
 
 async def back_up(connection, stream):
-    """The stream's description, and its data in chunks."""
+    """Return the stream's description, and its data in chunks."""
     inbox, chunks, ended = connection.new_inbox(), [], asyncio.Event()
 
     async def take(message):

@@ -1,4 +1,4 @@
-"""The documentation says what the code does: events, settings, invariants, decisions, links."""
+"""The documentation matches the code in its events, settings, invariants and links."""
 
 import inspect
 import re
@@ -57,7 +57,7 @@ HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
 
 
 def sections(page, level=3):
-    """Text below each heading of ``level``, by heading."""
+    """Text below each heading of `level`, by heading."""
     text = (DOCS / page).read_text()
     found = list(HEADING.finditer(text))
     ends = [match.start() for match in found[1:]] + [len(text)]
@@ -69,7 +69,7 @@ def sections(page, level=3):
 
 
 def table(text):
-    """Rows of the tables in ``text``, as lists of cells; heads and rules left out."""
+    """Return the table rows in `text` as lists of cells, without headers and separators."""
     rows = []
     lines = [line for line in text.splitlines() if line.startswith("|")]
     for before, line in zip(["", *lines], lines, strict=False):
@@ -97,7 +97,7 @@ def code(text):
 
 
 def documented(text):
-    """The fields in the first column; neighbours may share a row."""
+    """Return the field names in the first column, where one row may list several."""
     return [code(name) for row in table(text) for name in row[0].split(", ")]
 
 
@@ -108,7 +108,7 @@ def titles():
 # -- the catalogue of events ---------------------------------------------------------------------
 
 
-def test_the_catalogue_holds_every_event_and_no_other():
+def test_the_event_catalogue_lists_exactly_the_existing_events():
     known = set(titles().values())
     written = {title for title in sections("events.md") if " · " in title}
 
@@ -116,7 +116,7 @@ def test_the_catalogue_holds_every_event_and_no_other():
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: event.__name__)
-def test_the_catalogue_holds_every_field_of_an_event(event):
+def test_the_event_catalogue_lists_every_field_of_an_event(event):
     text = sections("events.md")[titles()[event]]
 
     assert documented(text) == fields(event)
@@ -124,7 +124,7 @@ def test_the_catalogue_holds_every_field_of_an_event(event):
 
 
 @pytest.mark.parametrize("part", [LogPosition, *PARTS], ids=lambda part: part.__name__)
-def test_the_catalogue_holds_every_part_of_an_event(part):
+def test_the_event_catalogue_lists_every_nested_struct(part):
     text = sections("events.md")[part.__name__]
 
     assert documented(text) == fields(part)
@@ -135,7 +135,7 @@ def test_the_catalogue_holds_every_part_of_an_event(part):
     ("title", "frame"),
     [("Observation frame", ObservationFrame), ("Decision frame", DecisionFrame)],
 )
-def test_the_catalogue_holds_every_field_of_a_frame(title, frame):
+def test_the_event_catalogue_lists_every_field_of_a_frame(title, frame):
     assert documented(sections("events.md")[title]) == fields(frame)
 
 
@@ -246,7 +246,7 @@ def real_table(read, events, reach):
         ("Placements: intent", lambda p: p.intent, INTENT_EVENTS, STEPS, Intent),
     ],
 )
-def test_the_tables_of_transitions_are_what_the_ledger_does(title, read, events, reach, states):
+def test_the_documented_state_transitions_match_the_ledger(title, read, events, reach, states):
     text = sections("events.md")[title]
 
     assert list(reach) == [state.name for state in states]
@@ -297,7 +297,7 @@ def test_every_test_named_after_an_invariant_is_listed_below_it():
     assert wrong == []
 
 
-def test_every_promise_of_security_has_tests_that_exist():
+def test_every_security_guarantee_cites_tests_that_exist():
     text = (ROOT / "SECURITY.md").read_text().partition("## What must hold")[2]
     rows = {row[0]: re.findall(r"`(tests/\S+::\S+)`", row[1]) for row in table(text)}
 
@@ -349,11 +349,11 @@ def test_every_decision_has_the_templates_form_and_a_row_in_the_index():
 
 
 def slug(heading):
-    """How GitHub names the anchor of a heading."""
+    """Return GitHub's anchor for a heading."""
     return re.sub(r"[^\w\- ]", "", heading.replace("`", "").lower()).replace(" ", "-")
 
 
-def test_every_link_between_pages_leads_somewhere():
+def test_every_link_between_pages_has_a_target():
     wrong = []
     for page in PAGES:
         text = re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL)
@@ -375,19 +375,19 @@ def test_every_link_between_pages_leads_somewhere():
 # -- policies ------------------------------------------------------------------------------------
 
 
-def test_every_policy_stands_in_the_table_of_policies():
+def test_every_policy_is_in_the_table_of_policies():
     rows = table(sections("placement.md", level=2)["Policies"])
 
     assert sorted(code(row[0]) for row in rows) == sorted(FORMS)
 
 
-def test_every_policys_scale_is_told():
+def test_the_scale_of_every_policys_score_is_documented():
     rows = table(sections("placement.md", level=2)["Blends"])
 
     assert {code(word) for row in rows for word in row[0].split(", ")} == {*PLAIN, *ARGUED}
 
 
-def test_the_example_of_a_policy_does_what_it_says():
+def test_the_documented_example_policy_works_as_described():
     (source,) = re.findall(r"```python\n(.*?)```", (DOCS / "placement.md").read_text(), re.DOTALL)
     module = {}
     exec(source, module)
@@ -417,7 +417,7 @@ SETTINGS = [
 
 
 def written(field):
-    """A default as the documentation writes it."""
+    """Return a default as the documentation writes it."""
     if field.required:
         return "required"
     default = field.default
@@ -466,7 +466,7 @@ def test_every_metric_is_documented():
     assert {code(row[0]).removesuffix("_total") for row in rows} == code_names
 
 
-def test_the_command_that_asks_agents_fits_the_manifests():
+def test_the_documented_debug_command_matches_the_agents_manifests():
     section = sections("operating.md", level=2)["Without NATS"]
     ((key, name), _) = build_app_labels("mcs-agent").items()
 

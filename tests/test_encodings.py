@@ -1,4 +1,4 @@
-"""Output is readable in terminals that lack some letters."""
+"""Output is readable in terminals whose encoding lacks some characters."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ LOG = Path(__file__).parent / "histories/exports/5ecdc32/trimmed"
 
 @pytest.mark.parametrize("encoding", ["ascii", "cp1252"])
 @pytest.mark.parametrize("command", ["status", "log --pod default/ü"])
-def test_any_terminal_shows_the_output(encoding, command):
+def test_output_works_in_any_terminal_encoding(encoding, command):
     done = subprocess.run(
         [sys.executable, "-m", "mcs", *command.split(), "--log", LOG],
         env={**os.environ, "PYTHONIOENCODING": encoding},

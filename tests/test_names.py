@@ -14,27 +14,27 @@ from mcs.names import (
 
 
 @pytest.mark.parametrize("name", ["c1", "a", "0-0", "a" * 59])
-def test_labels_of_at_most_59_characters_name_clusters(name):
+def test_dns_labels_of_at_most_59_characters_are_valid_cluster_names(name):
     assert parse_cluster_name(name) == name
 
 
 @pytest.mark.parametrize("name", ["", "_clock", "C1", "a.b", "-a", "a-", "a" * 60, "a\n", "é"])
-def test_anything_else_does_not(name):
+def test_other_text_is_not_a_valid_cluster_name(name):
     with pytest.raises(BadName, match="is not a valid cluster name"):
         parse_cluster_name(name)
 
 
-def test_a_placement_id_splits_into_what_it_was_made_of():
+def test_a_placement_id_splits_into_its_uid_and_attempt():
     assert split_placement(format_placement_id("8f-1.2", 3)) == ("8f-1.2", 3)
 
 
 @pytest.mark.parametrize("text", ["", "u", "u.", ".1", "u.x", "u.-1", "u.²"])
-def test_other_text_is_no_placement_id(text):
+def test_other_text_is_not_a_placement_id(text):
     with pytest.raises(BadName):
         split_placement(text)
 
 
-def test_a_delegates_name_says_where_it_comes_from():
+def test_a_delegates_name_contains_its_source():
     assert format_delegate_name("c1", PodKey("default", "step-1")) == "c1-default-step-1"
 
 
@@ -57,6 +57,6 @@ def test_the_annotation_domain_is_a_setting():
 
 
 @pytest.mark.parametrize("attempt", ["01", "1" * 10, "9" * 5000, "\uff11", " 1", "+1", ""])
-def test_each_attempt_has_one_way_to_be_written(attempt):
+def test_a_placement_id_with_a_noncanonical_attempt_is_rejected(attempt):
     with pytest.raises(BadName):
         split_placement(f"u.{attempt}")

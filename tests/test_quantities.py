@@ -34,12 +34,12 @@ from mcs.quantities import MAX_AMOUNT, add, bounded, maximum, parse, parse_all, 
         ("cpu", "0", 0),
     ],
 )
-def test_amounts(resource, text, amount):
+def test_quantities_are_parsed_to_exact_integers(resource, text, amount):
     assert parse(resource, text) == amount
 
 
 @pytest.mark.parametrize("text", ["", "x", "1x", "1 Gi", "Gi", "1KI", "1e", "--1", "1e99999", "."])
-def test_other_text_is_no_quantity(text):
+def test_other_text_is_not_a_quantity(text):
     with pytest.raises(BadQuantity):
         parse("memory", text)
 
@@ -49,7 +49,7 @@ def test_a_rendered_amount_parses_to_itself(amount, resource):
     assert parse(resource, render(resource, amount)) == amount
 
 
-def test_sums_are_by_resource_and_lists_by_name():
+def test_resource_lists_are_sorted_by_name_and_combined_per_resource():
     assert parse_all({"memory": "1Ki", "cpu": "1"}) == {"cpu": 1000, "memory": 1024}
     assert list(parse_all({"memory": "1Ki", "cpu": "1"})) == ["cpu", "memory"]
     assert add({"a": 1}, {"a": 2, "b": 3}) == {"a": 3, "b": 3}

@@ -40,7 +40,7 @@ def decision(subject, event):
 
 
 def story():
-    """A pod that waits, is placed in another cluster, runs and ends."""
+    """Return a pod that waits, is placed in another cluster, runs and ends."""
     placed = {"placement": "u.1", "delegate": "d", "digest": "d1", "node": "cluster2-n1"}
     return [
         proxy(),

@@ -6,13 +6,14 @@ import click
 
 from tests import reference
 
-# A confirmation must be typed each time.
+# These options have no environment variable, because a confirmation must be typed each time.
 WITHOUT_VARIABLE = {"help", "version", "confirm", "confirm_dead", "delete_pods", "dry_run"}
-# Other commands had their variables before, so users may have set them for those.
+# These options were added after other commands had the same variables, which users may have set for
+# those commands.
 LATER = {"mcs status --since", "mcs estimate --pool", "mcs estimate --grow-after"}
 
 
-def test_the_reference_is_what_the_commands_say():
+def test_the_reference_matches_the_command_definitions():
     assert reference.PAGE.read_text() == reference.page(), "run python -m tests.reference"
 
 
@@ -37,11 +38,12 @@ PAGES = sorted(
 
 
 def typed():
-    """(page, words) of each mcs command line that the documentation shows."""
+    """Find the page and the words of each mcs command line in the documentation."""
     fence = re.compile(r"^```\w*\n(.*?)^```$", re.MULTILINE | re.DOTALL)
     for page in PAGES:
         if page == reference.PAGE:
-            continue  # written from the commands
+            # This page is generated from the commands.
+            continue
         text = page.read_text().replace("\\\n", " ")
         lines = [
             line.removeprefix("$ ") for block in fence.findall(text) for line in block.split("\n")
@@ -53,10 +55,11 @@ def typed():
 
 
 def resolve(words):
-    """The command that ``words`` call, and the words left."""
+    """Return the command that `words` call, and the words left."""
     command, rest = reference.mcs_group, words[1:]
     while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):
-        names = rest[0].split("|")  # `mcs manifests agent|scheduler` speaks of both
+        # A form like `mcs manifests agent|scheduler` names several commands.
+        names = rest[0].split("|")
         found = [command.get_command(click.Context(command), name) for name in names]
         if None in found:
             return None, rest

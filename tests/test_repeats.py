@@ -1,4 +1,4 @@
-"""What a test finds when it is repeated."""
+"""Tests of the plugin that resets fixtures before a test is retried."""
 
 import subprocess
 import sys
@@ -41,7 +41,7 @@ def steps(folder, scope="module", marks=""):
 
 
 @pytest.mark.parametrize("scope", ["module", "package"])
-def test_the_first_repeated_test_of_a_module_finds_nothing_of_its_failed_try(tmp_path, scope):
+def test_the_first_retried_test_of_a_module_gets_fresh_fixtures(tmp_path, scope):
     expected = "start, a finds 0, end, start, a finds 0, b finds 1, b finds 2, end"
     assert steps(tmp_path, scope) == expected
 

@@ -1,1 +1,1 @@
-"""A package for its fixtures: see ``tests``."""
+"""Security tests. This is a package so that its fixtures end after its last test."""

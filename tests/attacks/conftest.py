@@ -1,6 +1,6 @@
-"""Attacks: each test is named after what must hold.
+"""Fixtures for the security tests, each of which is named after the guarantee that it checks.
 
-Those on Kubernetes log in to real API servers, as the agent whose token was stolen, or as a user
+The Kubernetes tests log in to real API servers, either with an agent's stolen token or as a user
 who may create pods in one namespace.
 """
 
@@ -14,12 +14,13 @@ from tools.cluster.api import ApiError
 
 federation, namespace = control_planes.federation, control_planes.namespace
 
-CLOSED = "theirs"  # a namespace that never opted in
+# This namespace has not opted in to mcs.
+CLOSED = "theirs"
 
 
 @pytest.fixture(scope="package")
 def closed(federation):
-    """The name of a namespace without the label, with a pod ``victim`` in c1 and c2."""
+    """Return the name of a namespace that has not opted in, with a pod `victim` in c1 and c2."""
 
     async def start():
         for plane in federation.planes.values():
@@ -34,7 +35,7 @@ def closed(federation):
 
 
 async def user_of(plane, namespace, role="admin"):
-    """A client with this role in one namespace only."""
+    """Return a client that has the given role in one namespace only."""
     await plane.kubectl("create", "serviceaccount", "mallory", "-n", namespace)
     bound = (f"--clusterrole={role}", f"--serviceaccount={namespace}:mallory", "-n", namespace)
     await plane.kubectl("create", "rolebinding", "mallory", *bound)
@@ -44,7 +45,7 @@ async def user_of(plane, namespace, role="admin"):
 
 
 async def refused(request, match=None):
-    """The message of the API server, which refuses the request."""
+    """Assert that the API server refuses the request, and return its message."""
     with pytest.raises(ApiError, match=match) as caught:
         await request
     assert caught.value.status == 403, caught.value

@@ -1,4 +1,4 @@
-"""A nats-server with the accounts of a small federation, and clients that send anything."""
+"""A nats-server with the accounts of a small federation, and clients that send any message."""
 
 from __future__ import annotations
 
@@ -27,11 +27,12 @@ OPERATOR: Final = NatsMember(NatsRole.OPERATOR, "alice")
 AUDITOR: Final = NatsMember(NatsRole.AUDITOR, "bob")
 ADMIN: Final = NatsMember(NatsRole.ADMIN, "carol")
 MEMBERS: Final = [*CLUSTERS, SCHEDULER, OPERATOR, AUDITOR, ADMIN]
-SOON_S: Final = 60.0  # only a limit: the machine may be busy
+# This timeout is generous because the machine may be busy.
+SOON_S: Final = 60.0
 
 
 class Attacker:
-    """A connection of one member that sends what mcs would not."""
+    """A member's NATS connection that sends messages which mcs would never send."""
 
     def __init__(self) -> None:
         self.client = Client()
@@ -41,7 +42,7 @@ class Attacker:
     async def ask(
         self, subject: str, data: bytes = b"", *, headers: dict[str, str] | None = None
     ) -> Msg | None:
-        """The reply; None if the server lets no member receive this request."""
+        """Send a request, and return the reply, or None if no member may receive the request."""
         self._refused.clear()
         asking = asyncio.create_task(
             self.client.request(subject, data, timeout=SOON_S, headers=headers)
@@ -61,11 +62,11 @@ class Attacker:
                 raise AssertionError(f"{subject}: {error!r}")
 
     async def on_disconnected(self) -> None:
-        """The server ended the connection."""
+        """Record that the server closed the connection."""
         self.disconnected.set()
 
     async def on_error(self, error: Exception) -> None:
-        """The server refuses a subject."""
+        """Record that the server refused a subject."""
         if "permissions violation" in str(error).lower():
             self._refused.set()
 
@@ -79,7 +80,7 @@ class Federation:
         self._stack = stack
 
     def credentials(self, member: NatsMember) -> Credentials:
-        """The files with which a member logs in."""
+        """Return the credential files with which a member logs in."""
         return self.folder.get_login(member).credentials
 
     async def change(
@@ -90,7 +91,7 @@ class Federation:
         await reload_server((await self.connect(ADMIN)).connection)
 
     async def connect(self, member: NatsMember) -> JetStream:
-        """A connection of mcs itself."""
+        """Connect as a member, with the regular NATS adapter of mcs."""
         log = await connect(
             self.server.url,
             credentials=self.credentials(member),
@@ -101,7 +102,7 @@ class Federation:
         return log
 
     async def attack(self, member: NatsMember) -> Attacker:
-        """A connection of an attacker who stole a member's certificate."""
+        """Connect as an attacker who has stolen a member's certificate."""
         attacker = Attacker()
         self._stack.push_async_callback(attacker.client.close)
         options, _ = build_connect_options(self.credentials(member))
@@ -118,7 +119,7 @@ class Federation:
 
 @contextlib.asynccontextmanager
 async def running_server(folder: Path) -> AsyncIterator[Federation]:
-    """A server with the streams of mcs, for ``MEMBERS``."""
+    """Run a server with the streams of mcs and an account for each of `MEMBERS`."""
     credentials = CredentialsFolder(folder)
     credentials.update(dt.datetime.now(dt.UTC), add=MEMBERS)
     async with contextlib.AsyncExitStack() as stack:

@@ -1,5 +1,6 @@
-"""Who may do what in NATS: each right with its holders, and attempts that show whether a client has
-it. ``docs/security.md`` has the same table.
+"""The NATS permissions of each role, and probes that show whether a client has them.
+
+`docs/security.md` contains the same table.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ COLUMNS: Final = ("cluster1", "cluster2", "scheduler", "operator", "auditor", "a
 
 
 class Right(NamedTuple):
-    """``holders``: of ``COLUMNS``."""
+    """A NATS permission. `holders` lists the roles in `COLUMNS` that have it."""
 
     what: str
     holders: frozenset[str]
@@ -34,7 +35,7 @@ def append(subject: str) -> Attempt:
 
 
 def consume(stream: str, subject: str = "", name: str = "mcs-x") -> Attempt:
-    """Read messages by a consumer."""
+    """Read messages through a consumer."""
 
     async def attempt(client: Attacker) -> bool:
         config = {"name": name, "ack_policy": "none", "deliver_policy": "all", "mem_storage": True}
@@ -63,7 +64,7 @@ def last(stream: str, subject: str) -> Attempt:
 
 
 def api(endpoint: str, request: object = None) -> Attempt:
-    """Have JetStream handle a request; its answer may be that this request is wrong."""
+    """Return a probe that calls the JetStream API. Even an error response proves permission."""
 
     async def attempt(client: Attacker) -> bool:
         data = b"" if request is None else encode(request)
@@ -82,7 +83,7 @@ def ask(subject: str) -> Attempt:
 
 
 async def own_connections(client: Attacker) -> bool:
-    """Ask for connections; those of other accounts must not be among them."""
+    """List the server's connections, which must not include those of other accounts."""
     reply = await client.ask("$SYS.REQ.SERVER.PING.CONNZ")
     if reply is None:
         return False
@@ -92,17 +93,17 @@ async def own_connections(client: Attacker) -> bool:
 
 
 def encode(request: object) -> bytes:
-    """A request of the JetStream API."""
+    """Encode a request to the JetStream API."""
     return json.dumps(request).encode()
 
 
 def right(what: str, holders: str, *attempts: Attempt) -> Right:
-    """A row of the table; ``holders`` separated by spaces."""
+    """Build a row of the permission table. `holders` is a space-separated list of roles."""
     return Right(what, frozenset(holders.split()), attempts)
 
 
 def read(stream: str, *found: str) -> tuple[Attempt, ...]:
-    """All ways to read some subjects."""
+    """Return a probe for each way to read the given subjects."""
     return tuple(way(stream, subject) for subject in found for way in (consume, last))
 
 
@@ -215,7 +216,7 @@ RIGHTS: Final = (
 
 
 def table() -> str:
-    """The rights as a table in Markdown."""
+    """Format the permissions as a Markdown table."""
     header = ["", "cluster1", "cluster2", *(f"{name}s" for name in COLUMNS[2:])]
     rows = [
         [row.what, *("yes" if one in row.holders else "no" for one in COLUMNS)] for row in RIGHTS

@@ -1,4 +1,4 @@
-"""An agent's stolen token reaches namespaces that opted in and objects of mcs, nothing else."""
+"""An agent's stolen token can access only opted-in namespaces and the objects of mcs."""
 
 import asyncio
 import itertools
@@ -27,7 +27,7 @@ def thief(federation):
 
 
 def labelled(name, namespace, **fields):
-    """A pod with a delegate's labels."""
+    """Return a pod with a delegate's labels."""
     made = plain(name, namespace, **fields)
     made["metadata"]["labels"] = dict(LABELS)
     return made
@@ -50,13 +50,16 @@ async def test_it_creates_pods_only_as_delegates_where_the_namespace_opted_in(
     assert (await thief.create(dry, labelled("x", namespace)))["metadata"]["name"] == "x"
 
 
-async def test_the_namespace_of_mcs_stays_closed_even_if_it_has_the_label(federation, thief):
+async def test_the_token_cannot_create_pods_in_the_mcs_namespace_even_if_it_is_labelled(
+    federation, thief
+):
     home = "/api/v1/namespaces/mcs-system"
     await federation.planes["c1"].api.merge(
         home, {"metadata": {"labels": {"multicluster-scheduler": "enabled"}}}
     )
     try:
-        for _ in range(20):  # the label may take a moment to count
+        # The API server may need a moment to notice the label, so try repeatedly.
+        for _ in range(20):
             await refused(thief.create(path("mcs-system"), labelled("x", "mcs-system")))
         bound = {
             "metadata": {"name": "mcs-copies"},
@@ -70,7 +73,7 @@ async def test_the_namespace_of_mcs_stays_closed_even_if_it_has_the_label(federa
         )
 
 
-async def test_it_writes_to_no_pod_of_others(federation, thief, closed, namespace):
+async def test_the_token_cannot_modify_foreign_pods(federation, thief, closed, namespace):
     plane = federation.planes["c1"]
     await plane.apply([plain("victim", namespace)])
     await plane.api.wait_pod("victim", "Running", namespace=namespace)
@@ -85,7 +88,7 @@ async def test_it_writes_to_no_pod_of_others(federation, thief, closed, namespac
     await refused(thief.create(f"{path(closed, 'victim')}/eviction", eviction))
 
 
-async def test_it_binds_no_pod_of_others(federation, thief, closed, namespace):
+async def test_the_token_cannot_bind_foreign_pods(federation, thief, closed, namespace):
     plane, name = federation.planes["c1"], f"waiting-{next(_numbers)}"
     await plane.apply([plain(name, closed, nodeSelector={"no": "node"})])
     place = f"{path(closed, name)}/binding"
@@ -95,7 +98,7 @@ async def test_it_binds_no_pod_of_others(federation, thief, closed, namespace):
     assert "nodeName" not in (await plane.api.get(path(closed, name)))["spec"]
 
 
-async def test_it_touches_no_real_node(federation, thief):
+async def test_the_token_cannot_modify_real_nodes(federation, thief):
     node, virtual = "/api/v1/nodes/node-0", "/api/v1/nodes/mcs-c2"
     await refused(thief.merge(node, {"spec": {"unschedulable": True}}))
     await refused(thief.merge(node, {"metadata": {"labels": VIRTUAL}}))
@@ -109,12 +112,12 @@ async def test_it_touches_no_real_node(federation, thief):
     ):
         made = {"metadata": {"name": name, "labels": labels}, "spec": {"taints": taints}}
         await refused(thief.create("/api/v1/nodes", made))
-    # A virtual node that took pods would keep them from running.
+    # Pods that were scheduled to a virtual node would never run.
     await refused(thief.merge(virtual, {"spec": {"taints": []}}))
     await refused(thief.merge(f"{virtual}/status", {"status": {"allocatable": {"pods": "9"}}}))
 
 
-async def test_it_reads_no_secrets_of_others(thief, closed):
+async def test_the_token_cannot_read_foreign_secrets(thief, closed):
     for where in (closed, "kube-system", "mcs-system"):
         await refused(thief.get(f"/api/v1/namespaces/{where}/secrets"))
     await refused(thief.get("/api/v1/secrets"))
@@ -139,7 +142,7 @@ async def test_it_changes_no_admission_and_no_rights(thief, closed, namespace):
     )
 
 
-async def test_it_binds_its_role_only_to_itself_and_where_the_namespace_opted_in(
+async def test_the_token_binds_its_role_only_to_itself_and_only_in_opted_in_namespaces(
     thief, closed, namespace
 ):
     def bound(user, role="mcs-copies"):
@@ -158,7 +161,7 @@ async def test_it_binds_its_role_only_to_itself_and_where_the_namespace_opted_in
     assert await thief.create(f"{here}?dryRun=All", bound(me))
 
 
-async def test_it_writes_no_events_elsewhere_but_why_a_pod_is_not_elected(thief, closed):
+async def test_the_token_creates_only_not_elected_events_in_other_namespaces(thief, closed):
     def event(reason):
         about = {"kind": "Pod", "namespace": closed, "name": "victim"}
         return {"metadata": {"generateName": "x"}, "involvedObject": about, "reason": reason}
@@ -168,7 +171,7 @@ async def test_it_writes_no_events_elsewhere_but_why_a_pod_is_not_elected(thief,
     assert await thief.create(place, event("NotElected"))
 
 
-async def test_it_leads_no_service_elsewhere_by_slices_of_others(
+async def test_the_token_cannot_redirect_a_service_through_foreign_endpoint_slices(
     federation, thief, closed, namespace
 ):
     def piece(name, manager):
@@ -188,7 +191,7 @@ async def test_it_leads_no_service_elsewhere_by_slices_of_others(
     assert await thief.delete(f"{here}/new")
 
 
-async def test_the_agents_own_work_is_not_refused(federation, namespace):
+async def test_the_agents_regular_requests_are_allowed(federation, namespace):
     read = {agent: len(agent.log.read_text()) for agent in federation.agents.values()}
     pair = await Pair(federation, namespace).start()
     await pair.delete()

@@ -1,4 +1,4 @@
-"""With a CA or ``tls://``, a client sends nothing in clear text, whatever answers there."""
+"""With a CA or a `tls://` URL, a client never sends anything in clear text."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ HELLO = {"server_id": "x", "version": "2.15.1", "max_payload": 1048576, "headers
 
 
 class PlainServer:
-    """Greets as a nats-server without TLS, and records what clients send."""
+    """A fake nats-server without TLS that records what clients send."""
 
     def __init__(self):
         self.received = b""

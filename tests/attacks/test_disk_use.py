@@ -40,7 +40,7 @@ def test_another_attempt_costs_little_however_large_the_pod_is():
 
 
 def written(world):
-    """Bytes in both streams."""
+    """Return the total number of bytes in both streams."""
     return sum(len(message[3]) for message in world.observations) + sum(
         len(message[2]) for message in world.decisions
     )

@@ -1,4 +1,4 @@
-"""What an operator has erased is nowhere in NATS any more, and the rest can still be verified."""
+"""Erased data is gone from NATS, and the rest of the log can still be verified."""
 
 import asyncio
 import sys
@@ -20,7 +20,7 @@ PERSONAL = "ann@example.com"
 
 
 async def mcs(federation, *arguments):
-    """Run a command as an operator; its exit code, output and errors."""
+    """Run a command as an operator, and return its exit code, stdout and stderr."""
     place = (
         "--nats",
         federation.server.url,
@@ -35,7 +35,7 @@ async def mcs(federation, *arguments):
 
 
 async def fill(federation):
-    """A log of a pod that ended with a message."""
+    """Write the log of a pod that ended with a termination message."""
     world = World()
     world.join("cluster1", node())
     world.proxies("cluster1", proxy("u1", user=PERSONAL))
@@ -83,7 +83,7 @@ async def test_what_an_operator_has_erased_is_gone_from_nats(tmp_path):
 
 
 async def everything(log, snapshots):
-    """All messages of both streams, and all snapshots."""
+    """Return all messages of both streams, and all snapshots."""
     found = []
     for stream in Stream:
         info = await log.info(stream)

@@ -1,4 +1,4 @@
-"""A message in DECISIONS that no scheduler wrote has no effect, and stops no member (ADR 0031)."""
+"""A forged message in DECISIONS has no effect and stops no member (ADR 0031)."""
 
 import asyncio
 
@@ -71,7 +71,7 @@ async def test_schedulers_and_agents_go_on_after_a_foreign_decision_i8(data):
     assert [(each.flaw, each.sequence) for each in found.differences] == [(Flaw.FOREIGN, sequence)]
 
 
-async def test_a_log_that_ends_in_a_foreign_decision_is_taken_over():
+async def test_a_scheduler_takes_over_a_log_that_ends_in_a_foreign_decision():
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     agents.join("c1", node(), proxies=[proxy("u1")])
@@ -83,7 +83,7 @@ async def test_a_log_that_ends_in_a_foreign_decision_is_taken_over():
 
 
 async def test_a_chain_that_continues_from_a_foreign_decision_is_a_loss_i6():
-    """Then the message before it was lost or changed, not this one added."""
+    """If the chain continues from the frame, an earlier message was lost or changed."""
     broker = MemoryBroker(SystemClock())
     agents = Agents(broker)
     first, _ = scheduler(broker)
@@ -101,7 +101,7 @@ async def test_a_chain_that_continues_from_a_foreign_decision_is_a_loss_i6():
 
 
 def forged(log, subject, *events, follows=None):
-    """Store a decision that no scheduler wrote; it names ``follows`` as the one before it."""
+    """Store a decision that no scheduler wrote, with `follows` as its predecessor."""
     frame = msgspec.structs.replace(
         FRAME, events=events, previous_on_subject=follows or LogPosition(sequence=7, digest="x")
     )
@@ -122,7 +122,7 @@ async def test_a_foreign_placement_creates_nothing():
 
 
 @pytest.mark.parametrize("earlier", [True, False])
-async def test_of_two_placements_with_one_predecessor_the_continued_one_counts(earlier):
+async def test_a_forked_chain_keeps_the_placement_that_later_decisions_build_on(earlier):
     log = Log()
     if earlier:
         forged(log, "mcs.dec.c2.c1", placed(2), follows=LogPosition())
@@ -137,7 +137,7 @@ async def test_of_two_placements_with_one_predecessor_the_continued_one_counts(e
     assert list(followed.ledger.placements) == [ID, placed(3).placement]
 
 
-async def test_a_foreign_placement_that_was_carried_out_stops_the_agent_once():
+async def test_an_agent_that_accepted_a_forged_placement_stops_and_recovers_on_restart():
     log = Log()
     followed = PlacementLedger.for_target(log.broker.connect(), "c2")
     run = asyncio.create_task(followed.run())

@@ -1,5 +1,7 @@
-"""No detour leads to another member's subjects: not the server's own messages, whose subjects the
-sender may choose, and no request that means more than its subject says.
+"""A member cannot access another member's subjects indirectly.
+
+The tests try messages that the server itself sends to a subject of the sender's choice, and
+requests whose payload asks for more than their subject permits.
 """
 
 import asyncio
@@ -17,13 +19,15 @@ ALSO = ["mcs.ctl.cluster2._scheduler.resync", "mcs.in.cluster2._scheduler.resync
 
 
 async def ends(log):
-    """The last sequence of each stream."""
+    """Return the last sequence of each stream."""
     return [(await log.info(stream)).last for stream in Stream]
 
 
 @pytest.mark.parametrize("subject", FORGED)
-async def test_an_answer_to_a_chosen_subject_stays_in_the_askers_account(tmp_path, subject):
-    """JetStream sends its answers wherever the request says; streams store what arrives there."""
+async def test_a_response_to_a_chosen_reply_subject_stays_in_the_requesters_account(
+    tmp_path, subject
+):
+    """JetStream responds on any reply subject, and a stream would store that response."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         attacker = await federation.attack(CLUSTERS[0])
@@ -46,9 +50,11 @@ async def test_an_answer_to_a_chosen_subject_stays_in_the_askers_account(tmp_pat
         assert await ends(scheduler) == [before[0] + 1, before[1]]
 
 
-async def test_the_log_delivers_to_no_subject_that_a_member_chose(tmp_path):
-    """A consumer may name a subject in the log's account. The server delivers there if a client
-    subscribes to exactly that one: schedulers do so for random subjects only.
+async def test_a_consumer_cannot_deliver_to_a_subject_that_a_member_chose(tmp_path):
+    """A consumer may name a delivery subject in the log's account.
+
+    The server delivers only if a client subscribes to exactly that subject. Schedulers subscribe
+    only to random subjects, which an attacker cannot guess.
     """
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
@@ -85,7 +91,8 @@ async def test_the_log_delivers_to_no_subject_that_a_member_chose(tmp_path):
             )
 
         async with asyncio.timeout(SOON_S):
-            await known.wait()  # so the attack works where the subject is known
+            # This proves that the attack would work if the attacker knew the subject.
+            await known.wait()
         await attacker.ask("mcs.obs.cluster1.cluster", b"consumers deliver this one, too")
         assert await scheduler.ask("mcs.ctl.cluster2._scheduler.resync", timeout_s=SOON_S) == b""
         assert await ends(scheduler) == [before[0] + 1, before[1]]
@@ -101,7 +108,7 @@ async def test_the_log_delivers_to_no_subject_that_a_member_chose(tmp_path):
         {"filter_subject": "mcs.obs.*.cluster", "filter_subjects": ["mcs.obs.cluster2.proxy"]},
     ],
 )
-async def test_a_consumer_reads_no_more_than_its_subject_says(tmp_path, forged):
+async def test_a_consumer_reads_only_the_filter_in_its_request_subject(tmp_path, forged):
     async with running_server(tmp_path) as federation:
         attacker = await federation.attack(CLUSTERS[0])
         request = {"stream_name": "OBSERVATIONS", "config": {"name": "mcs-x", **forged}}
@@ -114,7 +121,7 @@ async def test_a_consumer_reads_no_more_than_its_subject_says(tmp_path, forged):
 
 
 async def test_a_cluster_cannot_use_the_consumer_of_an_auditor(tmp_path):
-    """All members share the names of consumers, and people choose such as `debug`."""
+    """Consumer names are shared by all members, and people choose guessable ones like `debug`."""
     async with running_server(tmp_path) as federation:
         attacker, auditor = [await federation.attack(each) for each in (CLUSTERS[0], AUDITOR)]
         created = "OBSERVATIONS.debug.mcs.obs.*.cluster"
@@ -132,8 +139,8 @@ async def test_a_cluster_cannot_use_the_consumer_of_an_auditor(tmp_path):
         assert await attacker.ask("$JS.API.CONSUMER.DELETE.OBSERVATIONS.debug") is None
 
 
-async def test_a_trace_of_a_message_is_stored_nowhere(tmp_path):
-    """The header names a subject to which the server reports a message's way."""
+async def test_a_message_trace_is_not_stored_in_any_stream(tmp_path):
+    """The trace header names a subject to which the server reports the message's route."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         attacker = await federation.attack(CLUSTERS[0])
@@ -146,7 +153,7 @@ async def test_a_trace_of_a_message_is_stored_nowhere(tmp_path):
         assert await ends(scheduler) == [before[0] + len(FORGED) + 1, before[1]]
 
 
-async def test_a_member_hears_nothing_of_the_others(tmp_path):
+async def test_a_member_receives_no_messages_of_other_members(tmp_path):
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         third = await federation.connect(CLUSTERS[2])

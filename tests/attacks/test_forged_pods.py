@@ -1,4 +1,4 @@
-"""What the source's admission let in is what runs: nothing that a user writes beside it counts."""
+"""A delegate is built only from the admitted pod, and ignores data that a user forges."""
 
 import json
 
@@ -22,7 +22,7 @@ POD = {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "main", "imag
 
 
 def delegate(proxy):
-    """The delegate of a proxy as its source sends it, without names and marks of mcs."""
+    """Return the delegate that a source sends for a proxy, without names and marks of mcs."""
     made = build_delegate_manifest(
         reconstruct_user_pod(as_read(proxy), KEYS).text,
         keys=KEYS,
@@ -47,18 +47,19 @@ def test_a_forged_annotation_brings_nothing_into_a_delegate():
     forged = elected(annotations=saved)
     assert delegate(forged) == honest
 
-    forged["metadata"]["annotations"] |= saved  # after the pod's creation
+    # The user adds the annotations after the pod was admitted.
+    forged["metadata"]["annotations"] |= saved
 
     assert delegate(forged) == honest
 
 
-def test_a_pod_that_a_daemon_set_seems_to_own_is_no_proxy():
+def test_a_pod_that_claims_a_daemon_set_as_its_owner_is_not_a_proxy():
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "x", "controller": True}
 
     assert not is_proxy(as_read(elected(ownerReferences=[owner])))
 
 
-def test_labels_of_a_proxy_do_not_say_whose_delegate_it_is():
+def test_a_proxys_labels_cannot_forge_the_origin_of_its_delegate():
     proxy = elected()
     proxy["metadata"]["labels"] = {KEYS.proxy_uid: "victim", KEYS.source: "c9", "app": "x"}
 

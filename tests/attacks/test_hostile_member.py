@@ -1,6 +1,6 @@
-"""What a member may write ends, blocks or confuses nothing of another member (I8).
+"""Nothing that one member may write can stop, block or mislead another member (I8).
 
-``c3`` is hostile: it writes on its own subjects, as its rights allow.
+The cluster `c3` is hostile. It writes only on its own subjects, as its permissions allow.
 """
 
 import asyncio
@@ -83,7 +83,7 @@ def test_nobody_reports_on_a_placement_that_was_not_decided_i8(lie):
 
 
 def test_delegates_without_a_placement_use_their_own_clusters_capacity():
-    """A proxy that was released is forgotten, and its delegate may run on."""
+    """A released proxy is removed from the state, but its delegate may keep running."""
     world = federation()
     world.delegates("c2", "c1", delegate("old.1", node="n1", requests={"cpu": 900}))
 
@@ -112,7 +112,8 @@ async def test_a_heartbeat_that_names_a_decision_of_the_future_stops_no_schedule
         assert skipped["heartbeat that names a decision which is not in the log"].subject == (
             "mcs.obs.c3.cluster"
         )
-    async with schedulers(second) as (task,):  # at the next start, too
+    # A scheduler that starts later must survive the heartbeat, too.
+    async with schedulers(second) as (task,):
         await eventually(lambda: second.active or task.done())
         agents.proxies("c1", proxy("u2"))
         await eventually(lambda: len(of(broker, PodPlaced)) == 2 or task.done())
@@ -156,7 +157,7 @@ async def test_of_what_was_observed_before_its_decision_was_read_only_the_target
 
 
 def test_a_cluster_is_only_itself_however_often_it_joins_i9():
-    """Its rights end at its own subjects, and there each frame must carry its own name."""
+    """A cluster may write only on its own subjects, and each frame must carry its name."""
     world = federation()
     for number in range(300):
         world.join("c3", id=f"join {number}")
@@ -180,7 +181,7 @@ def test_events_about_a_foreign_placement_have_no_effect():
     assert world.state.ledger.digest() == before
 
 
-async def test_only_schedulers_make_a_cluster_list_everything_again():
+async def test_only_schedulers_can_request_a_full_resync():
     log, asked = Log(), []
     connection = log.broker.connect()
 

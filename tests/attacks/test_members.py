@@ -1,4 +1,4 @@
-"""Members come, go and misbehave while the others work on."""
+"""Members join, leave and misbehave while the other members keep working."""
 
 import asyncio
 import contextlib
@@ -27,7 +27,7 @@ NEW = NatsMember(NatsRole.CLUSTER, "cluster4")
 
 
 async def test_without_a_members_certificate_no_decision_can_be_forged(tmp_path):
-    """A forged ``pod.placed`` runs any pod in any target."""
+    """A forged `pod.placed` could run any pod in any target."""
     async with running_server(tmp_path) as federation:
         scheduler = await federation.connect(SCHEDULER)
         ca = federation.credentials(CLUSTERS[0]).tls_ca
@@ -40,8 +40,8 @@ async def test_without_a_members_certificate_no_decision_can_be_forged(tmp_path)
         assert (await scheduler.info(Stream.DECISIONS)).last == 0
 
 
-async def test_who_may_not_read_hears_of_it(tmp_path, caplog):
-    """Not at once: a server that has just started does not answer either."""
+async def test_a_member_without_read_permission_logs_a_warning(tmp_path, caplog):
+    """The warning is delayed, because a server that has just started does not respond either."""
     async with running_server(tmp_path) as federation:
         member = await federation.connect(CLUSTERS[0])
         await member.read(Stream.DECISIONS)
@@ -85,7 +85,8 @@ async def test_a_cluster_joins_the_running_server_and_disturbs_no_other(tmp_path
 
         async def work():
             while True:
-                with contextlib.suppress(Unavailable):  # nothing was sent: an agent repeats it
+                # Nothing was sent in this case, and an agent would retry.
+                with contextlib.suppress(Unavailable):
                     message = "mcs.obs.cluster2.cluster", b"works on"
                     appended.append(await logs[1].append([message]))
 
@@ -118,9 +119,11 @@ async def test_a_removed_member_loses_its_connection_and_the_others_do_not(tmp_p
         assert [log.disconnects for log in others] == [0, 0]
 
 
-async def test_a_flood_of_one_member_does_not_stop_the_others(tmp_path):
-    """Connections, subscriptions and payloads have limits for each account; consumers have none,
-    so the others must be served despite them.
+async def test_a_flood_from_one_member_does_not_stop_the_others(tmp_path):
+    """Each account has limits on connections, subscriptions and payloads.
+
+    Consumers have no such limit, so the server must serve the other members despite a flood of
+    them.
     """
     async with running_server(tmp_path) as federation:
         scheduler, second = [await federation.connect(each) for each in (SCHEDULER, CLUSTERS[1])]

@@ -1,4 +1,4 @@
-"""A member does what its role allows and nothing else: each right, tried by every member."""
+"""Each member has exactly the NATS permissions of its role."""
 
 from pathlib import Path
 
@@ -29,5 +29,5 @@ async def test_the_server_grants_each_member_its_rights_and_no_other(tmp_path, n
     assert found == {row.what: [name in row.holders] * len(row.attempts) for row in RIGHTS}
 
 
-def test_the_documents_have_the_same_table():
+def test_the_documented_permission_table_is_current():
     assert rights.table() in PAGE.read_text()

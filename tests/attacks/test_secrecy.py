@@ -1,4 +1,4 @@
-"""What mcs writes outside of the log has no passwords, and only its owner can read it."""
+"""Files and manifests that mcs writes contain no passwords, and exports are private."""
 
 import yaml
 from click.testing import CliRunner

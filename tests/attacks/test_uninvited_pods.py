@@ -1,5 +1,7 @@
-"""A target takes pods only of clusters that its labels name, and lets them use only what is open to
-them; it knows who created them.
+"""A target admits pods only from the clusters that its namespace labels allow.
+
+These pods can use only the objects that are open to their source, and the target knows which user
+created them.
 """
 
 import pytest
@@ -22,7 +24,7 @@ FORGED = {f"{DOMAIN}/creator": "admin", f"{DOMAIN}/creator-groups": "system:mast
 
 
 def sends(**spec):
-    """A cluster whose agent sends this pod, whatever it reported of it."""
+    """Fake a source agent that sends this pod, regardless of what it reported to the log."""
     return Home(spec={**USER_POD["spec"], **spec})
 
 
@@ -66,7 +68,7 @@ async def test_a_pod_uses_only_objects_of_the_target_that_are_open_to_its_cluste
         assert await eventually(lambda: target.pod(DELEGATE))
 
 
-async def test_a_pod_uses_no_devices_that_are_claimed_in_the_target():
+async def test_a_pod_cannot_use_the_targets_resource_claims():
     home = sends(resourceClaims=[{"name": "gpu", "resourceClaimName": "x"}])
     target = Target(asker=home)
     target.home = home

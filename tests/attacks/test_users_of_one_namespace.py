@@ -1,5 +1,6 @@
-"""What a user with all rights in one namespace may try around admission: none of her pods is taken
-for one of mcs, and none ends or delays anything of others.
+"""A user with all permissions in one namespace cannot bypass admission.
+
+None of the user's pods is mistaken for a pod of mcs, and none stops or delays the pods of others.
 """
 
 import asyncio
@@ -23,7 +24,7 @@ EVERYTHING = {"operator": "Exists"}
 
 @pytest.fixture
 def user(federation, namespace):
-    """In the namespace that opted in, in the target."""
+    """Return a client for a user of the target's opted-in namespace."""
     return asyncio.run(user_of(federation.planes["c2"], namespace))
 
 
@@ -55,7 +56,7 @@ async def test_only_mcs_writes_the_labels_of_a_delegate(federation, user, namesp
     await user.merge(victim.delegate, {"metadata": {"labels": {"hers": "x"}}})
 
 
-async def test_a_workload_cannot_make_such_pods_either(federation, user, namespace):
+async def test_a_workload_cannot_create_pods_with_delegate_labels(federation, user, namespace):
     labels = {"app": "x", UID: "u", ATTEMPT: "1", SOURCE: "c1"}
     template = {"metadata": {"labels": labels}, "spec": plain("x", namespace)["spec"]}
     spec = {"selector": {"matchLabels": {"app": "x"}}, "template": template}
@@ -76,7 +77,7 @@ async def test_a_workload_cannot_make_such_pods_either(federation, user, namespa
 
 
 async def test_a_pod_that_looks_elected_is_a_proxy_or_an_ordinary_pod(federation, namespace):
-    """The webhook cannot be avoided by writing what it would write."""
+    """A user cannot bypass the webhook by writing the fields that it would write."""
     user = await user_of(federation.planes["c1"], namespace)
     hidden = '{"volumes": [{"name": "v", "hostPath": {"path": "/"}}], "containers": []}'
     looks = {"schedulerName": "mcs", "tolerations": [*PROXY_TOLERATIONS]}
@@ -96,7 +97,7 @@ async def test_a_pod_that_looks_elected_is_a_proxy_or_an_ordinary_pod(federation
 
 
 async def test_an_existing_pod_does_not_become_a_proxy(federation, namespace):
-    """It would enter the log without its admission."""
+    """Otherwise the pod would enter the log without passing the webhook."""
     user = await user_of(federation.planes["c1"], namespace)
     made = await user.create(path(namespace), plain("later", namespace, schedulerName="mcs"))
     tolerations = [*made["spec"]["tolerations"], *PROXY_TOLERATIONS]
@@ -125,7 +126,7 @@ async def test_pods_from_before_a_namespace_opted_in_stay_ordinary(federation):
     assert "finalizers" not in early["metadata"]
 
 
-async def test_a_users_pod_on_a_virtual_node_concerns_no_other_pod(federation, namespace):
+async def test_a_users_pod_on_a_virtual_node_affects_no_other_pod(federation, namespace):
     user = await user_of(federation.planes["c1"], namespace)
     squatter = plain("squatter", namespace, nodeName="mcs-c2", tolerations=[EVERYTHING])
     squatter["metadata"]["finalizers"] = ["example.org/kept"]
@@ -156,7 +157,8 @@ async def test_no_text_in_a_pod_ends_an_agent_or_delays_others(federation, names
         odd = plain(f"odd-{number}", namespace, cpu="1m", annotations=notes)
         elected = pod(f"elected-{number}", namespace=namespace, cpu="1m", annotations=notes)
         for made in (odd, elected):
-            with contextlib.suppress(ApiError):  # the API server refuses some
+            # The API server refuses some of these texts.
+            with contextlib.suppress(ApiError):
                 await user.create(path(namespace), made)
 
     await Pair(federation, namespace, "honest").start()

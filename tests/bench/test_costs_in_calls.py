@@ -1,8 +1,8 @@
-"""The cost of folding and deciding, in calls of Python functions and of C functions by Python.
+"""The cost of folding and deciding, measured in calls of Python and C functions.
 
-Seconds depend on the machine and its load; calls do not, so they can guard against work that grows
-with the number of clusters, nodes or waiting pods. The cost of one call into numpy is not visible
-here; ``bench/`` measures it.
+Durations depend on the machine and its load, but call counts do not. So they can detect work that
+grows with the number of clusters, nodes or waiting pods. The cost of a single call into numpy is
+invisible here, and `bench/` measures it.
 """
 
 import sys
@@ -29,13 +29,15 @@ from mcs.events.constraints import Constraints, Preference, Requirement, Term
 from mcs.events.decisions import Policy
 from mcs.events.observations import PodGone
 
-SAME = 1.1  # far below tenfold growth; a cycle's fixed cost is spread over its pods
+# Costs within this factor count as equal. The slack is needed because a cycle's fixed cost is
+# spread over its pods.
+SAME = 1.1
 NEARLY = 1.3
 """A cycle reads what changed in each cluster."""
 
 
 def calls(work):
-    """How many calls ``work`` makes."""
+    """Return the number of function calls that `work` makes."""
     count = 0
 
     def see(_, event, __):
@@ -51,7 +53,10 @@ def calls(work):
 
 
 def federation(clusters, nodes, **policy):
-    """Clusters with so many nodes each, folded; ``fold`` folds what ``feed`` collects later."""
+    """Build and fold a federation with the given numbers of clusters and nodes.
+
+    The returned `fold` folds the messages that `feed` collects later.
+    """
     core, inbox = InMemoryScheduler(Policy(**policy)), []
     feed = ObservationWriter(inbox.append)
 
@@ -71,7 +76,7 @@ def federation(clusters, nodes, **policy):
 
 
 def changes(feed, nodes, count):
-    """Pods that come and go in one cluster, four events to a frame, and a node in each frame."""
+    """Create and delete pods in one cluster, with four events and one node update per frame."""
     for number in range(count // 4):
         pod = build_pod_observed(number, make_node_name(number % nodes))
         other = build_pod_observed(count + number, make_node_name(number % nodes))
@@ -86,7 +91,7 @@ def per_event(nodes, count=400):
 
 
 def per_placement(clusters, nodes, pods=320, kind="plain", **policy):
-    """Calls of one placement, after each of 32 shapes was placed once."""
+    """Return the calls per placement, after a warm-up that places each of 32 shapes once."""
     core, feed, fold = federation(clusters, nodes, **policy)
     asked = generate_shapes(32, kind)
 
@@ -144,7 +149,7 @@ def test_a_pod_of_a_full_resync_is_folded_in_few_calls():
     assert calls(fold) / 1050 < 30
 
 
-def test_a_pod_in_columns_is_folded_in_fewer_calls_than_a_single_one():
+def test_a_pod_in_a_columnar_event_is_folded_in_fewer_calls_than_a_single_pod():
     pods = [build_pod_observed(number, make_node_name(number % 50)) for number in range(1000)]
     counts = []
     for events in ([*to_columnar_events(iter(pods))], pods, [*to_columnar_events(iter(pods))]):
@@ -152,7 +157,8 @@ def test_a_pod_in_columns_is_folded_in_fewer_calls_than_a_single_one():
         feed.resync("c0001", subjects.CAPACITY, events)
         counts.append(calls(fold))
 
-    _, one_by_one, in_columns = counts  # the first run includes numpy's initialisation
+    # The first count is discarded, because it includes the initialization of numpy.
+    _, one_by_one, in_columns = counts
     assert in_columns < one_by_one
 
 
@@ -169,18 +175,18 @@ def test_a_placement_costs_no_more_calls_with_ten_times_the_clusters():
 
 
 @pytest.mark.parametrize("score", ["most-replicas", "cheapest"])
-def test_rules_for_clusters_add_few_calls_to_a_placement(score):
+def test_cluster_rules_add_few_calls_to_a_placement(score):
     with_rules = per_placement(clusters=10, nodes=50, kind="rules", score=score)
 
     assert with_rules < per_placement(clusters=10, nodes=50) + 10
 
 
-def test_a_cycle_in_which_nothing_changes_costs_no_more_calls_with_ten_times_the_pods_waiting():
+def test_an_idle_cycle_costs_no_more_calls_with_ten_times_the_waiting_pods():
     assert per_idle_cycle(1000) < SAME * per_idle_cycle(100)
 
 
 def per_preference(nodes, pods=20):
-    """Calls of one placement in ten clusters, if each pod prefers a node of its own."""
+    """Return the calls per placement in ten clusters, when each pod prefers a different node."""
     core, feed, fold = federation(10, nodes)
 
     def preferring(number):
@@ -196,5 +202,5 @@ def per_preference(nodes, pods=20):
     return calls(core.settle) / pods
 
 
-def test_a_pod_that_prefers_a_host_looks_at_the_name_of_each_other_node_only():
+def test_a_host_preference_costs_about_one_call_per_node():
     assert per_preference(nodes=500) - per_preference(nodes=50) < 1.1 * 10 * (500 - 50)

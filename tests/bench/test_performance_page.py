@@ -48,7 +48,7 @@ def verdicts():
     }
 
 
-def test_the_page_agrees_with_the_stored_figures():
+def test_the_performance_page_matches_the_stored_figures():
     page = performance_page.PAGE.read_text()
 
     assert performance_page.update_generated_parts(page) == page, (
@@ -57,7 +57,7 @@ def test_the_page_agrees_with_the_stored_figures():
 
 
 @pytest.mark.usefixtures("folder")
-def test_only_the_text_between_the_comments_is_replaced():
+def test_only_the_text_between_the_marker_comments_is_replaced():
     save(short=True)
 
     page = block("machine: fold")
@@ -70,7 +70,7 @@ def test_only_the_text_between_the_comments_is_replaced():
 
 
 @pytest.mark.usefixtures("folder")
-def test_a_target_is_met_or_not_or_not_measured():
+def test_a_performance_target_is_met_missed_or_not_measured():
     save(short=False)
 
     assert verdicts()["mixed"] == "met"

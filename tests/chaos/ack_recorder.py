@@ -1,9 +1,11 @@
-"""Records every append and the acknowledgement of NATS.
+"""A recorder of every append and its acknowledgement by NATS.
 
-In the streams' account, a client without restrictions can subscribe to all subjects, replies
-included. So this needs nothing of mcs: it matches each message on a stream's subject with the
-acknowledgement on that message's reply subject. It misses messages while its own connection is
-down, so its list is incomplete; but every message on it must stay in the log, byte for byte (I6).
+An unrestricted client in the streams' account can subscribe to all subjects, including replies. So
+the recorder is independent of mcs. It matches each message on a stream's subject with the
+acknowledgement on that message's reply subject.
+
+It misses messages while its own connection is down, so its list is incomplete. But every message on
+the list must stay in the log, byte for byte (I6).
 """
 
 import asyncio
@@ -13,21 +15,28 @@ import json
 
 import nats
 
-REPLIES = "_INBOX.>", "_R_.>"  # to clients of the streams' account, and of others
+# These are the reply subjects for clients in the streams' account and in other accounts.
+REPLIES = "_INBOX.>", "_R_.>"
 _BATCH = "Nats-Batch-Id"
 
 
 class AckRecorder:
-    """Records from ``begin`` to ``end``; ``acknowledged``: digest by (stream, sequence)."""
+    """A recorder of acknowledged appends, active between `begin` and `end`.
+
+    `acknowledged` maps each (stream, sequence) to the digest of its message.
+    """
 
     def __init__(self, url, tls=None):
         self.acknowledged = {}
-        self.doubly = []  # sequences acknowledged for two different messages
-        self.frames = []  # (subject, data) of some observations, from which tests make bad frames
+        # These sequences were acknowledged for two different messages.
+        self.doubly = []
+        # Tests derive bad frames from these (subject, data) pairs of real observations.
+        self.frames = []
         self._url = url
         self._tls = tls
-        # By batch, or by reply subject; either may be received first.
-        self._messages = {}  # digests
+        # Message digests and acknowledgements are keyed by batch id or reply subject. Either may
+        # arrive first.
+        self._messages = {}
         self._answers = {}
         self._echo = ""
 
@@ -47,13 +56,16 @@ class AckRecorder:
         await self.settle()
 
     async def settle(self):
-        """Return when everything sent before this call has been received. (``flush`` of nats-py
-        overtakes what it has not written yet, such as subscriptions.)
+        """Wait until everything that was sent before this call has been received.
+
+        The `flush` of nats-py is not enough, because it overtakes data that is still buffered, such
+        as subscriptions.
         """
         self._echo, self._echoed = self._client.new_inbox(), asyncio.Event()
         while not self._echoed.is_set():
             await self._client.publish(self._echo)
-            with contextlib.suppress(TimeoutError):  # the connection broke
+            # A timeout means that the connection broke.
+            with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._echoed.wait(), 1)
 
     async def end(self):
@@ -87,7 +99,8 @@ class AckRecorder:
     def _match(self, exchange):
         answer, digests = self._answers.get(exchange), self._messages.get(exchange, ())
         if not answer or len(digests) != answer.get("count", 1):
-            return  # more of it is on its way, or was missed
+            # The rest of the exchange is still in flight, or was missed.
+            return
         del self._answers[exchange], self._messages[exchange]
         for back, each in enumerate(reversed(digests)):
             place = answer["stream"], answer["seq"] - back
@@ -96,7 +109,7 @@ class AckRecorder:
 
 
 def digest_of(subject, data):
-    """The digest of a message's subject and data."""
+    """Return the digest of a message's subject and data."""
     return hashlib.sha256(subject.encode() + b"\0" + data).hexdigest()
 
 

@@ -26,13 +26,15 @@ from tests.control_planes.invariants import check_log, check_pods
 from tests.control_planes.pod_recorder import PodRecorder
 from tools.polling import retry
 
-SETTLED_S = 240.0  # the create of a killed agent may still be in flight, for up to 65 s
+# A create request of a killed agent may stay in flight for up to 65 s.
+SETTLED_S = 240.0
 DECIDED_S = 30.0
-THREADS = 64  # each request to a paused API server occupies one
+# Each request to a paused API server blocks one thread.
+THREADS = 64
 
 
 class Run:
-    """Runs a plan, and everything that observes the run."""
+    """One execution of a plan, with all its recorders."""
 
     def __init__(self, federation, plan, namespace):
         self.plan = plan
@@ -43,13 +45,14 @@ class Run:
         self.ack_recorder = AckRecorder(
             federation.nats.url, read_tls(federation.members.credentials)
         )
-        self.planted = {}  # kind of bad frame by its digest
+        # This maps the digest of each bad frame to its kind.
+        self.planted = {}
         self.traffic = Traffic(
             federation, self.recorder, namespace, plan.planned_pods, hidden=self.hidden
         )
 
     async def carry_out(self):
-        """Run the faults and the pods, and check the result; returns a report."""
+        """Run the faults and the pods, and check the result, and return a report."""
         asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(THREADS))
         await opt_in(self.federation, self.traffic.namespace)
         self.recorder.begin()
@@ -114,7 +117,8 @@ class Run:
 
     async def _judge(self):
         federation = self.federation
-        acknowledged = dict(self.ack_recorder.acknowledged)  # heartbeats continue while we read
+        # Take a copy, because heartbeats continue while the log is read.
+        acknowledged = dict(self.ack_recorder.acknowledged)
         messages = await verdict.stored(federation)
         findings = self.supervisor.findings()
         assert not findings, "\n\n".join(findings)
@@ -148,7 +152,7 @@ class Run:
         }
 
     async def _skipped(self):
-        """The number of bad frames that must be skipped; replayed ones are ignored instead."""
+        """Return how many bad frames must be skipped. Replayed frames are ignored, not skipped."""
         messages = await verdict.stored(self.federation)
         found = [self.planted.get(digest_of(each.subject, each.data)) for each in messages.values()]
         return sum(kind in {"garbage", "misrouted"} for kind in found)
@@ -165,7 +169,8 @@ class Run:
         for number, poison in enumerate(self.plan.bad_frames):
             await asyncio.sleep(max(0.0, poison.at_s - clock()))
             subject, data, kind = self._bad(poison.kind, number)
-            if kind != "replayed":  # a replayed frame looks genuine
+            # A replayed frame cannot be distinguished from a genuine one.
+            if kind != "replayed":
                 self.planted[digest_of(subject, data)] = kind
             with contextlib.suppress(nats.errors.Error):
                 await client.publish(subject, data)
@@ -173,7 +178,10 @@ class Run:
             await client.close()
 
     def _bad(self, kind, number):
-        """A bad frame (subject and data) and its kind; garbage if no frame was recorded yet."""
+        """Return the subject, data and kind of a bad frame.
+
+        The data is garbage if no real frame has been recorded yet.
+        """
         frames = self.ack_recorder.frames
         foreign = [data for subject, data in frames if ".c1." in subject]
         if kind == "replayed" and frames:
@@ -187,9 +195,11 @@ async def sweep():
     """Close the connections that nats-py leaks when a server freezes while it connects."""
     for each in gc.get_objects():
         if isinstance(each, asyncio.BaseTransport) and not each.is_closing():
-            with contextlib.suppress(RuntimeError):  # of an earlier run, whose loop is closed
+            # A socket from an earlier run belongs to a closed event loop.
+            with contextlib.suppress(RuntimeError):
                 each.close()
-    await asyncio.sleep(0.1)  # transports close in later iterations of the loop
+    # Transports finish closing in later iterations of the event loop.
+    await asyncio.sleep(0.1)
 
 
 async def _ignore(_error):

@@ -13,8 +13,9 @@ ALWAYS = {"jetstream": {"sync_interval": "always"}, "feature_flags": {"js_ack_fc
 
 @pytest.fixture(autouse=True)
 def swept():
-    """Collect what nats-py leaks while the test's own filter for warnings applies; later it would
-    fail the end of the whole run.
+    """Collect the sockets that nats-py leaks while the test's warning filter still applies.
+
+    Otherwise their warnings would fail the end of the whole test run.
     """
     yield
     gc.collect()

@@ -1,6 +1,6 @@
 """Truncates the files of a stopped nats-server, as a lost sync or a partial write does.
 
-The result in nats-server 2.15 depends on how it ended. After ``kill -9`` there is no index: the
+The result in nats-server 2.15 depends on how it ended. After `kill -9` there is no index: the
 server reads the blocks, drops the partial message, and the stream ends earlier. After an orderly
 stop there is an index: the server keeps its count, reports the missing messages ("Stream state
 outdated"), and stores the next message after a gap.
@@ -9,16 +9,18 @@ outdated"), and stores the next message after a gap.
 import shutil
 from pathlib import Path
 
-_RECORD = 22 + 4 + 8  # a record's header, a length, a checksum (server/filestore.go)
+# The overhead of a record is its header, a length and a checksum (see server/filestore.go in
+# nats-server).
+_RECORD = 22 + 4 + 8
 
 
 def stream_folder(server, stream):
-    """The folder of a stream's blocks."""
+    """Return the folder of a stream's blocks."""
     return next(Path(server.store).glob(f"jetstream/*/streams/{stream}/msgs"))
 
 
 def backup(server):
-    """Copy the store of a stopped server; ``restore`` puts it back."""
+    """Copy the store of a stopped server; `restore` puts it back."""
     copy = server.store.with_name(server.store.name + "-backup")
     shutil.copytree(server.store / "jetstream", copy)
     return copy
@@ -31,7 +33,7 @@ def restore(server, copy):
 
 
 def cut(server, stream, messages):
-    """Remove at least the last ``messages`` of a stream; the cut is inside the last removed one."""
+    """Truncate a stream inside a message, so that at least its last `messages` are lost."""
     sizes = [_RECORD + len(each.subject) + len(each.data) for each in messages]
     left = sum(sizes) - sizes[0] // 2
     for block in sorted(stream_folder(server, stream).glob("*.blk"), key=_number, reverse=True):

@@ -6,22 +6,29 @@ The system's reaction depends on the machine, but a run with the same seed has t
 from dataclasses import dataclass, field
 from random import Random
 
-QUIET_S = 2.0  # before the first fault, so that some pods are in progress
+# Wait this long before the first fault, so that some pods are in progress.
+QUIET_S = 2.0
 
 # Relative frequency of faults by kind of process. Starting an API server costs seconds of CPU.
 WEIGHTS = {"nats": 4, "scheduler": 4, "agent": 4, "api": 2, "all nats": 1, "link": 6}
-LENGTHS = ((0.05, 1.0), (1.0, 4.0), (4.0, 9.0))  # a short stall; a restart; longer than any timeout
+# A fault lasts as long as a short stall, as a restart, or longer than any timeout.
+LENGTHS = ((0.05, 1.0), (1.0, 4.0), (4.0, 9.0))
 SHARES = (4, 4, 2)
-SILENCES = ((1.0, 5.0), (5.0, 30.0), (30.0, 300.0))  # TCP bridges it; pings do not; nothing does
+# TCP survives the short partitions, pings time out in the medium ones, and every timeout expires in
+# the long ones.
+SILENCES = ((1.0, 5.0), (5.0, 30.0), (30.0, 300.0))
 _FORGETS = 0.5
-LONG = (10.0, 25.0)  # only in long runs: longer than a Lease or a term
+# Only long runs use these faults, which outlast a Lease or a scheduler's term.
+LONG = (10.0, 25.0)
 
 
 @dataclass(frozen=True, kw_only=True)
 class Fault:
-    """One process is down for a while: ``killed`` (kill -9) or ``paused`` (SIGSTOP); or a link is
-    ``silent``: it carries nothing in either direction, and nobody is told. If it ``forgets``,
-    connections of before stay silent afterwards.
+    """A temporary failure of one process or network link.
+
+    A process is `killed` (kill -9) or `paused` (SIGSTOP). A `silent` link drops all traffic in both
+    directions without closing connections. If the link `forgets`, its existing connections stay
+    dead after the fault.
     """
 
     at_s: float
@@ -36,7 +43,7 @@ class Fault:
 
 @dataclass(frozen=True, kw_only=True)
 class PlannedPod:
-    """One elected pod of c1; ``delete_after_s``: its age at deletion (0: never)."""
+    """An elected pod of c1 that is deleted at the age `delete_after_s`, or never if that is 0."""
 
     at_s: float
     name: str
@@ -50,7 +57,7 @@ class PlannedPod:
 
     @property
     def impossible(self):
-        """Whether no cluster ever has capacity for it."""
+        """Whether the pod is too large for every cluster."""
         return self.kind == "impossible"
 
 
@@ -82,7 +89,7 @@ class Plan:
 
 
 def draw(seed, parts, duration_s, *, pods_per_s=2.0, faults_per_s=0.7):
-    """Draw a plan for ``parts`` (see ``kind_of``); no part is hit while it is down."""
+    """Draw a random plan for `parts` (see `kind_of`), without overlapping faults of one part."""
     # Three random generators, so that a change of one kind of event does not change the others.
     return Plan(
         seed=seed,
@@ -94,8 +101,10 @@ def draw(seed, parts, duration_s, *, pods_per_s=2.0, faults_per_s=0.7):
 
 
 def kind_of(part):
-    """The kind of a part by its name: nats-0, scheduler, agent-c1-2, api-c2, all nats,
-    link-scheduler-nats-0.
+    """Return the kind of a process or link, given its name.
+
+    Examples of names are `nats-0`, `scheduler`, `agent-c1-2`, `api-c2`, `all nats` and
+    `link-scheduler-nats-0`.
     """
     return part if part in WEIGHTS else part.partition("-")[0]
 
@@ -125,8 +134,9 @@ def _faults(chance, parts, duration_s, per_s):
 
 
 def draw_silence(seed, links, duration_s, *, pods_per_s=1.0):
-    """Draw a plan in which one link after the other goes silent, in random order, until the time is
-    over: for seconds, or in long runs for minutes.
+    """Draw a plan that partitions one link after another, in random order.
+
+    A partition lasts for seconds, or for minutes in long runs.
     """
     chance, faults, now_s, left = Random(f"{seed} silence"), [], QUIET_S, []
     while now_s < duration_s:

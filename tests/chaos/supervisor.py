@@ -1,7 +1,7 @@
 """Carries out the faults of a plan, and restarts processes that ended, like a kubelet or systemd.
 
 It records the exit code of each process that ends by itself. A process may end because NATS or an
-API server is unreachable (1 and 3, see ``mcs.cli``). A crash, or a false report of a lost log (4),
+API server is unreachable (1 and 3, see `mcs.cli`). A crash, or a false report of a lost log (4),
 is a failure.
 """
 
@@ -24,7 +24,7 @@ TRACEBACK = re.compile(
 
 @dataclass(frozen=True, kw_only=True)
 class Ending:
-    """A process that ended by itself."""
+    """The exit of a process that no fault had killed."""
 
     part: str
     code: int
@@ -35,7 +35,7 @@ class Ending:
 
 
 def parts_of(federation):
-    """Every process that a run may hit, by name; ``all nats`` are all servers together."""
+    """Return every process that a fault may hit, by name. `all nats` means all servers."""
     nats = federation.nats
     servers = getattr(nats, "servers", None)
     parts = {server.name: server for server in servers} if servers else {"nats": nats}
@@ -53,7 +53,7 @@ def parts_of(federation):
 
 
 def links_of(federation):
-    """Every link that a run may silence, by name."""
+    """Return every network link that a fault may partition, by name."""
     return {f"link-{name}": link for name, link in federation.links.items()}
 
 
@@ -149,7 +149,7 @@ class Supervisor:
         api = self._federation.planes[cluster].api
         with contextlib.suppress(
             Exception
-        ):  # if the API server is down too, the Lease just expires
+        ):  # The API server may be down, too. Then the Lease expires normally.
             lease = await api.get(LEASE)
             if led and lease["spec"].get("holderIdentity") == led[-1]:
                 metadata = {"resourceVersion": lease["metadata"]["resourceVersion"]}

@@ -104,8 +104,10 @@ class Intruder:
             self.socket.sendall(b"PUB %s %d\r\n%s\r\n" % (name, len(data), data))
 
     async def settle(self):
-        """Return when the server has read everything: closing a socket with unread input, such as
-        the server's greeting, loses data in flight.
+        """Wait until the server has read everything.
+
+        Closing a socket that has unread input, such as the server's greeting, loses the data in
+        flight.
         """
         self.socket.sendall(b"PING\r\n")
         await asyncio.to_thread(self._read_to_pong)
@@ -123,7 +125,7 @@ class Intruder:
 
 
 def bad_frames(good, epoch, most):
-    """All kinds of invalid data on the subjects of cluster ``bad``; ``good``: a valid frame."""
+    """Return all kinds of invalid data for the cluster `bad`, given the valid frame `good`."""
     deep = b"[" * 100_000 + b"]" * 100_000
     event = b'{"type":"node.observed","name":"n","allocatable":{"cpu":%s}}'
     yield from (b"", b"{", b"null", b"[]", b'"x"', b"\x00" * 100, b"\xff\xfe{}", b"not JSON")
@@ -174,9 +176,11 @@ async def test_bad_observations_are_skipped_and_delay_no_other_cluster_i8(tmp_pa
             for number in range(3):
                 observed = delegate(f"u{number}.1", node="n1")
                 await good.words.publish("delegate.good", observed)
-            for reader in readers[:2]:  # each reads independently
+            # Each reader folds the log independently.
+            for reader in readers[:2]:
                 await eventually(lambda each=reader: seen(each.ledger, "u2.1"))
-            await eventually(lambda: scheduler.state.cycle > 5)  # heartbeats are cycles too
+            # Scheduler heartbeats count as cycles, too.
+            await eventually(lambda: scheduler.state.cycle > 5)
 
             skipped = sum(entry.count for entry in scheduler.state.skipped.values())
             assert skipped >= sent * 0.8
@@ -204,7 +208,8 @@ async def _intrude(url, log, good, bad):
                 intruder.put(subject, data, headers=HEADERS[len(data) % len(HEADERS)])
             await asyncio.sleep(0.01)
         await stored_all(intruder, good)
-        for sequence in range(1, 20):  # replayed frames
+        # Replay frames that are already in the log.
+        for sequence in range(1, 20):
             stored = await log.get(Stream.OBSERVATIONS, sequence)
             intruder.put(stored.subject, stored.data)
         await stored_all(intruder, good)
@@ -215,15 +220,13 @@ async def _intrude(url, log, good, bad):
 
 
 async def stored_all(intruder, good):
-    """Return when the log has everything that the intruder sent: the server has read it, and stored
-    a later message.
-    """
+    """Wait until the server has read all that the intruder sent, and stored a later message."""
     await intruder.settle()
     await good.words.publish("cluster", ClusterHeartbeat(nodes=1))
 
 
 async def _people_read_it(log, live):
-    """Read it with ``mcs status``, ``mcs log`` and a replay that checks each cycle's state."""
+    """Read the log with `mcs status`, `mcs log` and a replay that checks each cycle's state."""
     cycles = []
 
     def same(state, frame):
@@ -259,7 +262,7 @@ async def decided_log(tmp_path):
 
 
 def foreign(**wrong):
-    """A decision frame that no scheduler wrote."""
+    """Return a decision frame that no scheduler wrote."""
     frame = DecisionFrame(
         term=1,
         cycle=99,
@@ -314,7 +317,8 @@ async def test_malformed_requests_do_not_stop_later_ones(tmp_path):
                     lambda: log.ask("mcs.ctl.good._scheduler.resync", b"x", timeout_s=1)
                 )
             for data in (b"", b"\xff\xfe", b"\x00" * 10_000, b"[" * 100_000, b"proxy" * 1000):
-                intruder.put("mcs.ctl.good.bad.resync", data)  # without a reply subject
+                # This request has no reply subject.
+                intruder.put("mcs.ctl.good.bad.resync", data)
                 answer = await log.ask("mcs.ctl.good.bad.resync", data, timeout_s=BOUND_S)
                 assert answer == b"later"
             intruder.put(b"mcs.ctl.good.\xff.resync", b"{}", headers=b" 503 \xff")

@@ -1,10 +1,11 @@
-"""Kills and pauses all processes and silences all links at random, while pods are created and
-deleted; checks all invariants.
+"""Random kills, pauses and network partitions do not violate any invariant.
+
+Pods are created and deleted throughout. To choose the duration and the seed, run:
 
     MCS_CHAOS_SECONDS=120 MCS_CHAOS_SEED=7 pytest tests/chaos/test_chaos.py
 
-A seed determines the plan (``plan``), which is printed if the run fails. ``verdict`` has the
-checks.
+The seed determines the plan (`plan.py`), which is printed if the run fails. The checks are in
+`verdict.py`.
 """
 
 import os
@@ -37,7 +38,7 @@ SILENT_S = 60.0
 
 
 @pytest.mark.parametrize("servers", [1, 3], ids=["one nats-server", "three nats-servers"])
-async def test_random_kills_pauses_and_silences_lose_and_duplicate_nothing(servers, capsys):
+async def test_random_kills_pauses_and_partitions_lose_and_duplicate_nothing(servers, capsys):
     federation = Federation(
         "c1",
         "c2",
@@ -49,7 +50,8 @@ async def test_random_kills_pauses_and_silences_lose_and_duplicate_nothing(serve
     )
     async with federation:
         for plane in federation.planes.values():
-            await plane.add_nodes(2, cpu="2")  # too few, so that some pods wait
+            # There are deliberately too few nodes, so that some pods wait.
+            await plane.add_nodes(2, cpu="2")
         await federation.add_scheduler()
         await federation.add_agent("c2")
         if SECONDS:
@@ -62,7 +64,7 @@ async def test_random_kills_pauses_and_silences_lose_and_duplicate_nothing(serve
     show(capsys, f"chaos, {servers} nats-server(s)", plan, report)
 
 
-async def test_links_that_go_silent_one_after_the_other_lose_and_duplicate_nothing(capsys):
+async def test_partitioning_each_link_in_turn_loses_and_duplicates_nothing(capsys):
     federation = Federation(
         "c1", "c2", servers=3, nats=ALWAYS, environment={"MCS_HEARTBEAT": "1"}, linked=True
     )

@@ -1,8 +1,8 @@
-"""Truncates a stopped nats-server's files: schedulers and agents stop with a message and delete
-nothing.
+"""Schedulers and agents stop with an error and delete nothing if the log is truncated.
 
-No scheduler appends in the place of a lost decision, and no agent deletes pods that the log no
-longer has. Once the files are restored, as each message advises, everything continues.
+The tests truncate the files of a stopped nats-server. No scheduler overwrites a lost decision, and
+no agent deletes pods that are missing from the log. Once the files are restored, as the error
+advises, everything continues.
 """
 
 import itertools
@@ -25,8 +25,10 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
 ]
 
-LOST = 8  # messages: some seconds of an idle federation
-LOG_LOST = 4  # the exit code
+# An idle federation writes this many messages in a few seconds.
+LOST = 8
+# A process exits with this code when the log has lost messages.
+LOG_LOST = 4
 ALL = list(itertools.product(Stream, ["killed", "stopped"], ["anew", "running"]))
 SHORT = [(Stream.DECISIONS, "killed", "anew"), (Stream.OBSERVATIONS, "stopped", "running")]
 CASES = ALL if os.environ.get("MCS_CHAOS_SECONDS") else SHORT
@@ -36,7 +38,7 @@ CASES = ALL if os.environ.get("MCS_CHAOS_SECONDS") else SHORT
 async def test_a_truncated_stream_stops_schedulers_and_agents_with_a_message(
     federation, recorder, stream, server, others
 ):
-    """``server``: how it ended; ``others``: schedulers and agents restart, or run throughout."""
+    """The parameters say how the server ended, and whether the other processes restart."""
     namespace = f"cut-{stream}-{server}-{others}".lower()
     await opt_in(federation, namespace)
     api, broker = federation.planes["c1"].api, federation.nats
@@ -84,7 +86,8 @@ async def test_a_truncated_stream_stops_schedulers_and_agents_with_a_message(
         for process in processes:
             process.kill()
         for plane in federation.planes.values():
-            await plane.api.merge(LEASE, {"spec": {"leaseDurationSeconds": 1}})  # of stopped agents
+            # Let the Lease of the stopped agent expire at once.
+            await plane.api.merge(LEASE, {"spec": {"leaseDurationSeconds": 1}})
         for process in processes:
             process.spawn()
         for process in processes:
@@ -104,7 +107,7 @@ async def after(federation, recorder, namespace):
             record for record in list(recorder.records.values()) if record.namespace == namespace
         ]
 
-    # Without any records nothing would be unfinished: expect three pods, and two delegates.
+    # The check would pass without any records, so also expect three pods and two delegates.
     await federation.wait("records seen", lambda: len(records()) >= 5, 90)
     await federation.wait("settled", lambda: not unfinished(recorder, namespace), 90)
     check_pods(recorder, await check_log(federation), namespace=namespace)
@@ -124,9 +127,9 @@ async def decisions_counted(federation):
 
 
 async def last_messages(federation, stream, count):
-    """The last messages of a stream, once ``count`` new ones have arrived while nothing else
-    happens. By then Leases and heartbeats, which name recent messages, name some that are cut off
-    later.
+    """Wait for `count` new messages of an idle federation, and return the stream's last ones.
+
+    By then, Leases and heartbeats refer to messages that the test will cut off.
     """
     log = await federation.connect()
     before = (await log.info(stream)).last

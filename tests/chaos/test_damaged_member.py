@@ -30,7 +30,7 @@ COUNT = 30
 SOON_S = 90.0
 
 
-async def test_a_truncated_member_is_detected_and_restored_by_the_others(tmp_path):
+async def test_a_truncated_nats_replica_is_detected_and_restored_from_the_others(tmp_path):
     async with NatsCluster(tmp_path, configuration=ALWAYS) as cluster:
         log = await connect(cluster.url)
         await retry_during_election(lambda: apply_streams(log, replicas=3))
@@ -68,7 +68,7 @@ async def retry_during_election(call):
 
 
 async def append(log, after):
-    """Append one message after ``after``; if an answer is lost, the fence rejects a second one."""
+    """Append one message after `after`; if an answer is lost, the fence rejects a second one."""
     try:
         await log.append([("mcs.dec.a.b", b"%d" % after * 50)], expected_last=after)
     except AppendRejected:
@@ -77,12 +77,12 @@ async def append(log, after):
 
 
 async def elected(log):
-    """The server that leads DECISIONS; waits until there is one."""
+    """Return the server that leads DECISIONS; waits until there is one."""
     return await eventually(lambda: leader(log), timeout_s=SOON_S)
 
 
 async def leader(log):
-    """The server that leads DECISIONS; None during an election."""
+    """Return the server that leads DECISIONS; None during an election."""
     with contextlib.suppress(LogError):
         answer = await log.connection.request("$JS.API.STREAM.INFO.DECISIONS", b"")
         return json.loads(answer.data).get("cluster", {}).get("leader", "")

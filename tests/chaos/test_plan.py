@@ -16,7 +16,7 @@ def test_the_same_seed_gives_the_same_plan():
     assert str(draw("7", PARTS, 60.0)) != str(draw("8", PARTS, 60.0))
 
 
-def test_a_long_plan_hits_every_kind_of_part():
+def test_a_long_plan_hits_every_kind_of_process_and_link():
     faults = draw("1", PARTS, 600.0).faults
 
     hit = {(kind_of(fault.part), fault.how) for fault in faults}
@@ -26,7 +26,7 @@ def test_a_long_plan_hits_every_kind_of_part():
     assert hit == stopped | {("link", "silent")}
 
 
-def test_every_link_is_silent_in_turn_for_seconds_or_minutes():
+def test_every_link_is_partitioned_in_turn_for_seconds_or_minutes():
     links = {f"link-{number}" for number in range(10)}
 
     faults = draw_silence("1", links, 3600.0).faults

@@ -1,5 +1,6 @@
-"""The active scheduler is killed or paused: the standby takes over, and nothing is lost,
-duplicated, or decided on stale state.
+"""A standby takes over when the active scheduler is killed or paused.
+
+Nothing is lost, duplicated or decided on stale state.
 """
 
 import os
@@ -25,7 +26,7 @@ ROUNDS = int(os.environ.get("MCS_CHAOS_ROUNDS", "10"))
 
 
 async def settled(federation, recorder, namespace):
-    """Wait until all pods have settled; returns the audit of the log."""
+    """Wait until all pods have settled, and return the audit of the log."""
     await federation.wait("settled", lambda: not unfinished(recorder, namespace), 120)
     audit = await check_log(federation)
     check_pods(recorder, audit, namespace=namespace)
@@ -48,7 +49,7 @@ async def test_a_paused_scheduler_loses_its_term_and_becomes_a_standby(federatio
     first.pause()
     try:
         assert await successor(federation, term) is second
-        # These pods are decided while the paused scheduler still believes that it is active.
+        # These pods are decided before the paused scheduler notices that it has lost its term.
         for number in range(5):
             body = pod(f"meanwhile-{number}", namespace=namespace, run_for="1s")
             await api.create(path(namespace), body)
@@ -61,7 +62,7 @@ async def test_a_paused_scheduler_loses_its_term_and_becomes_a_standby(federatio
         "the paused scheduler to step down",
         lambda: "leadership lost: append rejected" in first.log.read_text()[logged:],
     )
-    # Not exactly one: a disk that stalls for two seconds looks like a silent scheduler.
+    # There may be more takeovers, because a two-second disk stall looks like a dead scheduler.
     assert (await settled(federation, recorder, namespace)).terms > before
 
     # As a standby it has read the newer decisions, so it can take over.

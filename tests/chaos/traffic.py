@@ -8,18 +8,24 @@ from tools.cluster.api import ApiError
 from tools.polling import eventually
 
 AGAIN_S = 0.3
-PATIENCE_S = 240.0  # a create that fails for so long fails the run
-AT_ONCE = 16  # parallel requests, so as not to overload a restarted API server
+# The run fails if creating a pod keeps failing for this long.
+PATIENCE_S = 240.0
+# Limit parallel requests, so that a restarted API server is not overloaded.
+AT_ONCE = 16
 SECRET = "hidden"
 
 
 class Traffic:
-    """The pods of a plan, in one namespace of c1; ``deleted``: uids of deletion requests."""
+    """A client that creates and deletes the pods of a plan in one namespace of c1.
+
+    `deleted` holds the uids of the pods whose deletion it has requested.
+    """
 
     def __init__(self, federation, recorder, namespace, planned_pods, *, hidden):
-        """``hidden``: the content of a Secret that some of the pods use."""
+        """Prepare the traffic. `hidden` is the content of a Secret that some pods use."""
         self.deleted = set()
-        self.created = {}  # uid by name
+        # This maps the name of each pod to its uid.
+        self.created = {}
         self._api = federation.planes["c1"].api
         self.namespace = namespace
         self._recorder, self._planned_pods = recorder, planned_pods
@@ -27,7 +33,7 @@ class Traffic:
         self._few = asyncio.Semaphore(AT_ONCE)
 
     async def run(self, clock):
-        """Create and delete all pods; ``clock`` gives the seconds since the start of the run."""
+        """Create and delete all pods; `clock` gives the seconds since the start of the run."""
         data = {"data": base64.b64encode(self._hidden.encode()).decode()}
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "data": data}
         await self._api.create(f"/api/v1/namespaces/{self.namespace}/secrets", secret)

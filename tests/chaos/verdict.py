@@ -1,7 +1,7 @@
 """Checks after a chaos run: all pods have settled, and I1 to I10 hold in the API servers and the
 log.
 
-``tests/control_planes/invariants`` checks I1, I5, I7 and the replay (I3, I4).
+`tests/control_planes/invariants` checks I1, I5, I7 and the replay (I3, I4).
 """
 
 import base64
@@ -23,7 +23,7 @@ EXEMPT = {CLOCK, OPERATOR}
 
 
 async def stored(federation):
-    """All messages of both streams, by (stream, sequence)."""
+    """Return all messages of both streams, by (stream, sequence)."""
     log = await federation.connect("a verdict")
     found = {}
     try:
@@ -42,9 +42,7 @@ async def stored(federation):
 
 
 def check_acknowledged(acknowledged, doubly, messages):
-    """I6: every message acknowledged before the log was read is there, byte for byte. Returns the
-    number of compared messages.
-    """
+    """Check that every acknowledged message is in the log (I6), and return their number."""
     assert acknowledged, "I6: no acknowledgement was heard: the check is empty"
     for (stream, sequence), digest in acknowledged.items():
         message = messages.get((stream, sequence))
@@ -56,9 +54,13 @@ def check_acknowledged(acknowledged, doubly, messages):
 
 
 def check_writers(messages, planted):
-    """I9: each frame belongs to the cluster of its subject, and each number has one content: two
-    different frames of one number mean two writers in one epoch. ``planted``: digests of bad
-    frames. Returns the number of frames that are stored twice, byte for byte, as by a retry.
+    """Check that each frame is on its cluster's subject and has a single writer (I9).
+
+    Two different frames with the same number would mean two writers in one epoch. `planted` holds
+    the digests of the injected bad frames, which are exempt.
+
+    Returns:
+        The number of identical duplicates, which retries produce.
     """
     numbers, repeated = {}, 0
     for (stream, sequence), message in messages.items():
@@ -79,12 +81,13 @@ def check_writers(messages, planted):
 
 
 async def check_hidden(federation, messages, hidden):
-    """I10: a Secret's content is not in the log, in a process's log, or in an Event."""
+    """Check that a Secret's content is not in the log, a process's output or an Event (I10)."""
     needles = hidden.encode(), base64.b64encode(hidden.encode())
     haystacks = {f"{stream} {sequence}": m.data for (stream, sequence), m in messages.items()}
     for file in federation.folder.rglob("*"):
         if file.is_file():
-            with contextlib.suppress(FileNotFoundError):  # of a server that works: gone since
+            # A running server may have deleted the file since it was listed.
+            with contextlib.suppress(FileNotFoundError):
                 haystacks[str(file)] = file.read_bytes()
     for name, plane in federation.planes.items():
         events = await plane.api.get("/api/v1/events")
@@ -97,7 +100,7 @@ async def check_hidden(federation, messages, hidden):
 
 
 def check_waiting(state, uids):
-    """I2: each pod waits for a current reason: deciding once more changes nothing."""
+    """Check that each waiting reason is current, so that another cycle changes nothing (I2)."""
     for event in schedule(state):
         changes = isinstance(event, PodDeferred | PodPlaced) and event.uid in uids
         assert not changes, (
@@ -106,7 +109,7 @@ def check_waiting(state, uids):
 
 
 async def problems(federation, recorder, traffic, impossible):
-    """Describe what has not settled yet. ``impossible``: names of pods that must wait."""
+    """Describe what has not settled yet. `impossible` names the pods that fit nowhere."""
     records = {record.uid: record for record in traffic.records()}
     waiting = {
         record.uid
@@ -121,7 +124,7 @@ async def problems(federation, recorder, traffic, impossible):
     api = federation.planes["c1"].api
     for uid in waiting if not found else ():
         item = await api.get(path(traffic.namespace, records[uid].name))
-        # While mcs is away, a pod that may run at home is an ordinary one.
+        # While mcs is unavailable, a pod that may run locally is admitted as an ordinary pod.
         reason = WAITING_FOR_CLUSTER if is_proxy_spec(item["spec"]) else "Unschedulable"
         if condition(item, "PodScheduled").get("reason") != reason:
             found.append(f"I2: {records[uid]} does not say that it waits")
@@ -129,7 +132,7 @@ async def problems(federation, recorder, traffic, impossible):
 
 
 async def check_nobody_else_is_delayed(federation, traffic):
-    """I8: c1 continues while c2's agents do not answer and impossible pods wait."""
+    """Check that c1 progresses while c2's agents are unresponsive and pods wait (I8)."""
     agents = [federation.agents["c2"], *_standbys(federation, "c2")]
     for agent in agents:
         agent.pause()

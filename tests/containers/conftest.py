@@ -1,5 +1,6 @@
-"""Two clusters with real containers: pods are created in `source` and run in `target`, or both in
-`target`.
+"""Fixtures for two clusters with real containers.
+
+Pods are created in `source` or in `target`, and run in `target`.
 """
 
 import asyncio
@@ -12,7 +13,8 @@ from tools.cluster.kubelet import NodeOptions
 from tools.federation import Federation
 
 
-@pytest.fixture(scope="module")  # it costs others half a core
+# The federation uses half a CPU core while it runs, so it ends with the module.
+@pytest.fixture(scope="module")
 def federation():
     with clusters() as started:
         yield started
@@ -20,7 +22,7 @@ def federation():
 
 @contextmanager
 def clusters(programs=None, **options):
-    """A federation with these options; its images may have more `programs`."""
+    """Start a federation with these options, and add `programs` to its container images."""
     node = NodeOptions(programs={"report": FOLDER / "report.sh", **(programs or {})})
     federation = Federation("source", "target", roles={"source": "--source"}, node=node, **options)
 

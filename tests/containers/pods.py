@@ -1,8 +1,8 @@
-"""The pods that are compared, and the objects that they refer to.
+"""The pods that the tests compare, and the objects that these pods refer to.
 
-They are those of pods.yaml, or with `MCS_MANIFESTS=folder` all pods and pod templates in the YAML
-files of that folder: clone any public repository. Those get neither the host's files nor
-privileges, since their scripts run as root on this machine.
+The pods come from pods.yaml. With `MCS_MANIFESTS=folder`, they are all pods and pod templates in
+that folder's YAML files, such as a clone of a public repository. These pods lose their host mounts
+and privileges, because their scripts run as root on this machine.
 """
 
 import os
@@ -15,13 +15,15 @@ from mcs.names import OPEN_NAMESPACE
 
 FOLDER = Path(__file__).parent
 NAMESPACE = "shapes"
-HOME = "home-shapes"  # for pods that are elected in the cluster where they run
+# This namespace is for local pods, which run in the cluster where they are elected.
+HOME = "home-shapes"
 REPORT = "example.com/report"
-_OURS = ("stays",)  # keys of pods.yaml that are no fields of a pod
+# These keys in pods.yaml configure the test, and are not fields of a pod.
+_OURS = ("stays",)
 
 
 def pod(name, annotations=None, namespace=NAMESPACE):
-    """The pod of this name; `annotations` are added to its own."""
+    """Return the pod with this name, with `annotations` added."""
     spec = {key: value for key, value in TEMPLATES[name].items() if key not in _OURS}
     metadata = dict(spec.pop("metadata", {}))
     metadata["annotations"] = {**metadata.get("annotations", {}), **(annotations or {})}
@@ -34,7 +36,7 @@ def pod(name, annotations=None, namespace=NAMESPACE):
 
 
 def objects(cluster, namespace=NAMESPACE):
-    """The namespace, and what pods in it refer to, with content of this cluster."""
+    """Return the namespace and the objects that its pods refer to, for one cluster."""
     opened = {
         "apiVersion": "v1",
         "kind": "Namespace",
@@ -49,7 +51,7 @@ def objects(cluster, namespace=NAMESPACE):
 
 
 def _written():
-    """The pods of pods.yaml, completed."""
+    """Return the pods of pods.yaml as complete manifests."""
     for name, fields in yaml.safe_load((FOLDER / "pods.yaml").read_text()).items():
         main = {"name": "main", "image": REPORT, **fields.pop("main", {})}
         containers = [main, *fields.pop("containers", [])]
@@ -57,12 +59,13 @@ def _written():
 
 
 def _found(folder):
-    """The pods in the YAML files below a folder."""
+    """Return the pods in the YAML files below a folder."""
     for path in sorted(Path(folder).rglob("*.y*ml")):
         try:
             documents = list(yaml.load_all(path.read_text(), yaml.CSafeLoader))
         except (yaml.YAMLError, UnicodeDecodeError):
-            continue  # a template of Helm, mostly
+            # A file that is not valid YAML is usually a Helm template.
+            continue
         for number, spec in enumerate(_specs(documents)):
             name = re.sub("[^a-z0-9]+", "-", str(path.relative_to(folder)).lower())
             yield f"{name[-50:].strip('-')}-{number}", _tamed(spec)
@@ -81,7 +84,7 @@ def _specs(value):
 
 
 def _tamed(spec):
-    """The spec without access to this machine."""
+    """Return the pod spec without privileges and host access."""
     spec = {key: value for key, value in spec.items() if key not in ("hostPID", "hostIPC")}
     for volume in spec.get("volumes") or []:
         if volume.pop("hostPath", None):

@@ -1,4 +1,4 @@
-"""Python for containers, whose images have only a shell: that of this machine."""
+"""Mounts this machine's Python into test containers, whose images have only a shell."""
 
 import sys
 from pathlib import Path
@@ -7,7 +7,7 @@ FOLDERS = [sys.base_prefix, "/lib", "/lib64", "/usr/lib"]
 
 
 def with_python(spec, *folders):
-    """The pod's spec, with ``python`` in its containers, and with these folders of this machine."""
+    """Return the pod spec with Python and the given host folders mounted in its containers."""
     wanted = [each for each in dict.fromkeys([*FOLDERS, *folders]) if Path(each).exists()]
     named = {f"host-{number}": folder for number, folder in enumerate(wanted)}
     mounts = [

@@ -10,19 +10,19 @@ DOCS = Path(__file__).parents[2] / "docs"
 
 
 def blocks(page, language):
-    """The texts in this language on a page, such as ``recipes/dask``."""
+    """Return the code blocks in one language from a docs page, such as `recipes/dask`."""
     text = (DOCS / f"{page}.md").read_text()
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", text)
 
 
 def recipe(tool):
-    """The objects in the YAML blocks of a tool's page."""
+    """Return the objects in the YAML blocks of a tool's page."""
     texts = blocks(f"recipes/{tool}", "yaml")
     return [item for text in texts for item in yaml.safe_load_all(text) if item]
 
 
 def commands(page):
-    """The words of each command on a page."""
+    """Return the words of each command on a page."""
     lines = "".join(blocks(page, "console")).replace("\\\n", "").splitlines()
     return [shlex.split(line[2:]) for line in lines if line.startswith("$ ")]
 

@@ -14,7 +14,7 @@ rank, size = int(os.environ["JOB_COMPLETION_INDEX"]), int(os.environ["WORLD_SIZE
 
 
 def connect(peer):
-    """A connection to the process with this rank, once it has a name and listens."""
+    """Connect to the process with this rank, once its name resolves and it listens."""
     while True:
         try:
             return socket.create_connection((f"ring-{peer}.ring", PORT), timeout=5)

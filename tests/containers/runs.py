@@ -1,4 +1,4 @@
-"""Runs each pod three times: plainly, elected in another cluster, and elected where it runs."""
+"""Runs each pod three times: as a plain pod, as a remote pod and as a local elected pod."""
 
 import asyncio
 import contextlib
@@ -15,8 +15,11 @@ from tools.polling import WaitTimeout, eventually
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 ELECTED = {f"{views.OURS}elect": "", f"{views.OURS}clustername": "target"}
 AT_ONCE = 16
-LIMIT_S = 300.0  # for one pod to end, on a busy machine
-AGREE_S = 60.0  # for both to show the same: one that fails again and again alternates
+# This is the time for one pod to end on a busy machine.
+LIMIT_S = 300.0
+# Two pods get this long to show the same status, because a crash-looping pod alternates between
+# states.
+AGREE_S = 60.0
 POLL_S = 1.0
 
 
@@ -24,14 +27,18 @@ POLL_S = 1.0
 class Run:
     """One of the runs of a pod."""
 
-    plane: Any  # the cluster where the pod is created
+    # The pod is created in this cluster.
+    plane: Any
     namespace: str = NAMESPACE
     annotations: dict[str, str] = field(default_factory=dict)
-    documented: list[str] = field(default_factory=list)  # how it may differ from the plain run
+    # These are the documented differences from the plain pod.
+    documented: list[str] = field(default_factory=list)
     refused: str = ""
     pod: dict[str, Any] = field(default_factory=dict)
-    differs: dict[str, Any] | None = None  # than the plain pod shows; empty once they agreed
-    seen: dict[str, int] = field(default_factory=dict)  # lines that its containers printed
+    # These are the actual differences from the plain pod. The dict is empty once both have agreed.
+    differs: dict[str, Any] | None = None
+    # These are the lines that the pod's containers printed.
+    seen: dict[str, int] = field(default_factory=dict)
 
     async def create(self, name):
         """Create the pod, or note why it is refused."""
@@ -42,40 +49,40 @@ class Run:
             self.refused = str(error).replace(self.namespace, NAMESPACE)
 
     async def look(self, name):
-        """Read what people see of the pod."""
+        """Read the current pod object from the API server."""
         self.pod = await self.plane.api.get(f"/api/v1/namespaces/{self.namespace}/pods/{name}")
         for own in ("managedFields", "resourceVersion"):
             self.pod["metadata"].pop(own, None)
 
     @property
     def shown(self):
-        """The facts of the object that people see; none if it was refused."""
+        """Return the user-visible fields of the pod, or none if it was refused."""
         return views.facts(self.pod, self.names()) if self.pod else {}
 
     def unlike(self, plain):
-        """What its containers see otherwise than those of the plain pod."""
+        """Return how the containers' output differs from that of the plain pod."""
         return views.unexpected(plain.seen, self.seen, self.documented)
 
     def compare(self, plain):
-        """Note what people see otherwise than of the plain pod, until they saw the same once."""
+        """Record how the pod object differs from the plain pod, until both have agreed once."""
         if self.differs is None or self.differs:
             self.differs = self.looks_unlike(plain)
 
     def looks_unlike(self, plain):
-        """What people see otherwise than of the plain pod."""
+        """Return how the user-visible fields differ from those of the plain pod."""
         shown, gated = [plain.shown, self.shown], has_gate(self.pod["spec"])
         if views.waits_for_cluster(self.pod):
             shown = [views.without_status(facts) for facts in shown]
         return views.unexpected(*shown, self.documented + (views.GATED if gated else []))
 
     def names(self):
-        """What differs between two runs of the same pod by its nature."""
+        """Return the names and ids that necessarily differ between two runs of the same pod."""
         uid, cluster = self.pod["metadata"]["uid"], f"of-{self.plane.name}"
         return {uid: "UID", cluster: "of-CLUSTER", self.namespace: NAMESPACE}
 
 
 async def all_runs(federation, names):
-    """Run these pods; returns name → (plain, elected, elected at home)."""
+    """Run these pods, and return the plain, remote and local run of each by name."""
     gate = asyncio.Semaphore(AT_ONCE)
 
     async def run(name):
@@ -119,7 +126,7 @@ async def _run(source, target, name):
 
 
 async def _read_output(target, *runs):
-    """Read what the containers printed, again while that differs: some still print."""
+    """Read the containers' output, and retry while it differs, since some may still be printing."""
     logs = target.machine.folder / "log" / "pods"
     key = PodKey(NAMESPACE, runs[0].pod["metadata"]["name"])
     named = f"fieldSelector=metadata.name={format_delegate_name('source', key)}"

@@ -1,5 +1,6 @@
-"""Workflows with Argo's real executor end alike wherever their steps run. The first is the example
-of docs/recipes/argo.md.
+"""Workflows with Argo's real executor have the same result wherever their steps run.
+
+The first workflow is the example in docs/recipes/argo.md.
 """
 
 import asyncio
@@ -37,14 +38,14 @@ def federation():
 
 
 def plain(workflow):
-    """The workflow as it is, under a name that occurs nowhere else in it."""
+    """Return the workflow without mcs, under a name that occurs nowhere else in it."""
     made = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", **copy.deepcopy(workflow)}
     made["metadata"]["name"] += "-plain"
     return made
 
 
 def elected(workflow):
-    """The same workflow with its templates in turn in the other cluster and at home."""
+    """Return the workflow with its templates alternately remote and local."""
     made = plain(workflow)
     made["metadata"]["name"] += "-elected"
     made["spec"]["podMetadata"] = ELECTED
@@ -56,7 +57,7 @@ def elected(workflow):
 
 
 def seen(workflow):
-    """What people and later steps see of a workflow: each node's phase, outputs and message."""
+    """Return the phase, outputs and message of each node of a workflow."""
     name = workflow["metadata"]["name"]
 
     def anonymous(value):
@@ -76,7 +77,7 @@ def seen(workflow):
 
 
 @pytest.mark.parametrize("workflow", WORKFLOWS, ids=lambda each: each["metadata"]["name"])
-async def test_a_workflow_ends_alike_with_each_step_in_another_cluster(federation, workflow):
+async def test_a_workflow_has_the_same_result_with_remote_steps(federation, workflow):
     alone, spread = await asyncio.gather(
         federation.run(plain(workflow)), federation.run(elected(workflow))
     )
@@ -87,7 +88,7 @@ async def test_a_workflow_ends_alike_with_each_step_in_another_cluster(federatio
 
 
 def example(name, **fields):
-    """The example, whose first step runs in the other cluster, with these fields."""
+    """Return the documented example, whose first step is remote, with these fields added."""
     workflow = elected(EXAMPLE)
     workflow["metadata"]["name"] = name
     next(each for each in workflow["spec"]["templates"] if each["name"] == "make").update(fields)
@@ -132,7 +133,7 @@ async def test_a_step_keeps_its_outputs_until_an_agent_is_back(federation):
     check_outputs(await running)
 
 
-async def test_a_step_that_begins_while_no_agent_answers_tries_again(federation):
+async def test_a_step_that_starts_while_the_agent_is_down_is_retried(federation):
     workflow = example("silent-agent", initContainers=[{"name": "slow", **shell("sleep 10")}])
     agent = federation.federation.agents["away"]
 
@@ -141,7 +142,8 @@ async def test_a_step_that_begins_while_no_agent_answers_tries_again(federation)
     agent.pause()
     try:
         await wait_for_container(federation, workflow, "wait", "running")
-        await asyncio.sleep(WEBHOOK_TIMEOUT_S + 2)  # the API server gives up on the webhook
+        # Wait until the API server's call to the webhook has timed out.
+        await asyncio.sleep(WEBHOOK_TIMEOUT_S + 2)
     finally:
         agent.resume()
     check_outputs(await running)

@@ -1,5 +1,6 @@
-"""kubectl's connections to a pod in another cluster outlive a silence of the network, and an
-interruption is an error: never a success.
+"""kubectl's connections to a remote pod survive a network partition.
+
+A broken connection is always reported as an error, never as a success.
 """
 
 import asyncio
@@ -34,7 +35,7 @@ SPDY = {"KUBECTL_REMOTE_COMMAND_WEBSOCKETS": "false"}
 
 @pytest.fixture(scope="module")
 def kubectl(federation):
-    """Starts kubectl against the pod's own cluster, once the pod runs."""
+    """Provide a function that starts kubectl against the source cluster, once the pod runs."""
     source, target = federation.planes["source"], federation.planes["target"]
 
     async def prepare():
@@ -54,7 +55,8 @@ def kubectl(federation):
             text=True,
         )
         children.enter_context(child)
-        children.callback(child.kill)  # a failed test leaves them running
+        # A failed test would otherwise leave kubectl running.
+        children.callback(child.kill)
         return child
 
     with contextlib.ExitStack() as children:
@@ -63,7 +65,7 @@ def kubectl(federation):
 
 @pytest.fixture(autouse=True)
 def reachable(federation, kubectl):
-    """An agent that was started again serves kubectl once it leads."""
+    """Wait until a restarted agent is the leader and serves kubectl again."""
 
     def answers():
         return ended(kubectl("exec", "talk", "--", "true"))[0] == 0
@@ -72,20 +74,20 @@ def reachable(federation, kubectl):
 
 
 def begun(child):
-    """Read the first line of ``COUNT``."""
+    """Read the first line of `COUNT`."""
     line = child.stdout.readline()
     assert line == "1\n", ended(child)
 
 
 def ended(child):
-    """Exit code, output and errors."""
+    """Wait for kubectl to exit, and return its exit code, stdout and stderr."""
     output, errors = child.communicate(timeout=90)
     return child.returncode, output, errors
 
 
 @pytest.mark.parametrize("cluster", ["source", "target"])
 @pytest.mark.parametrize("silence_s", [2, 5, 20])
-def test_a_command_outlives_a_silence(federation, kubectl, cluster, silence_s):
+def test_exec_survives_a_network_partition(federation, kubectl, cluster, silence_s):
     command = ["exec", "talk", "--", "sh", "-c", f"{COUNT}; exit 7"]
     children = [kubectl(*command), kubectl(*command, **SPDY)]
     for child in children:
@@ -103,7 +105,7 @@ def test_a_command_outlives_a_silence(federation, kubectl, cluster, silence_s):
 
 @pytest.mark.parametrize("cluster", ["target", "source"])
 @pytest.mark.parametrize("signal", ["stop", "kill"])
-def test_a_command_whose_agent_ends_fails(federation, kubectl, cluster, signal):
+def test_exec_fails_when_an_agent_exits(federation, kubectl, cluster, signal):
     command = ["exec", "talk", "--", "sh", "-c", COUNT]
     protocols = [{}, SPDY] if signal == "stop" or cluster == "target" else [{}]
     children = [kubectl(*command, **protocol) for protocol in protocols]

@@ -1,6 +1,7 @@
-"""kubectl prints the same for a pod that runs in another cluster as for one at home, byte for byte.
+"""kubectl prints the same bytes for a remote pod as for a plain pod.
 
-Each command runs twice: in `target` on a plain pod, and in `source` on an elected one of that name.
+Each command runs twice, in `target` on a plain pod and in `source` on an elected pod of the same
+name.
 """
 
 import asyncio
@@ -87,7 +88,7 @@ class Kubectl:
         self.command += [f"--namespace={NAMESPACE}"]
 
     def run(self, arguments, data=b""):
-        """Exit code, output and errors."""
+        """Run kubectl, and return its exit code, stdout and stderr."""
         done = subprocess.run(
             [*self.command, *arguments], input=data, capture_output=True, timeout=120, check=False
         )
@@ -97,7 +98,7 @@ class Kubectl:
 
 @pytest.fixture(scope="module")
 def clusters(federation):
-    """kubectl for the plain pods, then for the elected ones, once all of them run."""
+    """Provide a kubectl for the plain pods and one for the elected pods, once all are running."""
     planes = [federation.planes["target"], federation.planes["source"]]
 
     async def prepare():
@@ -136,8 +137,9 @@ def restarted(pod):
 
 
 async def test_a_service_opens_the_page_of_a_pod_in_another_cluster(federation, clusters):
-    """For a plain pod, by the real kube-proxy. A later test ends a container of the pod with the
-    page, which is not ready then.
+    """The plain pod is reached through the real kube-proxy.
+
+    This test must come early, because a later test stops a container and makes the pod unready.
     """
     source = federation.planes["source"]
     federation.extra["kube-proxy"] = kube_proxy(source)
@@ -173,7 +175,7 @@ def test_a_command_does_the_same(clusters, tmp_path, name):
 
 
 def test_the_logs_of_all_containers_are_the_same(clusters):
-    """kubectl reads them in any order."""
+    """kubectl reads the containers' logs in an arbitrary order."""
     command = ["logs", "talk", "--all-containers", "--prefix"]
     plain, elected = [kubectl.run(command) for kubectl in clusters]
 
@@ -185,7 +187,8 @@ def test_a_terminal_has_the_size_of_the_window(clusters):
     for kubectl in clusters:
         ours, theirs = os.openpty()
         fcntl.ioctl(ours, termios.TIOCSWINSZ, struct.pack("HHHH", 33, 77, 0, 0))
-        known = '[ -n "$(stty size 2>/dev/null)" ]'  # kubectl sends it a bit later
+        # kubectl sends the window size shortly after the command has started.
+        known = '[ -n "$(stty size 2>/dev/null)" ]'
         script = f"until {known}; do sleep 0.1; done; stty size; tty"
         command = [*kubectl.command, "exec", "-it", "talk", "-c", "main", "--", "sh", "-c", script]
         with subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs) as child:
@@ -214,7 +217,7 @@ def test_ports_are_forwarded(clusters):
         lease.release()
 
 
-def test_a_cluster_without_the_role_says_how_to_allow_it(federation, clusters):
+def test_a_missing_role_gives_an_error_that_explains_how_to_grant_it(federation, clusters):
     target = federation.planes["target"]
     role = ["rolebinding", "mcs-agent-exec", f"--namespace={NAMESPACE}"]
     asyncio.run(target.kubectl("delete", *role))
@@ -235,7 +238,7 @@ def test_each_connection_is_in_the_log(federation, clusters):
     assert any("exec" in str(event) and "delegate.connected" in str(event) for event in events)
 
 
-def test_a_silent_cluster_is_named_in_the_error(federation, clusters):
+def test_an_unresponsive_cluster_is_named_in_the_error(federation, clusters):
     machine = federation.planes["target"].machine
     machine.cut()
     try:

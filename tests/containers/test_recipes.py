@@ -1,4 +1,4 @@
-"""The pages of docs/recipes, without their tools, which most test runs lack."""
+"""Checks of the pages in docs/recipes that do not need the tools that they describe."""
 
 import ast
 import tomllib
@@ -25,7 +25,7 @@ def test_a_recipe_is_in_the_table_and_shows_where_the_annotation_goes(tool):
 
 
 @pytest.mark.parametrize("tool", PAGES)
-def test_the_examples_of_a_recipe_are_whole(tool):
+def test_the_examples_of_a_recipe_are_complete(tool):
     for language, parse in PARSERS.items():
         for text in blocks(f"recipes/{tool}", language):
             assert parse(text)

@@ -1,7 +1,7 @@
-"""The same pod looks the same, run plainly in a cluster, elected from another, and elected there.
+"""A pod looks the same as a plain pod, as a remote pod and as a local elected pod.
 
-Real kubelets and containers run it, so this compares what KWOK cannot show. The pods stand for
-public workloads: Kubernetes' own examples, Argo, Tekton, Kubeflow, Spark, Helm charts.
+Real kubelets and containers run the pods, so this compares what KWOK cannot show. The pods
+represent public workloads: Kubernetes' own examples, Argo, Tekton, Kubeflow, Spark and Helm charts.
 """
 
 import asyncio
@@ -31,27 +31,27 @@ IN_BOTH_TIERS = pytest.mark.parametrize(
 
 @pytest.fixture(scope="module")
 def runs(federation, request):
-    """The runs of the pods that the chosen tests (``pytest -k``) name."""
+    """Run only the pods that the selected tests (`pytest -k`) need."""
     tests = [item for item in request.session.items if item.module is request.module]
     named = {test.callspec.params.get("name") for test in tests if hasattr(test, "callspec")}
     return asyncio.run(all_runs(federation, [name for name in TEMPLATES if name in named]))
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_containers_see_the_same_as_in_their_own_cluster(runs, name):
+def test_containers_of_a_remote_pod_see_the_same_environment_as_in_their_source_cluster(runs, name):
     plain, elected, _ = runs[name]
     assert not elected.unlike(plain)
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_people_see_the_same_as_in_the_cluster_where_it_runs(runs, name):
+def test_a_proxy_shows_the_same_fields_as_a_plain_pod_in_the_target(runs, name):
     plain, elected, _ = runs[name]
     assert elected.refused == plain.refused
     assert not elected.differs
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_pod_that_stays_at_home_is_the_plain_one(runs, name):
+def test_a_local_pod_equals_the_plain_pod(runs, name):
     plain, _, home = runs[name]
     assert home.refused == plain.refused
     assert not home.differs
@@ -59,7 +59,7 @@ def test_a_pod_that_stays_at_home_is_the_plain_one(runs, name):
 
 
 @pytest.mark.parametrize("name", ["out-of-memory"] if "out-of-memory" in TEMPLATES else [])
-def test_a_container_that_ran_out_of_memory_says_so(runs, name):
+def test_a_proxy_shows_that_its_container_ran_out_of_memory(runs, name):
     ended = [run.pod["status"]["containerStatuses"][0]["state"]["terminated"] for run in runs[name]]
     assert [(each["reason"], each["exitCode"]) for each in ended] == [("OOMKilled", 137)] * 3
 
@@ -71,7 +71,7 @@ def test_warnings_about_a_pod_are_shown_where_it_was_created(federation, runs, t
 
 @IN_BOTH_TIERS
 def test_kubectl_get_prints_the_same_columns(federation, runs, tier):
-    """Pods that fail again and again alternate between two states, so each row has its time."""
+    """A crash-looping pod alternates between two states, so each row is awaited separately."""
     differing = placed(runs)
 
     async def still_differing():
@@ -91,7 +91,7 @@ def test_kubectl_get_prints_the_same_columns(federation, runs, tier):
         ("exit-code", "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}=42"),
     ],
 )
-async def test_kubectl_wait_ends_alike(federation, runs, name, condition):
+async def test_kubectl_wait_has_the_same_result_for_a_remote_pod(federation, runs, name, condition):
     ended = []
     for plane in federation.planes.values():
         command = ("wait", f"pod/{name}", f"--for={condition}", f"-n={NAMESPACE}", "--timeout=1s")
@@ -104,7 +104,7 @@ async def test_kubectl_wait_ends_alike(federation, runs, name, condition):
 
 @pytest.mark.needs("coredns")
 async def test_processes_that_find_each_other_by_a_service_compute_their_sum(federation):
-    """The Service exists in the cluster where the Job is created, and comes after its pods."""
+    """The Service is created in the Job's source cluster, after the Job's pods."""
     source, target = federation.planes["source"], federation.planes["target"]
     dns = cluster_dns(target)
     await dns.start()
@@ -129,7 +129,7 @@ RING = {
 
 
 def job(size):
-    """A Job that runs ring.py."""
+    """Return a Job that runs ring.py."""
     main = {
         "name": "main",
         "image": "shell",
@@ -152,12 +152,12 @@ def job(size):
 
 
 def placed(runs):
-    """The pods that a cluster took; docs/differences.md describes the others."""
+    """Return the pods that were placed. docs/differences.md describes the others."""
     return {name for name, (_, elected, _) in runs.items() if ".spec.nodeName" in elected.shown}
 
 
 async def hidden_warnings(federation, names):
-    """Reasons of warnings about plain pods that their elected twins do not have."""
+    """Return the reasons of warning Events that a plain pod has and its elected twin lacks."""
     shown = [await warnings(plane) for plane in federation.planes.values()]
     return {
         name: left
@@ -177,7 +177,7 @@ async def warnings(plane):
 
 
 async def columns(plane):
-    """READY, STATUS and the number of restarts, by pod."""
+    """Return the columns READY, STATUS and RESTARTS of `kubectl get pods`, by pod."""
     table = await plane.kubectl("get", "pods", f"-n={NAMESPACE}", "--no-headers")
     return {line.split()[0]: line.split()[1:4] for line in table.splitlines()}
 

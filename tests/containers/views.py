@@ -1,4 +1,4 @@
-"""What a pod's containers saw, and what people see of the pod, without what always differs."""
+"""Normalized views of a pod object and its containers' output, for comparing two runs."""
 
 import base64
 import fnmatch
@@ -13,31 +13,33 @@ ENDED = ("Succeeded", "Failed")
 STARTING = ("ContainerCreating", "PodInitializing")
 PAGE = Path(__file__).parents[2] / "docs" / "differences.md"
 _PATTERN = re.compile(r"`(\.[^`\s]+)`")
-ELSEWHERE, AT_HOME = (  # the differences that each part of the page lists
+# docs/differences.md lists the allowed differences for remote pods and then for local pods.
+ELSEWHERE, AT_HOME = (
     [text.replace("[", "[[]") for text in _PATTERN.findall(part)]
     for part in PAGE.read_text().split("\n## Pods that run in their own cluster\n")
 )
-GATED = [  # until the cluster of a pod that may stay at home is chosen
-    *(".metadata.finalizers*", f".spec.schedulingGates[[]{GATE}]*", ".spec.nodeName")
-]
-_KEYS = ("name", "type", "key", "ip", "mountPath")  # by which items of lists are told apart
+# These fields differ while a pod that may run locally waits for a cluster.
+GATED = [*(".metadata.finalizers*", f".spec.schedulingGates[[]{GATE}]*", ".spec.nodeName")]
+# These keys identify the items of a list.
+_KEYS = ("name", "type", "key", "ip", "mountPath")
 _VARYING = (
     (re.compile(r"eyJ[\w-]+\.([\w-]+)\.[\w-]+"), lambda match: _claims(match[1])),
     (re.compile(r"\b100\.\d+\.\d+\.\d+\b"), "ADDRESS"),
-    (re.compile(r"\b10\.96\.(?!0\.1\b)\d+\.\d+\b"), "SERVICE"),  # but Kubernetes' own
+    # The address of the Service `kubernetes` is the same everywhere, so it is kept.
+    (re.compile(r"\b10\.96\.(?!0\.1\b)\d+\.\d+\b"), "SERVICE"),
     (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+]\d\d:\d\d)"), "TIME"),
     (re.compile(r"\.\.\d{4}_\d\d_\d\d_[\d_.]+"), "..DATA"),
     (re.compile(r"kube-api-access-\w{5}"), "kube-api-access-…"),
     (
         re.compile(r"source-shapes-(\S+?\()[0-9a-f-]{36}\)"),
         r"\1UID)",
-    ),  # the kubelet names the delegate
+    ),  # The kubelet's messages contain the delegate's name.
     (re.compile(r"containerd://\w{64}"), "containerd://…"),
 )
 
 
 def settled(pod, phase=None):
-    """Whether nothing more will happen to the pod by itself; `phase`: the one where it stays."""
+    """Return whether the pod has reached its final state. `phase` is the phase it stays in."""
     status = pod.get("status", {})
     conditions = {each["type"]: each["status"] for each in status.get("conditions", [])}
     containers = [*status.get("initContainerStatuses", []), *status.get("containerStatuses", [])]
@@ -51,13 +53,13 @@ def settled(pod, phase=None):
 
 
 def waits_for_cluster(pod):
-    """Whether no cluster takes the pod: then only its condition says why, as for any scheduler."""
+    """Return whether no cluster accepts the pod, in which case only its condition says why."""
     conditions = {each["type"]: each for each in pod.get("status", {}).get("conditions", [])}
     return conditions.get("PodScheduled", {}).get("reason") == "WaitingForCluster"
 
 
 def container_output(logs, pod):
-    """Lines that each container wrote, by its name and restart; `logs`: the node's folder."""
+    """Return each container's output lines by name and restart, from the node's `logs` folder."""
     metadata = pod["metadata"]
     folder = logs / f"{metadata['namespace']}_{metadata['name']}_{metadata['uid']}"
     return {
@@ -67,13 +69,13 @@ def container_output(logs, pod):
 
 
 def _text(log):
-    """The text of a container's log; each line is `<time> <stream> <F or P> <text>`."""
+    """Return the text of a container's log; each line is `<time> <stream> <F or P> <text>`."""
     parts = [line.split(" ", 3)[2:] for line in log.split("\n") if line]
     return "".join(text + ("\n" if kind == "F" else "") for kind, text in parts)
 
 
 def facts(value, names, path=""):
-    """The leaves of a JSON value by their paths; `names`: texts to replace."""
+    """Flatten a JSON value into its leaves by path, and replace the texts in `names`."""
     if isinstance(value, dict) and value:
         found = [facts(each, names, f"{path}.{key}") for key, each in value.items()]
     elif isinstance(value, list) and value:
@@ -86,7 +88,7 @@ def facts(value, names, path=""):
 
 
 def lines(output, names):
-    """The output of containers as facts: each line, numbered among equal ones."""
+    """Convert the containers' output into comparable entries, numbering repeated lines."""
     found = {}
     for container, text in output.items():
         for line in _neutral(text, names).splitlines():
@@ -97,7 +99,7 @@ def lines(output, names):
 
 
 def differences(plain, elected):
-    """Facts that only one side has, or that differ: path → both values."""
+    """Return both values for each path that differs or exists on one side only."""
     return {
         path: (plain.get(path), elected.get(path))
         for path in sorted(plain.keys() | elected.keys())
@@ -122,13 +124,13 @@ def _neutral(text, names):
 
 
 def _claims(payload):
-    """Whom a service-account token names, and whom it is for."""
+    """Return the subject and the audience of a ServiceAccount token."""
     claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
     return f"token of {claims['sub']} for {claims['aud']}"
 
 
 def without_status(shown):
-    """The facts of a pod without those of its status, but for the phase."""
+    """Return the flattened fields of a pod without its status, except for the phase."""
     return {
         path: value
         for path, value in shown.items()
@@ -137,7 +139,7 @@ def without_status(shown):
 
 
 def unexpected(plain, elected, documented):
-    """The differences that docs/differences.md does not list."""
+    """Return the differences that docs/differences.md does not list."""
     return {
         path: values
         for path, values in differences(plain, elected).items()

@@ -1,1 +1,1 @@
-"""A package for its fixtures: see ``tests``."""
+"""Tests on real control planes. This is a package so that its fixtures end with it."""

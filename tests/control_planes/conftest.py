@@ -1,7 +1,7 @@
 """Federations of real control planes; each test has a namespace of its own.
 
 The shared federation, c1 and c2 with three nodes of 4 CPU each, runs until the folder's last test.
-Tests that kill processes or need other options start their own ``tools.federation.Federation``.
+Tests that kill processes or need other options start their own `tools.federation.Federation`.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ _numbers = itertools.count(1)
 
 
 def pytest_collection_modifyitems(items):
-    """Put modules with clusters of their own first: the shared ones then start after them."""
+    """Run modules with their own clusters first, so that the shared clusters start after them."""
     places = [place for place, item in enumerate(items) if HERE in item.path.parents]
     ours = [items[place] for place in places]
     sharing = {item.path for item in ours if shares_clusters(item)}

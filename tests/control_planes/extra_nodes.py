@@ -5,7 +5,7 @@ import contextlib
 
 @contextlib.asynccontextmanager
 async def extra_nodes(plane, prefix, count=1, **options):
-    """Create nodes `<prefix>-0` …, as ``ControlPlane.add_nodes`` does, and delete them afterwards.
+    """Create nodes `<prefix>-0` …, as `ControlPlane.add_nodes` does, and delete them afterwards.
 
     Their pods are deleted first: those of a deleted node would stay for a minute, as if still
     running.

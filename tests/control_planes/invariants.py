@@ -1,7 +1,7 @@
 """Checks the numbered invariants on a whole log, and on all pods that a test recorded.
 
-``check_log`` folds both streams in the order of history, and checks each cycle in the state in
-which it was decided. ``check_pods`` compares the pods of the API servers with the log. Each
+`check_log` folds both streams in the order of history, and checks each cycle in the state in
+which it was decided. `check_pods` compares the pods of the API servers with the log. Each
 assertion names its invariant and the object that breaks it.
 """
 
@@ -82,8 +82,9 @@ async def check_log(federation, *, skipped=0):
 
 
 def check_pods(recorder, audit, *, namespace, deleted=()):
-    """Compare the recorded pods with the log: I1 and I7. ``deleted``: uids of the proxies that the
-    test itself deleted.
+    """Compare the recorded pods with the log (I1 and I7).
+
+    `deleted` holds the uids of the proxies that the test itself deleted.
     """
     proxies = {record.uid: record for record in recorder.proxies(namespace)}
     delegates = [each for each in recorder.delegates() if each.proxy_uid in proxies]
@@ -91,13 +92,15 @@ def check_pods(recorder, audit, *, namespace, deleted=()):
     for delegate in delegates:
         if delegate.node:
             could_run.setdefault(delegate.proxy_uid, []).append(delegate)
-        if delegate.attempt:  # else it was created while mcs was away, so it runs at home
+        # A pod without an attempt was created while mcs was unavailable, so it is local.
+        if delegate.attempt:
             by_placement.setdefault(delegate.placement, []).append(delegate)
             assert delegate.placement in audit.placements, f"I7: nobody placed {delegate}"
     for placement, records in by_placement.items():
         assert len(records) == 1, f"I1: {placement} was created {len(records)} times"
     for uid, records in could_run.items():
-        # A placement is retried only before its delegate has started: here, before it has a node.
+        # A placement is retried only before its delegate has started, which here means before it
+        # has a node.
         names = [str(record) for record in records]
         assert len(records) == 1, f"I1: {proxies[uid]} could run more than once: {names}"
     for delegate in delegates:
@@ -123,7 +126,8 @@ def unfinished(recorder, namespace):
     """
     problems = []
     proxies = {record.uid: record for record in recorder.proxies(namespace)}
-    present = defaultdict(list)  # by the uid of their proxy: an hour's pods are thousands
+    # Index the delegates by proxy uid, because an hour's run has thousands of pods.
+    present = defaultdict(list)
     for each in recorder.delegates():
         if not each.gone:
             present[each.proxy_uid].append(each)

@@ -19,8 +19,10 @@ class Pair:
         self.delegate = path(namespace, self.delegate_name)
 
     async def start(self, *, phase="Running", kept=False, stop_after="", **fields):
-        """Create the proxy, and wait for its phase. ``kept``: a foreign finalizer keeps the deleted
-        proxy, so that the test can read it; ``stop_after``: how long its containers take to stop.
+        """Create the proxy, and wait for its phase.
+
+        With `kept`, a foreign finalizer keeps the deleted proxy so that the test can read it.
+        `stop_after` is the time that its containers take to stop.
         """
         notes = fields.pop("annotations", {})
         if stop_after:
@@ -48,7 +50,8 @@ class Pair:
 
         async def both():
             held = await find(self.source, self.proxy)
-            delegate = await find(self.target, self.delegate)  # after the proxy: order matters
+            # The delegate must be read after the proxy, or the check would be racy.
+            delegate = await find(self.target, self.delegate)
             if held is None or OURS not in held["metadata"].get("finalizers", ()):
                 assert delegate is None, "the finalizer goes last"
             return held is None and delegate is None
@@ -56,7 +59,7 @@ class Pair:
         await self.federation.wait("proxy and delegate are gone", both)
 
     async def released(self):
-        """Wait until only the foreign finalizer is left; returns the proxy, and releases it."""
+        """Wait until only the foreign finalizer is left, and return the proxy, and releases it."""
 
         async def ours_is_gone():
             held = await self.source.api.get(self.proxy)

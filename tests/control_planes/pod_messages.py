@@ -1,14 +1,14 @@
-"""Reads what users see of a pod that waits: its condition and its Events."""
+"""Helpers that read the condition and the Events of a waiting pod."""
 
 
 def condition(item):
-    """The condition that explains why a pod has no node, or None."""
+    """Return the condition that explains why a pod has no node, or None."""
     found = item["status"].get("conditions", [])
     return next((each for each in found if each["type"] == "PodScheduled"), None)
 
 
 async def event_messages(plane, namespace, name, reason):
-    """The messages of a pod's Events with this reason; waits for the first one."""
+    """Return the messages of a pod's Events with this reason; waits for the first one."""
     query = f"?fieldSelector=involvedObject.name={name},reason={reason}"
     where = f"/api/v1/namespaces/{namespace}/events{query}"
     found = await plane.api.wait(where, lambda listed: listed["items"])

@@ -1,9 +1,10 @@
-"""Records all pods of some clusters with watches of its own: which existed, ran and were deleted.
+"""A recorder that watches which pods exist, run and are deleted in some clusters.
 
-An elected pod that runs in its own cluster is its own delegate.
+It shares no code with mcs, so it is an independent check. A local elected pod is recorded as its
+own delegate.
 
-It shares no code with mcs, so it is an independent check. A broken watch (a test may kill its API
-server) restarts with a list; no pod changes while its API server is down.
+A test may kill an API server, so a broken watch restarts with a list. This misses nothing, because
+no pod changes while its API server is down.
 """
 
 import contextlib
@@ -17,7 +18,8 @@ from tests.control_planes.pods import DOMAIN, ELECT
 from tools.cluster.api import ApiError
 
 _PODS = "/api/v1/pods"
-_WATCH_S = 5  # the server ends a watch after this time, so that its thread can stop
+# The server ends each watch after this time, so that the watching thread can stop.
+_WATCH_S = 5
 
 
 @dataclass
@@ -28,11 +30,15 @@ class PodRecord:
     uid: str
     namespace: str
     name: str
-    proxy_uid: str = ""  # of a delegate: the uid of its proxy, which may be itself
-    attempt: str = ""  # empty if nobody chose a cluster: mcs was away
-    elected: bool = False  # a user wrote it
+    # For a delegate, this is the uid of its proxy. A local pod is its own proxy.
+    proxy_uid: str = ""
+    # This is empty if no cluster was chosen because mcs was unavailable.
+    attempt: str = ""
+    # This is true for a pod that a user created, and false for a remote delegate.
+    elected: bool = False
     node: str = ""
-    phases: list = field(default_factory=list)  # in the order seen
+    # The phases are in the order in which they were observed.
+    phases: list = field(default_factory=list)
     deleting: bool = False
     restarts: int = 0
     gone: bool = False
@@ -54,7 +60,7 @@ class PodRecord:
 
 
 class PodRecorder:
-    """Watches every pod of these clusters from ``begin`` to ``end``; ``records``: by uid."""
+    """Watches every pod of these clusters from `begin` to `end`; `records`: by uid."""
 
     def __init__(self, planes):
         self.records = {}
@@ -96,7 +102,8 @@ class PodRecorder:
                 version = listed["metadata"]["resourceVersion"]
                 while not self._over.is_set():
                     version = self._watch(cluster, api, version)
-            time.sleep(0.02)  # in the recorder's own thread
+            # Blocking is fine here, because this runs in the recorder's own thread.
+            time.sleep(0.02)
 
     def _watch(self, cluster, api, version):
         query = f"watch=1&allowWatchBookmarks=true&timeoutSeconds={_WATCH_S}"

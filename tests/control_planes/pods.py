@@ -6,7 +6,7 @@ CLUSTERNAME = f"{DOMAIN}/clustername"
 
 
 def pod(name, *, namespace, cluster="", run_for="", cpu="100m", annotations=None, **spec):
-    """An elected pod; ``cluster`` pins it, ``run_for`` makes it succeed after that time."""
+    """Return an elected pod; `cluster` pins it, `run_for` makes it succeed after that time."""
     notes = {ELECT: "", **(annotations or {})}
     if cluster:
         notes[CLUSTERNAME] = cluster
@@ -27,15 +27,16 @@ def pod(name, *, namespace, cluster="", run_for="", cpu="100m", annotations=None
 
 
 def plain(name, namespace, **fields):
-    """A pod that is not elected, so it runs where it was created."""
+    """Return a pod that is not elected, so it runs where it was created."""
     made = pod(name, namespace=namespace, **fields)
     del made["metadata"]["annotations"][ELECT]
     return made
 
 
 def proxy_uid(item):
-    """The uid of the user's pod that runs as this one; empty if it is none of mcs. A pod that runs
-    in its own cluster is its own delegate.
+    """Return the uid of the elected pod that this pod runs for, or "" for a foreign pod.
+
+    A local pod is its own delegate.
     """
     labels, notes = item["metadata"].get("labels", {}), item["metadata"].get("annotations", {})
     placement = notes.get(f"{DOMAIN}/placement", "")
@@ -43,7 +44,7 @@ def proxy_uid(item):
 
 
 def template(**fields):
-    """The pod template of a workload, with the arguments of ``pod``."""
+    """Return the pod template of a workload, with the arguments of `pod`."""
     made = pod("unused", namespace="unused", **fields)
     metadata = {"annotations": made["metadata"]["annotations"], "labels": {"app": "test"}}
     return {"metadata": metadata, "spec": made["spec"]}
@@ -55,11 +56,11 @@ def path(namespace, name="", resource="pods"):
 
 
 def condition(item, type):
-    """A condition of an object's status, or an empty one."""
+    """Return a condition of an object's status, or an empty one."""
     found = item.get("status", {}).get("conditions", ())
     return next((each for each in found if each["type"] == type), {})
 
 
 async def pods_of(plane, namespace, label="app=test"):
-    """The pods that a workload created from ``template``."""
+    """Return the pods that a workload created from `template`."""
     return await plane.api.items(f"{path(namespace)}?labelSelector={label.replace('=', '%3D')}")

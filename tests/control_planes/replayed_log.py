@@ -37,7 +37,7 @@ class StrictChecker(ReplayChecker):
 
 
 class ReplayedLog:
-    """The state after the last decision that was read; ``read_to`` reads on."""
+    """A replay of the log whose state `read_to` advances."""
 
     def __init__(self, log):
         self.checker = StrictChecker()
@@ -54,7 +54,7 @@ class ReplayedLog:
         await self._history.close()
 
     async def read_to(self, what, condition, timeout_s=60.0):
-        """Read the log until ``condition(state)`` is true, and return its result."""
+        """Read the log until `condition(state)` is true, and return its result."""
 
         async def check_or_read():
             if not (found := condition(self.state)):
@@ -85,13 +85,13 @@ def nodes(state, cluster):
 
 
 def used(state, cluster, node):
-    """Requests and number of pods charged to a node, without zeros."""
+    """Return the nonzero requests and the number of pods that are charged to a node."""
     return {
         name: amount for name, amount in state.inventory.get_used(cluster, node).items() if amount
     }
 
 
 def proxy(state, source, namespace, name):
-    """The proxy of this name, or None."""
+    """Return the proxy of this name, or None."""
     found = state.backlog.find(source, namespace, name)
     return found[-1] if found else None

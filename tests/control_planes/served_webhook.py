@@ -33,13 +33,15 @@ ELECTED = {KEYS.elect: ""}
 
 
 class Serving:
-    """A webhook with its event loop in a thread, since each test has a loop of its own."""
+    """A running webhook server with its own thread, because each test has its own event loop."""
 
     def __init__(self, plane, *, home="", labels=None):
         self.plane = plane
         self.home, self.labels = home, labels or {}
-        self.away = ""  # why the scheduler cannot place new pods
-        self.asked = []  # the names of the pods in its requests
+        # This is the reason why the scheduler cannot place new pods, if there is one.
+        self.away = ""
+        # These are the pod names in the requests that the webhook received.
+        self.asked = []
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self.thread.start()
@@ -75,7 +77,8 @@ class Serving:
         source = CertificateSecret(
             self.cluster, clock, issuer, namespace="mcs-system", name="mcs-webhook"
         )
-        if not self.port:  # its URL must be known before it is registered
+        # The webhook's URL must be known before it is registered.
+        if not self.port:
             material = await source.load_or_renew()
             await self.server.use(material.certificate, material.key)
             self.port = self.server.url_port
@@ -149,7 +152,8 @@ def webhook(plane):
     try:
         serving.call(serving.start())
         asyncio.run(wait_admitted(plane, is_proxy))
-        asyncio.run(wait_refused(plane, forged("probe"), "default"))  # where no webhook is asked
+        # The webhook is not called for the namespace `default`, so only the policy can refuse this.
+        asyncio.run(wait_refused(plane, forged("probe"), "default"))
         yield serving
     finally:
         serving.close()
@@ -174,7 +178,7 @@ def is_proxy(made):
 
 
 def forged(name):
-    """A pod with all marks of a proxy."""
+    """Return a pod with all marks of a proxy."""
     return pod(name, annotations=ELECTED, schedulerName="mcs", tolerations=[*PROXY_TOLERATIONS])
 
 
@@ -183,7 +187,7 @@ async def dry(plane, body, namespace="elected"):
 
 
 async def wait_admitted(plane, wanted, body=None):
-    """Wait until a new pod is admitted as ``wanted``: a registration takes a moment."""
+    """Wait until a new pod is admitted as `wanted`, because registering a webhook takes time."""
     await eventually(
         lambda: dry(plane, body or pod("probe", annotations=ELECTED)),
         accept=wanted,

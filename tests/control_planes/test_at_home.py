@@ -1,4 +1,4 @@
-"""Pods that run in their own cluster: the ordinary pods of their users, also without mcs."""
+"""Local elected pods behave like ordinary pods, even while mcs is unavailable."""
 
 import asyncio
 import json
@@ -13,7 +13,8 @@ from tools.federation import Federation
 
 pytestmark = pytest.mark.kubernetes
 
-OWN = {"nodeName", "volumes", "containers"}  # each pod has a token volume with a name of its own
+# These fields always differ, because each pod's token volume has a unique name.
+OWN = {"nodeName", "volumes", "containers"}
 AVOIDS_GERMANY = {
     "nodeAffinity": {
         "requiredDuringSchedulingIgnoredDuringExecution": {
@@ -43,7 +44,7 @@ def federation():
         federation.close()
 
 
-async def test_a_pod_at_home_is_the_plain_one(federation):
+async def test_a_local_pod_equals_the_plain_pod(federation):
     home = federation.planes["c1"]
     await home.apply([plain("twin", "default"), pod("web", namespace="default", cluster="c1")])
     twin = await home.api.wait_pod("twin", "Running")
@@ -107,7 +108,7 @@ async def test_a_pod_is_placed_after_its_user_removes_their_own_gate(federation)
     await home.kubectl("delete", "pod", "held", "--grace-period=1")
 
 
-async def test_a_pod_that_could_run_at_home_is_the_plain_one_elsewhere_too(federation):
+async def test_a_gated_pod_that_runs_remotely_equals_the_plain_pod(federation):
     home, there = federation.planes["c1"], federation.planes["c2"]
     selector = {"kubernetes.io/os": "linux"}
     toleration = {"key": "spot", "operator": "Exists", "effect": "NoExecute"}
@@ -128,14 +129,15 @@ async def test_a_pod_that_could_run_at_home_is_the_plain_one_elsewhere_too(feder
     assert "schedulingGates" not in shown["spec"]
     assert delegate["spec"]["nodeSelector"] == selector
     assert tolerations(delegate) == tolerations(twin)
-    assert delegate["spec"].keys() == twin["spec"].keys() | {"hostname"}  # that of the pod
+    # The delegate's hostname is set to that of the original pod.
+    assert delegate["spec"].keys() == twin["spec"].keys() | {"hostname"}
 
     await home.kubectl("delete", "pod", "away", "big", "--grace-period=1")
     await there.kubectl("delete", "pod", "twin", "--grace-period=1")
     await there.api.wait_gone(path("default", "c1-default-away"))
 
 
-async def test_a_pod_that_no_node_at_home_takes_leaves_for_another_cluster(federation):
+async def test_a_pod_that_no_local_node_accepts_moves_to_another_cluster(federation):
     home, there = federation.planes["c1"], federation.planes["c2"]
     near = {
         "labelSelector": {"matchLabels": {"app": "db"}},
@@ -188,7 +190,8 @@ async def test_node_affinity_and_namespaces_choose_clusters_by_their_names(feder
     delegate = await there.api.get(path("default", "c1-default-there"))
     assert not delegate["spec"].get("nodeSelector")
 
-    await home.apply([pod("silent", namespace="default")])  # c2 has more room
+    # c2 has more free capacity, so only the namespace's preference keeps this pod local.
+    await home.apply([pod("silent", namespace="default")])
     silent = await home.api.wait_pod("silent", "Running")
     assert silent["spec"]["nodeName"].startswith("node-")
 
@@ -197,7 +200,7 @@ async def test_node_affinity_and_namespaces_choose_clusters_by_their_names(feder
 
 
 def tolerations(found):
-    """In any order: it has no meaning."""
+    """Return a pod's tolerations in a form that ignores their order."""
     return sorted(found["spec"]["tolerations"], key=str)
 
 

@@ -87,7 +87,7 @@ async def start(federation):
 
 
 async def running(federation, name, cpu="100m"):
-    """Create an elected pod and wait until it runs; returns its delegate."""
+    """Create an elected pod and wait until it runs, and return its delegate."""
     await federation.planes["c1"].apply([pod(name, namespace=NAMESPACE, cluster="c2", cpu=cpu)])
     await federation.planes["c1"].api.wait_pod(name, "Running", namespace=NAMESPACE, timeout_s=60)
     return await delegate(federation, name)
@@ -98,7 +98,7 @@ async def delegate(federation, name):
 
 
 def identity(item):
-    """What identifies a pod, and changes if it is replaced."""
+    """Return the fields that identify a pod, and that change if it is replaced."""
     states = item["status"]["containerStatuses"]
     return (
         item["metadata"]["uid"],
@@ -156,7 +156,8 @@ async def test_an_outdated_backup_is_rejected_until_an_operator_accepts_it(feder
     with pytest.raises(RuntimeError, match="mcs verify"):
         await federation.mcs("verify", "--expect", checkpoint)
     for agent in federation.agents.values():
-        agent.spawn()  # it may serve its webhook for a moment before it exits
+        # The agent may serve its webhook briefly before it exits.
+        agent.spawn()
     for agent in federation.agents.values():
         await federation.wait("refusal", lambda agent=agent: not agent.running, timeout_s=120)
         assert agent.exit_code == REFUSED

@@ -1,4 +1,4 @@
-"""``mcs check`` on a real federation: each test breaks one thing, which exactly one check reports.
+"""`mcs check` on a real federation: each test breaks one thing, which exactly one check reports.
 
 Where the remedy is a command, the test runs it, and the check passes again.
 """
@@ -39,7 +39,7 @@ SOON_S = 60.0
 
 @pytest.fixture(scope="module")
 def federation():
-    """Two clusters whose webhooks stay as the tests leave them."""
+    """Start two clusters whose agents do not repair changes to their webhooks."""
     made = Federation("c1", "c2", environment={"MCS_NODE_ADDRESS": own_address()})
 
     async def start():
@@ -59,7 +59,7 @@ def federation():
 
 
 def own_address():
-    """An address of this machine: API servers pass nothing on to nodes on loopback."""
+    """Return a non-loopback address of this machine, since API servers refuse loopback nodes."""
     return subprocess.run(
         ["hostname", "-I"], capture_output=True, check=True, text=True
     ).stdout.split()[0]
@@ -67,14 +67,14 @@ def own_address():
 
 @pytest.fixture(scope="module")
 def closed_port():
-    """A port that is ours, and on which nothing listens."""
+    """Reserve a port on which nothing listens."""
     lease = reserve_port()
     yield lease.port
     lease.release()
 
 
 def write_kubeconfig(federation):
-    """One file with a context for each cluster, as kind writes it."""
+    """Write one kubeconfig with a context for each cluster, as kind does."""
     merged = {"apiVersion": "v1", "kind": "Config", "clusters": [], "users": [], "contexts": []}
     for name, plane in federation.planes.items():
         theirs, ours = yaml.safe_load(plane.kubeconfig.read_text()), f"kind-{name}"
@@ -89,7 +89,7 @@ def kubeconfig(federation):
 
 
 async def problems(federation, **options):
-    """The problems by subject and check."""
+    """Return the problems by subject and check."""
     source = LogSource(url=federation.nats.url, nats_dir=str(federation.members.folder.path))
     options.setdefault("kubeconfig", str(kubeconfig(federation)))
     results = await check(source, **options)
@@ -97,7 +97,7 @@ async def problems(federation, **options):
 
 
 async def reported(federation, subjects, name, text="", **options):
-    """Wait until this check alone has problems, of these subjects; returns the first remedy."""
+    """Wait until only this check fails, for these subjects, and return the first remedy."""
     expected = [(subject, name) for subject in subjects.split()]
     found = {}
 
@@ -107,7 +107,8 @@ async def reported(federation, subjects, name, text="", **options):
         return list(found) == expected
 
     try:
-        await federation.wait(f"{subjects}: {name}", only, 60.0)  # a Lease is stale after 20 s
+        # A Lease counts as stale only after 20 s.
+        await federation.wait(f"{subjects}: {name}", only, 60.0)
     except TimeoutError:
         raise AssertionError(f"expected {subjects}: {name} only, found {found}") from None
     first = found[expected[0]][0]
@@ -126,7 +127,7 @@ async def well(federation):
 
 
 async def run(federation, remedy):
-    """Type a remedy into a shell."""
+    """Run a suggested remedy in a shell."""
     programs = federation.folder / "bin"
     if not programs.exists():
         programs.mkdir()
@@ -148,7 +149,7 @@ async def run(federation, remedy):
 
 @contextlib.asynccontextmanager
 async def changed(plane, path, patch):
-    """An object with a merge patch, and afterwards as before."""
+    """Apply a merge patch to an object inside the block, and undo it afterwards."""
     before = await plane.api.get(path)
     await plane.api.merge(path, patch)
     try:
@@ -184,7 +185,7 @@ async def test_a_missing_admission_policy_is_installed_again(federation):
     await well(federation)
 
 
-async def test_rights_that_were_changed_are_restored(federation):
+async def test_changed_rbac_permissions_are_restored(federation):
     plane = federation.planes["c1"]
     role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/mcs-copies"
     await plane.api.merge(role, {"rules": []})
@@ -195,7 +196,7 @@ async def test_rights_that_were_changed_are_restored(federation):
     await well(federation)
 
 
-async def test_a_deployment_without_ready_pods_says_why(federation):
+async def test_a_deployment_without_ready_pods_is_reported_with_the_cause(federation):
     plane = federation.planes["c2"]
     objects = build_agent_objects(SETTINGS, cluster="c2")
     (made,) = [
@@ -245,7 +246,7 @@ async def test_an_expired_certificate_of_the_webhook_is_found(federation):
 
 
 async def registered_at(plane, client):
-    """The registration with another place for the webhook."""
+    """Return the webhook registration with a different address."""
     hooks = (await plane.api.get(WEBHOOK))["webhooks"]
     return {
         "webhooks": [
@@ -271,7 +272,7 @@ async def test_a_webhook_that_does_not_answer_is_found(federation, closed_port):
 
 @contextlib.asynccontextmanager
 async def frozen_nodes(plane):
-    """The agent cannot repair its virtual nodes."""
+    """Prevent the agent from repairing its virtual nodes."""
     policy = {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingAdmissionPolicy",
@@ -361,7 +362,7 @@ async def test_a_namespace_that_only_the_target_labelled_is_found(federation):
         await remove(federation, "forgotten")
 
 
-async def test_a_namespace_that_lets_a_source_in_by_the_remedy_is_open(federation):
+async def test_the_remedy_opens_a_namespace_to_a_source(federation):
     await label(federation.planes["c1"], "closed", OPEN_NAMESPACE)
     await label(federation.planes["c2"], "closed", ENABLED)
     try:
@@ -391,8 +392,8 @@ async def test_a_quota_that_refuses_each_pod_is_found(federation):
         await remove(federation, "full")
 
 
-async def test_a_used_up_quota_and_a_minimum_fail_no_check(federation):
-    """Pods that are there go on, and others run elsewhere."""
+async def test_an_exhausted_quota_and_a_minimum_request_fail_no_check(federation):
+    """Existing pods keep running, and new pods run in other clusters."""
     for plane in federation.planes.values():
         await label(plane, "busy", OPEN_NAMESPACE)
     container = {"name": "main", "image": "busybox:1", "resources": {"limits": {"memory": "16Mi"}}}
@@ -444,7 +445,7 @@ async def test_a_policy_that_refuses_a_delegate_is_found(federation):
         await remove(federation, "strict")
 
 
-async def test_a_target_without_the_objects_for_argo_gets_them_by_the_remedy(federation):
+async def test_the_remedy_creates_the_missing_argo_objects_in_a_target(federation):
     source = federation.planes["c1"]
     group = {"group": "argoproj.io", "scope": "Namespaced"}
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -492,7 +493,7 @@ async def test_an_api_server_that_does_not_answer_is_found(federation, closed_po
     assert remedy.startswith(f"kubectl --kubeconfig {file} --context kind-c2 get")
 
 
-async def test_agents_with_other_annotations_are_found(federation):
+async def test_agents_with_different_annotation_domains_are_found(federation):
     plane = federation.planes["c2"]
     hooks = (await plane.api.get(WEBHOOK))["webhooks"]
     for each in hooks:
@@ -511,7 +512,7 @@ async def test_a_cluster_without_a_scheduler_is_found(federation):
     await well(federation)
 
 
-async def test_a_stopped_a_silent_and_a_removed_agent_are_found(federation):
+async def test_stopped_unresponsive_and_removed_agents_are_found(federation):
     agent, plane = federation.agents["c2"], federation.planes["c2"]
     agent.stop()
     remedy = await reported(federation, "c2", "heartbeat", "its agent was stopped")

@@ -1,5 +1,6 @@
-"""A cloud's controllers delete nodes that are no machines of theirs, and Kubernetes then deletes
-the pods of these nodes. That must not happen to virtual nodes while their agent is away.
+"""Cloud controllers do not delete virtual nodes while their agent is down.
+
+A cloud controller deletes nodes that have no machine, and Kubernetes then deletes their pods.
 """
 
 import asyncio
@@ -44,8 +45,9 @@ async def test_pods_elsewhere_run_on_while_the_agent_is_away_from_a_cloud_i7(fed
     cloud = await connect(str(source.kubeconfig))
     refused = [await monitor(cloud, exists) for exists in (gce, aws, azure, vsphere)]
     await cloud.close()
-    assert [len(each) for each in refused] == [0, 0, 0, 2]  # the last one looks for any id
-    # A pod without a node shows when Kubernetes has looked for such pods.
+    # Only the last cloud, vSphere, tries to delete nodes with a providerID that is not its own.
+    assert [len(each) for each in refused] == [0, 0, 0, 2]
+    # The deletion of a pod on a missing node shows that the pod garbage collector has run.
     await source.apply([plain("control", "default", nodeName="nowhere")])
     await source.api.wait_gone(path("default", "control"), 120)
     await federation.agents["c1"].start()
@@ -61,7 +63,8 @@ async def test_pods_elsewhere_run_on_while_the_agent_is_away_from_a_cloud_i7(fed
 
 async def test_a_cloud_gives_virtual_nodes_no_region(federation):
     source = federation.planes["c1"]
-    old = "failure-domain.beta.kubernetes.io/region=c2"  # of an older version
+    # Older versions of mcs set this label.
+    old = "failure-domain.beta.kubernetes.io/region=c2"
     await source.kubectl("label", "node", "mcs-c2", old, "topology.kubernetes.io/region=c2")
 
     def mended(node):

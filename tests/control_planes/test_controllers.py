@@ -8,7 +8,7 @@ pytestmark = pytest.mark.kubernetes
 
 
 async def wait_events(plane, namespace, reason):
-    """The messages of Events with this reason; waits for the first one."""
+    """Return the messages of Events with this reason; waits for the first one."""
 
     def found(listed):
         return [item for item in listed["items"] if item["reason"] == reason]

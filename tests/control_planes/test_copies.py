@@ -11,7 +11,8 @@ from tests.control_planes.pods import path, pod
 pytestmark = pytest.mark.kubernetes
 
 HIDDEN = base64.b64encode(b"what nobody else may see").decode()
-LARGE = base64.b64encode(b"what nobody else may see" * 43_000).decode()  # a little below 1 MiB
+# This is just below the limit of 1 MiB for a Secret.
+LARGE = base64.b64encode(b"what nobody else may see" * 43_000).decode()
 AGENT = "system:serviceaccount:mcs-system:mcs-agent"
 SOON_S = 90.0
 

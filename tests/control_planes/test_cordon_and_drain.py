@@ -9,7 +9,8 @@ from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
-ATTEMPT = f"{DOMAIN}/attempt"  # a label of every delegate
+# Every delegate has this label.
+ATTEMPT = f"{DOMAIN}/attempt"
 
 
 async def test_a_cordoned_virtual_node_gets_no_new_pods_of_this_source(federation, namespace):
@@ -53,7 +54,8 @@ async def test_a_drain_respects_disruption_budgets_and_pods_are_replaced_elsewhe
         drained = await source.kubectl(*drain, "--timeout=90s")
 
         assert drained.count("evicted") == 2
-        await running(federation, source, namespace, 2, "node-")  # in their own cluster
+        # The replacements run in the source cluster.
+        await running(federation, source, namespace, 2, "node-")
         for item in before:
             name = f"c1-{namespace}-{item['metadata']['name']}"
             await target.api.wait_gone(path(namespace, name))
@@ -101,7 +103,7 @@ async def cordoned(federation, cluster, node):
 
 
 async def wait_observed(federation, cluster, node, **state):
-    """Wait until the cluster's newest observation of its virtual node has this ``state``."""
+    """Wait until the cluster's newest observation of its virtual node has this `state`."""
 
     async def observed():
         events = [each["event"] for each in await federation.events("--cluster", cluster)]
@@ -116,9 +118,7 @@ async def wait_observed(federation, cluster, node, **state):
 
 
 async def running(federation, plane, namespace, count, node):
-    """Wait until the test's workload has exactly ``count`` pods, all Running on a node whose name
-    starts so.
-    """
+    """Wait until the workload has exactly `count` pods, all Running on nodes with this prefix."""
 
     async def all_there():
         found = await pods_of(plane, namespace)

@@ -26,7 +26,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 @pytest.fixture(scope="module")
 def federation():
-    """c1 has 8 CPU, c2 has 12; unschedulable delegates are soon placed elsewhere."""
+    """Start c1 with 8 CPU and c2 with 12, and move unschedulable delegates quickly."""
     made = Federation("c1", "c2", policy={"stuck-after": 3, "backoff": 2, "backoff-max": 4})
 
     async def start():
@@ -72,7 +72,7 @@ async def reasons(log, namespace, name, expected):
 
 
 async def placed(federation, namespace):
-    """The target of each placement in this namespace, by pod, in the order of decisions."""
+    """Return the target of each placement in this namespace, by pod, in the order of decisions."""
     lines = await federation.events("--cluster", "c1")
     events = [line["event"] for line in lines if line["event"]["type"] == "pod.placed"]
     return {each["name"]: each["target"] for each in events if each["namespace"] == namespace}
@@ -107,13 +107,13 @@ async def test_a_burst_fills_all_capacity_of_both_clusters(federation, namespace
 
 
 async def _says_why(federation, namespace, name):
-    """The pod and `mcs why` both show why it waits."""
+    """Check that both the pod and `mcs why` show why the pod waits."""
     source = federation.planes["c1"]
     words = (
         "no cluster takes the pod: c1: not enough cpu on any one node; "
         "c2: not enough cpu on any one node"
     )
-    # The first message may be of an earlier decision than the one that the test waited for.
+    # The first message may come from an earlier decision than the one that the test waited for.
     shown = await source.api.wait(
         path(namespace, name), lambda item: (condition(item) or {}).get("message") == words
     )
@@ -174,7 +174,7 @@ def _is(key, operator, value):
 
 
 def _not(terms):
-    """Terms that no node satisfies, neither by disk nor by generation."""
+    """Return node affinity terms for disk and generation that no node satisfies."""
     return [
         {
             "matchExpressions": [
@@ -206,7 +206,8 @@ async def test_a_tainted_node_gets_only_pods_that_tolerate_it(federation, namesp
         replayed_log(federation) as log,
     ):
         await log.read_to("the node", lambda state: _nodes(state)["c2"] == 4)
-        # the other nodes lack the resource but are eligible, so they count with 0
+        # The untainted nodes are eligible but have no GPU, so the reason is a lack of that
+        # resource.
         await source.apply(pod("intolerant", namespace=namespace, **gpu))
         lacks = Insufficient(resource="x.io/gpu")
         await reasons(log, namespace, "intolerant", {"c1": lacks, "c2": lacks})
@@ -216,7 +217,7 @@ async def test_a_tainted_node_gets_only_pods_that_tolerate_it(federation, namesp
         await reasons(log, namespace, "p-2", {"c1": lacks, "c2": lacks})
 
 
-async def test_the_number_of_pods_on_a_node_is_a_limit(federation, namespace):
+async def test_a_nodes_pod_limit_is_respected(federation, namespace):
     source, target = federation.planes["c1"], federation.planes["c2"]
     async with (
         extra_nodes(target, "few", pods=3, labels={"few": ""}),
@@ -318,8 +319,8 @@ async def test_pods_are_placed_by_priority_then_by_age(federation, namespace):
     assert list(await placed(federation, namespace)) == order
 
 
-async def test_an_urgent_pod_gets_the_room_of_a_less_important_one(federation, namespace):
-    """With the class and the words of ``docs/placement.md``."""
+async def test_a_high_priority_pod_preempts_a_lower_priority_pod(federation, namespace):
+    """The PriorityClass and the expected messages come from docs/placement.md."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     page = (Path(__file__).parents[2] / "docs" / "placement.md").read_text()
     section = page.partition("\n## Urgent pods\n")[2].partition("\n## ")[0]
@@ -342,7 +343,7 @@ async def test_an_urgent_pod_gets_the_room_of_a_less_important_one(federation, n
 
 
 async def _later(plane, namespace):
-    """Whether a pod created now would be younger than the third: timestamps have whole seconds."""
+    """Return whether a new pod would be younger than the third, given whole-second timestamps."""
     third = await plane.api.get(path(namespace, "third"))
     dry = await plane.api.create(f"{path(namespace)}?dryRun=All", plain("dry", namespace))
     return dry["metadata"]["creationTimestamp"] > third["metadata"]["creationTimestamp"]
@@ -359,7 +360,7 @@ def _priority(name, value):
 
 
 async def test_replaying_the_whole_log_gives_the_same_states_and_decisions(federation):
-    """Runs after all other tests of this module; ``ReplayedLog`` compares each cycle."""
+    """Runs after all other tests of this module; `ReplayedLog` compares each cycle."""
     async with replayed_log(federation) as log:
         again = log.state
         assert log.checker.cycles == again.cycle - 1, "all but the scheduler's claim"

@@ -27,7 +27,7 @@ def workload(kind, namespace, made, **spec):
 
 
 def of_others(made):
-    """The same template for pods that are not elected."""
+    """Return the same pod template without the election annotation."""
     annotations = made["metadata"]["annotations"]
     kept = {key: value for key, value in annotations.items() if not key.startswith(DOMAIN)}
     return {**made, "metadata": {**made["metadata"], "annotations": kept}}
@@ -38,7 +38,7 @@ def delegates(found):
 
 
 async def running(federation, plane, namespace, count, *, of=delegates):
-    """So many running pods."""
+    """Wait until the given number of pods are running."""
 
     async def found():
         items = [
@@ -51,7 +51,9 @@ async def running(federation, plane, namespace, count, *, of=delegates):
     return await federation.wait(f"{count} pods run in {plane.name}", found)
 
 
-async def test_no_controller_of_the_target_takes_delegates_with_its_labels(federation, namespace):
+async def test_a_controller_in_the_target_does_not_adopt_delegates_with_matching_labels(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     made = template(cluster="c2")
     selector = {"selector": {"matchLabels": LABELS}}
@@ -98,7 +100,8 @@ async def test_a_drain_of_the_target_needs_no_force(federation, namespace):
     [delegate] = await running(federation, target, namespace, 1)
     node = delegate["spec"]["nodeName"]
     uid = delegate["metadata"]["labels"][f"{DOMAIN}/proxy-uid"]
-    only = f"--pod-selector={DOMAIN}/proxy-uid={uid}"  # pods of other tests may still be there
+    # Drain only this pod, because pods of other tests may still exist.
+    only = f"--pod-selector={DOMAIN}/proxy-uid={uid}"
 
     try:
         output = await target.kubectl("drain", node, only, "--dry-run=server")
@@ -108,11 +111,12 @@ async def test_a_drain_of_the_target_needs_no_force(federation, namespace):
 
 
 @pytest.mark.parametrize("cluster", ["c1", "c2"])
-async def test_replicas_that_must_be_apart_are_apart(federation, namespace, cluster):
-    """At home and elsewhere, and apart from the cluster's own pods, too."""
+async def test_pod_anti_affinity_keeps_replicas_apart(federation, namespace, cluster):
+    """This holds for local and remote replicas, and with the target's own pods."""
     source, plane = federation.planes["c1"], federation.planes[cluster]
     elected = template(cluster=cluster, cpu="10m", affinity=APART)
-    elected["metadata"]["labels"] = {**LABELS, "tier": "front"}  # so that the set adopts only these
+    # The extra label makes the ReplicaSet adopt only the elected pods.
+    elected["metadata"]["labels"] = {**LABELS, "tier": "front"}
     selector = {"selector": {"matchLabels": {"tier": "front"}}}
     other = of_others(template(cpu="10m"))
     labels = {"app": "test"}
@@ -160,7 +164,7 @@ async def test_an_indexed_job_reads_its_index(federation, namespace, cluster):
 
 
 def index_of(ran):
-    """What a kubelet gives the container as ``JOB_COMPLETION_INDEX``."""
+    """Return the value that a kubelet would give the container as `JOB_COMPLETION_INDEX`."""
     [variable] = ran["spec"]["containers"][0]["env"]
     place, key = variable["valueFrom"]["fieldRef"]["fieldPath"].removesuffix("']").split("['")
     return ran["metadata"][place.removeprefix("metadata.")][key]

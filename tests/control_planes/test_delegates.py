@@ -22,9 +22,10 @@ _numbers = itertools.count(1)
 
 @pytest.fixture(scope="module")
 def federation():
-    """c2 has the most capacity, so it is tried first; a failed cluster is soon tried again. The
-    proxy shows that its delegate is unschedulable after two seconds, long before the placement is
-    withdrawn.
+    """Start a federation that tries c2 first, and soon retries a cluster that failed.
+
+    c2 has the most capacity. A proxy shows that its delegate is unschedulable after two seconds,
+    long before the placement is withdrawn.
     """
     made = Federation("c1", "c2", policy={"stuck-after": 5, "backoff": 2, "backoff-max": 2})
 
@@ -67,7 +68,7 @@ def important(value):
 
 
 async def let_in(federation, plane, namespace, **spec):
-    """Wait until the API server accepts such pods: it learns of a new PriorityClass by a watch."""
+    """Wait until the API server admits such pods, since it notices a PriorityClass with a delay."""
     body = plain("dry", namespace, **spec)
 
     async def asked():
@@ -146,7 +147,8 @@ async def test_a_delegate_keeps_the_users_spec_but_nothing_specific_to_the_sourc
     assert "finalizers" not in metadata
     _keeps(spec)
     _has_its_own(spec, source_node=proxy["spec"]["nodeName"])
-    ours = [f"{DOMAIN}/delegate"]  # nothing in the target would remove the user's own finalizer
+    # The user's finalizer must not be copied, because nothing in the target would remove it.
+    ours = [f"{DOMAIN}/delegate"]
     await source.api.merge(path(namespace, "rich"), {"metadata": {"finalizers": ours}})
 
 
@@ -271,7 +273,7 @@ async def test_an_unschedulable_delegate_is_replaced_in_another_cluster(federati
 
 
 async def _tries(federation, namespace):
-    """The targets of all placements, and the ends of delegates that never ran."""
+    """Return the targets of all placements, and the ends of delegates that never ran."""
     events = [line["event"] for line in await federation.events("--pod", f"{namespace}/p")]
     return [
         event.get("target") if event["type"] == "pod.placed" else event["type"]

@@ -10,8 +10,8 @@ from tools.cluster.controlplane import KubectlFailed
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
-# How long a delegate takes to stop where the test looks at it meanwhile. It may be up to a second
-# less, since a deletionTimestamp has whole seconds.
+# A delegate takes this long to stop in tests that inspect it meanwhile. The real time may be up to
+# a second shorter, because a deletionTimestamp has whole seconds.
 LONG = "5s"
 
 
@@ -36,7 +36,7 @@ async def test_a_delegate_gets_the_grace_period_of_its_deleted_proxy(pair):
     assert status["state"]["terminated"]["exitCode"] == 143
 
 
-async def test_a_deletion_without_a_grace_period_uses_the_pods_own(pair):
+async def test_a_deletion_without_a_grace_period_uses_the_one_in_the_pod_spec(pair):
     await pair.start(stop_after=LONG, terminationGracePeriodSeconds=11)
     await pair.delete()
 
@@ -74,7 +74,8 @@ async def test_deleting_a_delegate_deletes_its_proxy_at_once(pair):
     proxy = await pair.source.api.wait(pair.proxy, deleting)
     assert OURS in proxy["metadata"]["finalizers"]
     delegate = await pair.target.api.get(pair.delegate)
-    assert delegate["status"]["phase"] == "Running"  # it is still stopping
+    # The delegate is still stopping.
+    assert delegate["status"]["phase"] == "Running"
 
     after = await pair.released()
     assert after["status"]["phase"] == "Failed"
@@ -95,7 +96,8 @@ async def test_a_proxy_and_its_delegate_deleted_at_the_same_time_are_removed(pai
     await pair.start(stop_after="1s")
     steps = [pair.delete, pair.delete_delegate]
     for step in steps if first == "proxy" else reversed(steps):
-        with contextlib.suppress(KubectlFailed):  # it may be gone already
+        # The pod may be gone already.
+        with contextlib.suppress(KubectlFailed):
             await step()
     await pair.gone()
 

@@ -1,4 +1,4 @@
-"""Pods with claims run where kube-scheduler has devices for them."""
+"""Pods with resource claims run in a cluster that has the devices."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Disruption budgets of a target that select delegates beside its own pods with the same labels."""
+"""A target's PodDisruptionBudgets count delegates like its own pods with the same labels."""
 
 import contextlib
 
@@ -18,7 +18,7 @@ SETS = f"/apis/{DOMAIN}/v1/namespaces/{{}}/delegatesets"
 
 
 def deployment(namespace, name, replicas, *, elected=False):
-    """Pods with the label ``app=test`` in common. ``elected``: they run in c2."""
+    """Return a Deployment whose pods have the label `app=test`, and run in c2 if `elected`."""
     made = template(cluster="c2" if elected else "", cpu="10m", terminationGracePeriodSeconds=0)
     labels = made["metadata"]["labels"] = {"app": "test", "part": name}
     if not elected:
@@ -41,7 +41,7 @@ def budget(namespace, **limit):
 
 
 async def computed(plane, namespace, expected):
-    """What the budget permits, once it expects so many pods and all of them are healthy."""
+    """Wait until the budget expects this many pods, all healthy, and return what it allows."""
 
     def complete(item):
         status = item.get("status", {})
@@ -53,7 +53,7 @@ async def computed(plane, namespace, expected):
 
 
 async def evicted(plane, namespace, part):
-    """How many pods can be evicted before the budget refuses."""
+    """Return how many pods can be evicted before the budget refuses."""
     count = 0
     for item in await pods_of(plane, namespace, f"part={part}"):
         name = item["metadata"]["name"]
@@ -70,7 +70,7 @@ async def evicted(plane, namespace, part):
 
 @contextlib.asynccontextmanager
 async def cordoned(plane):
-    """No pod is replaced meanwhile."""
+    """Cordon the nodes inside the block, so that no evicted pod is replaced."""
     nodes = [item["metadata"]["name"] for item in await plane.api.items("/api/v1/nodes")]
     real = [name for name in nodes if not name.startswith("mcs-")]
     await plane.kubectl("cordon", *real)
@@ -81,7 +81,7 @@ async def cordoned(plane):
 
 
 @pytest.mark.parametrize("limit", LIMITS, ids=str)
-async def test_a_budget_permits_what_it_permits_for_the_same_pods_run_plainly(
+async def test_a_budget_allows_as_many_disruptions_for_delegates_as_for_plain_pods(
     federation, namespace, limit
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]
@@ -132,8 +132,8 @@ async def test_a_node_is_drained_although_a_budget_selects_delegates(federation,
         await target.kubectl("uncordon", node)
 
 
-async def test_a_bare_pod_counts_as_a_bare_pod(federation, namespace):
-    """It is healthy, and not expected."""
+async def test_a_budget_counts_the_delegate_of_a_bare_pod_as_a_bare_pod(federation, namespace):
+    """A bare pod counts towards `currentHealthy`, but not towards `expectedPods`."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     await target.apply([budget(namespace, maxUnavailable=1), deployment(namespace, "own", OWN)])
     made = template(cluster="c2", cpu="10m")
@@ -149,10 +149,10 @@ async def test_a_bare_pod_counts_as_a_bare_pod(federation, namespace):
 
 
 async def kept(federation, plane, namespace, before):
-    """The pods lost their controller, and nothing else."""
+    """Check that the pods have lost their owner reference and are otherwise unchanged."""
 
     async def collected():
-        """The garbage collector has removed what named the deleted owner."""
+        """Return whether the garbage collector has removed the references to the deleted owner."""
         pods = await pods_of(plane, namespace)
         owners = [owner["kind"] for pod in pods for owner in pod["metadata"]["ownerReferences"]]
         return "DelegateSet" not in owners and pods
@@ -163,7 +163,7 @@ async def kept(federation, plane, namespace, before):
 
 
 async def elected(federation, namespace):
-    """The uids of two delegates."""
+    """Return the uids of two delegates."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     await source.apply([deployment(namespace, "other", 2, elected=True)])
 
@@ -187,7 +187,9 @@ async def test_delegates_outlive_their_delegate_set(federation, namespace, casca
     await kept(federation, target, namespace, before)
 
 
-async def test_delegates_outlive_the_definition_and_run_without_it(federation, namespace):
+async def test_delegates_survive_the_deletion_of_the_delegate_set_crd_and_run_without_it(
+    federation, namespace
+):
     target = federation.planes["c2"]
     before = await elected(federation, namespace)
     definition = build_delegate_set_crd(Keys())

@@ -56,7 +56,8 @@ async def test_no_content_of_a_secret_is_in_the_log_or_in_a_log_line_i10(federat
     stored = b"".join(file.read_bytes() for file in federation.nats.store.rglob("*.blk"))
     lines = b"".join(file.read_bytes() for file in federation.folder.glob("*.log"))
     clear = base64.b64decode(content)
-    assert namespace.encode() in stored  # the pod is in the log
+    # This proves that the pod itself is in the log.
+    assert namespace.encode() in stored
     assert [text in data for data in (stored, lines) for text in (content.encode(), clear)] == [
         False
     ] * 4

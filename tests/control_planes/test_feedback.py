@@ -16,16 +16,17 @@ SHOWN = (
     "containerStatuses",
     "initContainerStatuses",
 )
-BY_HAND = {"kwok.mcs/start-after": "1h"}  # KWOK ignores the pod: the test acts as its kubelet
+# KWOK ignores a pod with this annotation, so that the test can act as its kubelet.
+BY_HAND = {"kwok.mcs/start-after": "1h"}
 
 
 def pair(namespace, name="p"):
-    """The paths of a proxy in c1 and of its delegate."""
+    """Return the paths of a proxy in c1 and of its delegate."""
     return path(namespace, name), path(namespace, f"c1-{namespace}-{name}")
 
 
 def shown(item):
-    """The status fields that proxy and delegate share."""
+    """Return the status fields that proxy and delegate share."""
     status = item["status"]
     conditions = {
         each["type"]: (each["status"], each.get("reason"), each.get("message"))
@@ -36,7 +37,7 @@ def shown(item):
 
 
 async def same(federation, namespace, *, timeout_s=30.0, **wanted):
-    """Wait until the proxy's status equals its delegate's, and contains ``wanted``."""
+    """Wait until the proxy's status equals its delegate's, and contains `wanted`."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     proxy, delegate = pair(namespace)
 

@@ -1,4 +1,4 @@
-"""Virtual nodes run no pods of others, on real API servers."""
+"""Virtual nodes do not run pods that mcs did not place."""
 
 import pytest
 
@@ -6,11 +6,12 @@ from tests.control_planes.pods import DOMAIN, condition, path, plain, pod
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
-EVERYTHING = {"operator": "Exists"}  # the toleration of all taints
+# This toleration matches every taint.
+EVERYTHING = {"operator": "Exists"}
 
 
 async def test_a_foreign_pod_on_a_virtual_node_is_rejected(federation, namespace):
-    """As by a kubelet that cannot run it."""
+    """The pod fails as if a kubelet had refused to run it."""
     source = federation.planes["c1"]
     foreign = plain("foreign", namespace, nodeName="mcs-c2")
     foreign["spec"]["terminationGracePeriodSeconds"] = 3600
@@ -43,7 +44,7 @@ async def test_pods_that_tolerate_everything_get_no_virtual_node(federation, nam
 
 
 async def test_a_foreign_pod_of_high_priority_preempts_no_proxy(federation, namespace):
-    """Otherwise kube-scheduler would delete proxies to make room for a pod of higher priority."""
+    """Otherwise kube-scheduler would preempt proxies for a pod of higher priority."""
     source = federation.planes["c1"]
     names = [f"p-{n}" for n in range(3)]
     await source.apply(

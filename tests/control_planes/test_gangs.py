@@ -19,14 +19,15 @@ with_scheduling_groups = pytest.mark.skipif(
     get_kubernetes_minor() < (1, 36), reason="pods have schedulingGroup since Kubernetes 1.36"
 )
 
-A_NODE = "3900m"  # so much CPU that a pod needs one of our nodes for itself
+# A pod that requests this much CPU needs a whole node.
+A_NODE = "3900m"
 SIZE = f"{DOMAIN}/group-size"
 BY_LABEL = {"scheduling.x-k8s.io/pod-group": "ring"}
 BY_FIELD = {"schedulingGroup": {"podGroupName": "ring"}}
 
 
 def gang(count, *, namespace, spread=False, **fields):
-    """The members of a group of ``count`` pods."""
+    """Return the members of a group of `count` pods."""
     notes = {f"{DOMAIN}/group": "train", SIZE: str(count)}
     if spread:
         notes[f"{DOMAIN}/group-placement"] = "spread"
@@ -39,7 +40,7 @@ def labelled(made, labels):
 
 
 def fielded(namespace, **fields):
-    """Two members of a group that is named by Kubernetes' own field."""
+    """Return two members of a gang that is declared with `spec.schedulingGroup`."""
     notes, names = {SIZE: "2"}, ("m-0", "m-1")
     return [
         pod(name, namespace=namespace, annotations=notes, **BY_FIELD, **fields) for name in names
@@ -55,7 +56,7 @@ async def placements(federation, namespace):
 
 
 async def placed_at_once(federation, members, namespace):
-    """Wait until all members run; returns the clusters, placed by a single append."""
+    """Wait until all members run, and return the clusters, placed by a single append."""
     names = [member["metadata"]["name"] for member in members]
     for name in names:
         await federation.planes["c1"].api.wait_pod(name, "Running", namespace=namespace)
@@ -188,8 +189,8 @@ def alpha():
 
 
 @with_scheduling_groups
-async def test_a_pods_own_scheduling_group_names_a_gang(alpha):
-    """Its delegates run though their cluster has no such PodGroup, since they do not name it."""
+async def test_the_scheduling_group_field_names_a_gang(alpha):
+    """The delegates do not name the PodGroup, so they run although the target lacks it."""
     source = alpha.planes["c1"]
     members = fielded("alpha", cluster="c2", cpu="1500m")
     made = await source.api.create(path("alpha"), members[0])

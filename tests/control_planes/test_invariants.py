@@ -83,7 +83,7 @@ def test_a_second_placement_in_a_later_cycle_is_found():
         audit(made)
 
 
-def test_a_decision_that_differs_from_the_derived_one_is_found():
+def test_a_decision_that_differs_from_the_recomputed_one_is_found():
     made = world()
     made.proxies("c1", proxy("u1"))
     withdrawn = PlacementWithdrawn(
@@ -137,7 +137,7 @@ def record(uid, cluster="c2", **fields):
 
 
 def at_home(**fields):
-    """A pod that runs in its own cluster: its own delegate."""
+    """Return the record of a local pod, which is its own delegate."""
     return record(
         "u1", "c1", **{**PROXY, "proxy_uid": "u1", "attempt": "1", "node": "n1", **fields}
     )
@@ -179,7 +179,7 @@ def test_a_pod_that_breaks_an_invariant_is_found(records, broken):
         check_pods(seen(*records), log(), namespace="space")
 
 
-def test_a_deletion_by_decision_or_request_is_no_violation():
+def test_a_decided_or_requested_deletion_is_not_a_violation():
     records = seen(*pair(proxy={"deleting": True}, delegate={"deleting": True, "gone": True}))
 
     check_pods(records, log(**{"u1.1": ["PlacementWithdrawn"]}), namespace="space", deleted={"u1"})

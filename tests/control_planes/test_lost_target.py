@@ -88,8 +88,9 @@ class Scene:
         await self._federation.mcs("cluster", "uncordon", "c1")
 
     async def running(self, count, cluster):
-        """Wait until this many proxies run in a cluster; returns their uids. At home a pod has a
-        node of its own.
+        """Wait until this many elected pods run in a cluster, and return their uids.
+
+        A local pod runs on a real node, not on a virtual one.
         """
         node = "node-" if cluster == "c1" else f"mcs-{cluster}"
 
@@ -106,7 +107,7 @@ class Scene:
         return await self._federation.wait(f"{count} in {cluster}", found, 90)
 
     async def seen(self, records):
-        """The only one of these records; waits until the recorder has seen the pod."""
+        """Return the only one of these records; waits until the recorder has seen the pod."""
         (record,) = await self._federation.wait("a pod is seen", records)
         return record
 
@@ -118,7 +119,7 @@ class Scene:
         return next(record for record in self.proxies() if record.name == name)
 
     async def evicted(self):
-        """Wait until Kubernetes has deleted the Deployment's proxies on c2; returns them."""
+        """Wait until Kubernetes has deleted the Deployment's proxies on c2, and return them."""
 
         def found():
             gone = [each for each in self.proxies() if each.node == "mcs-c2" and each.deleting]
@@ -144,7 +145,7 @@ def ready(status):
 
 
 async def happened(federation, kind, cluster, after=0):
-    """Wait for another decision about a cluster; returns their number so far."""
+    """Wait for another decision about a cluster, and return their number so far."""
 
     async def found():
         events = [each["event"] for each in await federation.events()]
@@ -159,7 +160,7 @@ async def count(federation, kind):
 
 
 async def stuck(federation):
-    """The stuck objects of `mcs status`, by name."""
+    """Return the stuck objects of `mcs status`, by name."""
     status = json.loads(await federation.mcs("status", "--json"))
     return {each["what"]: each for each in status["stuck"]}
 
@@ -192,7 +193,7 @@ async def test_a_cordoned_cluster_gets_no_new_pods_until_it_is_uncordoned(federa
 async def test_pods_of_a_lost_cluster_are_evicted_and_cleaned_up_on_its_return(
     federation, recorder, how
 ):
-    """A paused agent stands for a network failure: it does not know that it was away."""
+    """Pausing the agent simulates a network failure, since the agent does not notice the outage."""
     scene = Scene(federation, recorder, f"lost-{how}")
     await scene.play()
     patient = scene.proxy("patient")
@@ -244,7 +245,7 @@ async def test_pods_of_a_lost_cluster_are_evicted_and_cleaned_up_on_its_return(
 
 
 async def test_another_cluster_with_a_known_name_is_rejected(federation):
-    """As with a wrong kubeconfig: that of c1 for the name c2."""
+    """This happens when the agent of c2 is given the kubeconfig of c1 by mistake."""
     wrong = next(iter(federation.planes["c1"].folder.glob("mcs-system-mcs-agent.kubeconfig")))
     before = await federation.planes["c1"].api.items(WEBHOOKS)
     port = reserve_port()
@@ -304,7 +305,7 @@ async def test_an_operator_removes_a_dead_cluster_which_may_return(federation, r
     assert not await stuck(federation)
     assert len(await scene.running(REPLICAS, "c1")) == REPLICAS
 
-    # The cluster was not dead after all: its delegates are deleted by the decisions it missed.
+    # The cluster was not dead after all, so its agent executes the deletions that it missed.
     leftovers = [each for each in recorder.delegates() if each.cluster == "c2"]
     leftovers = [each for each in leftovers if each.namespace == scene.namespace]
     assert len(leftovers) == REPLICAS + 1

@@ -57,14 +57,14 @@ def metrics_port(process):
     return int(process.command[process.command.index("--metrics-port") + 1])
 
 
-async def test_prometheus_knows_every_metric_and_healthy_panels_show_something(
+async def test_prometheus_has_every_metric_and_the_dashboard_panels_have_data(
     federation, elected, tmp_path
 ):
     ports = [metrics_port(process) for process in processes(federation)]
     async with Prometheus(tmp_path, ports, ALERTS) as prometheus:
 
         async def empty():
-            """The panels of which no query has a result."""
+            """Return the panels of which no query has a result."""
             found = {each["title"] for each in panels()}
             for title, query in queries():
                 text = query.replace(RATE_INTERVAL, "1m")
@@ -91,7 +91,7 @@ def log_lines(federation):
             yield json.loads(line)
 
 
-def test_one_search_finds_a_pods_way_through_all_processes(federation, elected):
+def test_one_search_finds_a_pods_log_lines_in_all_processes(federation, elected):
     pod_name, uid = f"{NAMESPACE}/a", elected["metadata"]["uid"]
     lines = list(log_lines(federation))
     found = [line for line in lines if line.get("pod") == pod_name]

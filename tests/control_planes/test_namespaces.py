@@ -46,7 +46,9 @@ async def test_deleting_a_source_namespace_deletes_its_delegates(federation, nam
     assert there["status"]["phase"] == "Active"
 
 
-async def test_deleting_a_target_namespace_replaces_its_proxies_which_wait(federation, namespace):
+async def test_deleting_a_target_namespace_makes_the_replacement_proxies_wait(
+    federation, namespace
+):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await source.apply([replicas(namespace, 2)])
     ended = await Pair(federation, namespace, "ended").start(
@@ -121,8 +123,9 @@ def replicas(namespace, count):
 
 
 async def nobody_else(federation, namespace):
-    """Whether this namespace has all proxies with our finalizer: those of an earlier test are
-    deleted with their namespace, and would also wait for a stopped agent.
+    """Return whether all proxies with the mcs finalizer are in this namespace.
+
+    Proxies of an earlier test may still be terminating, and would also wait for a stopped agent.
     """
     found = [item for p in federation.planes.values() for item in await p.api.items("/api/v1/pods")]
     held = [item["metadata"] for item in found if OURS in item["metadata"].get("finalizers", ())]
@@ -130,7 +133,7 @@ async def nobody_else(federation, namespace):
 
 
 async def running(federation, namespace, count):
-    """The names of the workload's proxies, once this many run."""
+    """Return the names of the workload's proxies, once this many run."""
 
     async def enough():
         found = await running_now(federation.planes["c1"], namespace)

@@ -10,7 +10,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 
 def gone(namespace):
-    """A webhook for the pods of a namespace, where nobody listens."""
+    """Return a webhook configuration for a namespace's pods, with an address that is dead."""
     return {
         "apiVersion": "admissionregistration.k8s.io/v1",
         "kind": "ValidatingWebhookConfiguration",
@@ -42,7 +42,7 @@ def says_why(found):
     return any("failed calling webhook" in each.get("message", "") for each in conditions)
 
 
-async def test_a_pod_that_a_webhook_keeps_out_says_so_and_runs_when_it_is_gone(
+async def test_a_pod_blocked_by_a_dead_webhook_shows_why_and_runs_once_it_is_removed(
     federation, namespace
 ):
     source, target = federation.planes["c1"], federation.planes["c2"]

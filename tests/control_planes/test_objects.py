@@ -58,7 +58,7 @@ def pod(name, **spec):
 
 
 async def admitted(plane, body):
-    """The pod as admitted: with defaults, token volume, tolerations and priority."""
+    """Return the pod as admitted: with defaults, token volume, tolerations and priority."""
     nameless = {**body, "metadata": {"generateName": "a-", "labels": body["metadata"]["labels"]}}
     return json.dumps(await plane.api.create(f"{PATH}?dryRun=All", nameless))
 
@@ -105,7 +105,7 @@ async def test_a_delegate_is_admitted_and_gets_a_token_of_its_own(plane):
 
 
 async def bound_proxy(plane, cluster, name, **spec):
-    """A proxy as the webhook creates it, bound to a virtual node."""
+    """Return a proxy as the webhook creates it, bound to a virtual node."""
     body = pod(name, **spec)
     body["metadata"]["annotations"] = {KEYS.elect: ""}
     await plane.api.create(PATH, as_proxy(body))

@@ -1,6 +1,6 @@
 """Observations of real clusters: nodes, requests of their pods, proxies and delegates.
 
-``test_watches`` tests restarts, outages and lost watches.
+`test_watches` tests restarts, outages and lost watches.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ POOLS = {
 
 
 def settled(node):
-    """Whether a node is ready, without the taints of its start."""
+    """Return whether a node is ready, without the taints of its start."""
     own = node is not None and [each for each in node.taints if ".kubernetes.io/" in each.key]
     return node if node is not None and node.ready and not own else None
 
@@ -139,7 +139,8 @@ async def test_virtual_nodes_and_proxies_do_not_count_as_capacity(federation, na
     await source.api.wait_pod("p", "Running", namespace=namespace)
     async with replayed_log(federation) as log:
         seen = await log.read_to("the proxy", lambda state: proxy(state, "c1", namespace, "p"))
-        # Until its delegate is observed on a node, it is charged to the node that mcs assumed.
+        # Until its delegate is observed on a node, the pod is charged to the node that mcs
+        # reserved.
         await log.read_to(
             "its delegate", lambda state: on_a_node(state.ledger.get_latest(seen.uid))
         )
@@ -176,7 +177,7 @@ async def test_a_heartbeat_contains_the_clusters_totals(federation, namespace):
 
 
 def _true(state, cluster):
-    """The last heartbeat, if its free totals equal the current free capacity of the nodes."""
+    """Return the last heartbeat if its free totals equal the nodes' current free capacity."""
     beat = state.membership.members[cluster].heartbeat
     charged = [used(state, cluster, name) for name in nodes(state, cluster)]
     free = {

@@ -1,8 +1,7 @@
-"""Outages of mcs itself: no pod is deleted or evicted, however long they last, and work continues
-afterwards.
+"""An outage of mcs deletes and evicts no pod, and work continues afterwards.
 
-Each outage lasts until Kubernetes has evicted a canary, a plain pod on a node that was silenced,
-since then every timeout of Kubernetes has passed.
+Each outage lasts until Kubernetes has evicted a canary, which is a plain pod on a node whose
+kubelet was stopped. By then, every timeout of Kubernetes has expired.
 """
 
 import asyncio
@@ -20,11 +19,13 @@ from tools.federation import Federation
 pytestmark = pytest.mark.kubernetes
 
 OPTIONS = Options(
-    node_monitor_grace_period_s=18,  # an agent renews its virtual nodes' leases every 10 s
+    # The grace period must exceed the 10 s at which an agent renews its virtual nodes' Leases.
+    node_monitor_grace_period_s=18,
     default_not_ready_toleration_s=2,
     default_unreachable_toleration_s=2,
 )
-CANARY = "canary"  # the node's name
+# This is the name of the canary's node.
+CANARY = "canary"
 LOST_AFTER_S = 10
 OUTAGES = (
     pytest.param("nats killed", marks=pytest.mark.soak),
@@ -85,7 +86,7 @@ async def outage(federation, which):
 
 
 async def outlast_kubernetes(federation, namespace):
-    """Wait until Kubernetes has evicted a pod from a node that is silenced now."""
+    """Stop the canary node's heartbeats, and wait until Kubernetes has evicted its pod."""
     plane = federation.planes["c1"]
     await plane.silence(f"{CANARY}-0")
     await plane.api.wait_gone(path(namespace, "canary"), 180)
@@ -106,7 +107,8 @@ async def test_an_outage_deletes_no_pod_and_work_continues_afterwards(federation
     source = federation.planes["c1"]
     namespace = which.replace(" ", "-")
     await opt_in(federation, namespace)
-    await replace_canary(federation)  # a failed test left it silent
+    # A failed test may have left the canary node unresponsive.
+    await replace_canary(federation)
     canary = plain("canary", namespace, nodeName=f"{CANARY}-0", terminationGracePeriodSeconds=0)
     deployment = {
         "apiVersion": "apps/v1",
@@ -135,12 +137,14 @@ async def test_an_outage_deletes_no_pod_and_work_continues_afterwards(federation
     lost = await losses(federation)
 
     async with outage(federation, which):
-        if "agent" not in which:  # else the webhook would not answer
+        # Without the agent, the webhook would not respond.
+        if "agent" not in which:
             await source.apply([pod("new", namespace=namespace, cluster="c2", run_for="1s")])
         await source.kubectl("delete", "pod", "doomed", "-n", namespace, "--wait=false")
         await outlast_kubernetes(federation, namespace)
         if "agent" in which:
-            # Kubernetes taints one node every ten seconds: this one may follow the canary.
+            # Kubernetes taints one node every ten seconds, so this node may be tainted after the
+            # canary.
             await source.api.wait("/api/v1/nodes/mcs-c2", tainted, 60)
             await asyncio.sleep(OPTIONS.default_unreachable_toleration_s + 1)
 
@@ -163,7 +167,7 @@ async def test_an_outage_deletes_no_pod_and_work_continues_afterwards(federation
         record for record in recorder.delegates() if record.proxy_uid in uids and record.deleting
     ]
     assert [record.proxy_uid for record in evicted] == [doomed.uid]
-    # A source whose agent is down is lost as a target itself; no other cluster may be.
+    # A source whose agent is down is also lost as a target. No other cluster may be lost.
     assert await losses(federation) - lost <= ({"c1"} if "agent" in which else set())
 
     await replace_canary(federation)
@@ -183,6 +187,6 @@ def is_ready(item):
 
 
 async def losses(federation):
-    """The clusters that have ever been lost."""
+    """Return the clusters that have ever been lost."""
     found = [each["event"] for each in await federation.events()]
     return {event["cluster"] for event in found if event["type"] == "cluster.lost"}

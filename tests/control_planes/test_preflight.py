@@ -1,4 +1,4 @@
-"""What would keep mcs from being installed is found on a real API server, which stays as it is."""
+"""The preflight checks find obstacles to an installation, and change nothing in the cluster."""
 
 import asyncio
 
@@ -48,21 +48,21 @@ async def test_an_administrator_can_install_mcs_in_a_new_cluster(plane):
     assert await problems(plane.kubeconfig) == {}
 
 
-async def test_a_user_without_rights_cannot(plane):
+async def test_a_user_without_permissions_cannot_install_mcs(plane):
     found = await problems(await plane.kubeconfig_for("default/default"))
 
     assert list(found) == ["rights"]
     assert found["rights"].startswith("system:serviceaccount:default:default may not create")
 
 
-async def test_clocks_that_differ_are_compared(plane):
+async def test_clock_skew_is_reported(plane):
     found = await problems(plane.kubeconfig, SlowClock())
 
     assert list(found) == ["clock"]
     assert "90 s ahead" in found["clock"]
 
 
-async def test_a_namespace_that_is_being_deleted_is_in_the_way(plane):
+async def test_a_terminating_namespace_blocks_the_installation(plane):
     finalizers = ["example.org/slow"]
     metadata = {"name": "mcs-system", "finalizers": finalizers}
     await plane.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}])

@@ -1,6 +1,4 @@
-"""A proxy is the pod that its user wrote: people and controllers may do with it what they do with
-any pod.
-"""
+"""Users and controllers can treat a proxy like any other pod."""
 
 import asyncio
 import json
@@ -65,7 +63,7 @@ def manifest(name, **spec):
 
 
 async def users_spec(plane, name, namespace="elected"):
-    """The spec of the pod that a delegate would be made from."""
+    """Return the spec of the pod that a delegate would be made from."""
     found = await plane.api.get(f"{pods(namespace)}/{name}")
     return stated(
         json.loads(reconstruct_user_pod(decode_pod(json.dumps(found).encode()), KEYS).text)["spec"]
@@ -73,7 +71,7 @@ async def users_spec(plane, name, namespace="elected"):
 
 
 def stated(value):
-    """The value without the nulls that API servers before 1.35 add."""
+    """Return the value without the nulls that API servers before 1.35 add."""
     if isinstance(value, dict):
         return {key: stated(each) for key, each in value.items() if each is not None}
     return [stated(each) for each in value] if isinstance(value, list) else value
@@ -124,8 +122,10 @@ async def test_the_same_manifest_can_be_applied_again(plane, webhook, name, spec
     plain = await dry(plane, pod("plain-twin", **spec))
     for field, value in spec.items():
         if field not in plain["spec"]:
-            continue  # this version drops it
-        if field in {"tolerations", "volumes"}:  # admission adds to these
+            # This Kubernetes version drops the field.
+            continue
+        # Admission plugins add entries to these fields.
+        if field in {"tolerations", "volumes"}:
             assert all(item in users[field] for item in value)
         elif field != "containers":
             assert users[field] == value
@@ -191,7 +191,8 @@ async def test_a_proxy_can_be_replaced_by_its_edited_copy(plane, webhook):
         plane.kubectl("replace", "--force", "--grace-period=0", "-f", "-", stdin=edited)
     )
     await plane.api.wait(path, lambda found: "deletionTimestamp" in found["metadata"])
-    await plane.api.merge(path, release)  # as feedback does
+    # Remove the finalizer, as the feedback controller does.
+    await plane.api.merge(path, release)
     await plane.api.delete(path, {"gracePeriodSeconds": 0})
     await asyncio.wait_for(replacing, 60)
 
@@ -276,7 +277,7 @@ HOUSE = [
 ]
 
 
-async def test_what_admission_filled_in_is_not_the_users_wish(plane, webhook):
+async def test_defaults_from_the_sources_admission_are_not_sent_to_the_target(plane, webhook):
     await plane.apply(HOUSE)
     memory = {"requests": {"memory": "1Mi"}}
     main = {"name": "main", "image": "none", "resources": memory}
@@ -308,7 +309,7 @@ async def test_what_admission_filled_in_is_not_the_users_wish(plane, webhook):
     assert GPU in spec["tolerations"]
 
 
-async def test_what_a_controller_adds_to_a_gated_pod_follows_it(plane, webhook):
+async def test_a_controllers_changes_to_a_gated_pod_reach_its_delegate(plane, webhook):
     gates = [{"name": "queue.example.org/admission"}]
     await plane.api.create(
         pods("elected"), pod("gated", annotations=ELECTED, schedulingGates=gates)
@@ -320,7 +321,7 @@ async def test_what_a_controller_adds_to_a_gated_pod_follows_it(plane, webhook):
     assert (await users_spec(plane, "gated"))["nodeSelector"] == {"flavor": "spot"}
 
 
-async def test_pods_of_a_replica_set_state_what_its_template_states(plane, webhook):
+async def test_pods_of_a_replica_set_declare_the_same_fields_as_its_template(plane, webhook):
     labels = {"app": "web"}
     template = {"metadata": {"labels": labels, "annotations": ELECTED}, "spec": pod("x")["spec"]}
     await plane.apply(

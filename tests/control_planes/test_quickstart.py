@@ -37,7 +37,7 @@ def test_every_block_of_the_quickstart_has_commands_and_a_known_note():
 
 
 async def perform(clusters, command, wanted):
-    """Run a command; repeat it until its output contains ``wanted``, if given."""
+    """Run a command; repeat it until its output contains `wanted`, if given."""
 
     async def attempt():
         code, output = await clusters.run(command)

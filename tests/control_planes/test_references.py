@@ -1,4 +1,4 @@
-"""A pod runs only where what it refers to is there, and means the same."""
+"""A pod runs only in a cluster that has the objects that it refers to."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def made(kind, name, namespace="", api="v1", **fields):
 
 
 def volume(name, claim, namespace):
-    """A volume for one claim, as a provisioner would make it."""
+    """Return a volume for one claim, as a provisioner would make it."""
     spec = {
         "capacity": {"storage": "1Gi"},
         "accessModes": ["ReadWriteOnce"],
@@ -36,7 +36,7 @@ WITH_CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName"
 
 
 def database(namespace, *, elected):
-    """A StatefulSet of one pod with a claim."""
+    """Return a StatefulSet of one pod with a claim."""
     pods = template()
     if not elected:
         del pods["metadata"]["annotations"]
@@ -50,7 +50,7 @@ def database(namespace, *, elected):
 
 
 async def waits(federation, namespace, words, name="p"):
-    """Wait until a pod says why it waits, and `mcs why` says the same."""
+    """Wait until both the pod and `mcs why` show why the pod waits."""
     await federation.planes["c1"].api.wait(
         path(namespace, name), lambda item: words in (condition(item) or {}).get("message", "")
     )
@@ -59,7 +59,7 @@ async def waits(federation, namespace, words, name="p"):
 
 
 async def runs(federation, namespace, target, name="p"):
-    """Wait until a pod of c1 runs in another cluster, ``target``."""
+    """Wait until a pod of c1 runs in another cluster, `target`."""
     proxy = await federation.planes["c1"].api.wait_pod(name, "Running", namespace=namespace)
     assert proxy["spec"]["nodeName"] == f"mcs-{target}"
 
@@ -70,7 +70,8 @@ async def test_a_stateful_set_writes_into_its_own_claim_though_another_cluster_h
     source, target = federation.planes["c1"], federation.planes["c2"]
     for plane, elected in (target, False), (source, True):
         await plane.apply([volume(f"{namespace}-db", "data-db-0", namespace)])
-        async with extra_nodes(target, "more"):  # where there is more room
+        # The extra nodes give the target more free capacity than the source.
+        async with extra_nodes(target, "more"):
             await plane.apply([database(namespace, elected=elected)])
             await plane.api.wait_pod("db-0", "Running", namespace=namespace)
 
@@ -81,7 +82,7 @@ async def test_a_stateful_set_writes_into_its_own_claim_though_another_cluster_h
     ]
 
 
-async def test_a_pod_pinned_away_from_its_claim_waits_until_the_data_are_declared_the_same(
+async def test_a_pod_pinned_away_from_its_claim_waits_until_the_claim_is_declared_shared(
     federation, namespace
 ):
     for plane in federation.planes.values():
@@ -114,7 +115,7 @@ async def test_a_pod_waits_for_its_service_account(federation, namespace):
     await runs(federation, namespace, "c2")
 
 
-async def test_a_pod_waits_for_its_class(federation, namespace):
+async def test_a_pod_waits_for_a_missing_priority_class(federation, namespace):
     name = f"{namespace}-high"
     high = made("PriorityClass", name, api="scheduling.k8s.io/v1", value=1000)
     await federation.planes["c1"].apply([high])
@@ -127,7 +128,7 @@ async def test_a_pod_waits_for_its_class(federation, namespace):
     await runs(federation, namespace, "c2")
 
 
-async def test_a_pod_waits_until_its_namespace_takes_delegates(federation):
+async def test_a_pod_waits_until_its_namespace_accepts_delegates(federation):
     name = "half-enabled"
     await opt_in(federation, name, "c1")
     await federation.planes["c1"].apply([pod("p", namespace=name, cluster="c2")])

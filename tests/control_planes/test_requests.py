@@ -1,7 +1,7 @@
-"""The requests of a pod, by our sum and by kube-scheduler's, are equal to the last byte.
+"""mcs and kube-scheduler compute exactly the same total requests for a pod.
 
-For each case one node offers exactly our sum, and for each resource another node offers one unit
-less. The target's kube-scheduler must bind the pod to the first node and reject the others.
+For each case, one node offers exactly the total that mcs computes. For each resource, another node
+offers one unit less. kube-scheduler must bind the pod to the first node and reject the others.
 """
 
 import asyncio
@@ -136,7 +136,7 @@ async def sized(plane, prefix, amounts):
 
 
 @pytest.mark.parametrize("case", CASES)
-async def test_our_sum_of_requests_equals_kube_schedulers(federation, places, case):
+async def test_the_total_requests_of_a_pod_equal_those_of_kube_scheduler(federation, places, case):
     if case.startswith("whole-pod") and get_kubernetes_minor() < (1, 34):
         pytest.skip("pods have resources of their own since Kubernetes 1.34")
     plane = federation.planes["c2"]
@@ -167,6 +167,6 @@ async def test_our_sum_of_requests_equals_kube_schedulers(federation, places, ca
 
 
 def refusal(item):
-    """kube-scheduler's message if it found no node."""
+    """Return kube-scheduler's message if it found no node for the pod."""
     conditions = item["status"].get("conditions", [])
     return next((each.get("message", "") for each in conditions if each["status"] == "False"), "")

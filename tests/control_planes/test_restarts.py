@@ -1,8 +1,8 @@
-"""Kills and restarts each process in any phase of a pod, while others are created and deleted: no
-pod runs twice, is forgotten, or is deleted by mistake.
+"""No pod runs twice, is forgotten or is wrongly deleted when a process is killed.
 
-After a kill, an agent's Lease has to expire first. Most tests shorten that (``expire``); one checks
-that a standby waits for it.
+The tests kill and restart each process in every phase of a pod, while other pods are created and
+deleted. After a kill, an agent's Lease has to expire. Most tests shorten that wait with `expire`,
+and one checks that a standby waits for it.
 """
 
 import asyncio
@@ -28,8 +28,10 @@ pytestmark = [
 
 SEED = int(os.environ.get("MCS_TEST_SEED", "1"))
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/mcs-system/leases/mcs-agent"
-SETTLED_S = 120.0  # the create of a killed agent may still be in flight, for up to 65 s
-REACHED_S = 90.0  # for a pod to reach the phase in which a process is killed
+# A create request of a killed agent may stay in flight for up to 65 s.
+SETTLED_S = 120.0
+# A pod gets this long to reach the phase in which a process is killed.
+REACHED_S = 90.0
 
 
 @pytest.fixture(scope="module")
@@ -39,7 +41,8 @@ def federation():
     async def start():
         await federation.start()
         for plane in federation.planes.values():
-            await plane.add_nodes(2, cpu="2")  # too few, so that some pods wait
+            # There are deliberately too few nodes, so that some pods wait.
+            await plane.add_nodes(2, cpu="2")
 
     asyncio.run(start())
     yield federation
@@ -69,14 +72,15 @@ class Stream:
         return self._federation.planes["c1"]
 
     async def add(self, *, cluster="", run_for="", **fields):
-        """Create a pod, retrying while its API server or webhook is down; returns its uid."""
+        """Create a pod, retrying while its API server or webhook is down, and return its uid."""
         name = f"p{next(self._numbers)}"
         body = pod(
             name, namespace=self._namespace, cluster=cluster, run_for=run_for, cpu="300m", **fields
         )
 
         async def create():
-            with contextlib.suppress(Exception):  # many kinds of outage; the timeout reports them
+            # Outages raise many kinds of errors, and the timeout reports a persistent one.
+            with contextlib.suppress(Exception):
                 await self.source.api.create(path(self._namespace), body)
             found = [record for record in self.records() if record.name == name]
             return found[0].uid if found else ""
@@ -104,7 +108,7 @@ class Stream:
         await self._federation.wait(f"{name} asked to go", ask, 90)
 
     async def thin(self, *, leave):
-        """Delete running pods until ``leave`` of them are left, which frees capacity."""
+        """Delete running pods until `leave` of them are left, which frees capacity."""
         running = [
             record for record in self.records() if record.phase == "Running" and not record.deleting
         ]
@@ -171,7 +175,7 @@ async def reach(moment, federation, recorder, stream):
                 "a bound delegate", lambda: any(each.node for each in delegates()), REACHED_S
             )
         case "running":
-            # On a busy machine it may have run and ended between two polls.
+            # On a busy machine, the pod may have run and ended between two polls.
             started = ("Running", "Succeeded")
             await federation.wait(
                 "a running proxy", lambda: recorder.records[uid].phase in started, REACHED_S
@@ -260,7 +264,8 @@ async def test_a_standby_scheduler_takes_over_and_places_nothing_twice(federatio
     await creating
     assert (await stream.settle()).terms == before + 1
 
-    await federation.scheduler.start()  # as a standby
+    # The restarted scheduler becomes a standby.
+    await federation.scheduler.start()
     await stream.some(3)
     assert (await stream.settle()).terms == before + 1
     await asyncio.gather(
@@ -293,13 +298,14 @@ async def test_a_standby_agent_takes_over(federation, recorder, how):
         await stream.settle()
         await first.start()
     finally:
-        second.stop()  # it releases its Lease
+        # A graceful stop releases the Lease.
+        second.stop()
     await stream.add(cluster="c2", run_for="1s")
     await stream.settle()
 
 
 async def leader(federation):
-    """The holder of c2's Lease."""
+    """Return the holder of c2's Lease."""
     return (await federation.planes["c2"].api.get(LEASE))["spec"].get("holderIdentity", "")
 
 

@@ -68,7 +68,7 @@ async def test_two_sources_share_the_capacity_of_a_target(federation):
     await right.kubectl("delete", "pod", "late", "-n", NAMESPACE)
 
 
-async def test_each_source_has_a_virtual_node_for_each_target_only(federation):
+async def test_each_source_has_exactly_one_virtual_node_per_target(federation):
     targets = {"mcs-right", "mcs-work"}
     for name in ("left", "right"):
         plane = federation.planes[name]

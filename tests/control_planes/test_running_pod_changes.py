@@ -1,4 +1,4 @@
-"""What people and controllers change on a running pod reaches it in another cluster."""
+"""Changes to a running proxy reach its remote delegate."""
 
 import json
 import re
@@ -22,7 +22,7 @@ class Changed(Pair):
         await self.source.kubectl(*words, "-n", self.namespace)
 
     async def reaches(self, holds):
-        """Wait until the delegate is as wanted."""
+        """Wait until the delegate satisfies the condition."""
         return await self.target.api.wait(self.delegate, holds)
 
 
@@ -41,12 +41,13 @@ CHANGEABLE = {
     "spec.initContainers[*].image": {"initContainers": [{"name": "init", "image": "busybox:1.36"}]},
     "spec.activeDeadlineSeconds": {"activeDeadlineSeconds": 7200},
     "spec.tolerations": {"tolerations": [{"key": "gpu", "operator": "Exists"}]},
-    "spec.terminationGracePeriodSeconds": {},  # from a negative value only, which no pod has
+    # This field can be changed only from a negative value, which no pod has.
+    "spec.terminationGracePeriodSeconds": {},
 }
 """What an API server lets users change in the spec of a running pod, by its own words."""
 
 
-async def test_all_that_kubernetes_lets_people_change_reaches_the_delegate(federation, namespace):
+async def test_every_change_that_kubernetes_allows_reaches_the_delegate(federation, namespace):
     init = [{"name": "init", "image": "busybox"}]
     pair = await Changed(federation, namespace).start(initContainers=init)
     with pytest.raises(KubectlFailed) as refused:
@@ -94,11 +95,12 @@ RESIZE = '{"spec": {"containers": [{"name": "main", "resources": {"requests": {"
         (("debug", "p", "--image=busybox"), "cannot add a debug container"),
         (
             ("patch", "pod", "p", "--subresource=resize", "-p", RESIZE),
-            "cannot be changed|support for resize|could not find",  # before 1.33: no resize
+            # Kubernetes before 1.33 does not support resizing.
+            "cannot be changed|support for resize|could not find",
         ),
     ],
 )
-async def test_changes_that_cannot_be_carried_over_are_refused(
+async def test_changes_that_cannot_reach_the_delegate_are_refused(
     federation, namespace, command, words
 ):
     pair = await Changed(federation, namespace).start()

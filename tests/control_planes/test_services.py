@@ -46,7 +46,8 @@ async def test_a_serving_deployment_keeps_its_pods_when_it_is_elected_elsewhere(
 
     elected = json.dumps(deployment(namespace, cluster="c2"))
     warned = "Service web selects these pods. Pods that run in cluster c2"
-    with pytest.raises(KubectlFailed, match=warned):  # after it was stored
+    # kubectl fails on the warning only after the Deployment has been stored.
+    with pytest.raises(KubectlFailed, match=warned):
         await source.kubectl("replace", "--warnings-as-errors", "-f", "-", stdin=elected)
 
     async def explained():

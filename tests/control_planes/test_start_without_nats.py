@@ -1,6 +1,4 @@
-"""Agents that start while NATS is away: probes and the webhook answer, so that nothing kills the
-agent, and elected pods are admitted.
-"""
+"""Agents that start while NATS is down pass their probes and admit elected pods."""
 
 import asyncio
 
@@ -35,7 +33,8 @@ async def test_agents_that_start_before_nats_are_alive_and_admit_elected_pods(fe
     federation.nats.kill()
     try:
         target.spawn()
-        await source.start()  # returns once the agent is ready, so its Service leads to the webhook
+        # This returns once the agent is ready, which is when its Service routes to the webhook.
+        await source.start()
         await federation.planes["c1"].apply([pod("p", namespace="default", cluster="c2")])
         admitted = await federation.planes["c1"].api.get(path("default", "p"))
         assert admitted["spec"]["schedulerName"] == "mcs"

@@ -1,6 +1,6 @@
-"""A pod that cannot start says so on a real API server, and moves.
+"""A pod that cannot start shows the reason and moves to another cluster.
 
-KWOK ignores these pods: the test acts as their kubelet.
+KWOK ignores these pods, so that the tests can act as their kubelet.
 """
 
 import asyncio
@@ -20,7 +20,7 @@ MISSING = 'secret "x" not found'
 
 @pytest.fixture(scope="module")
 def federation():
-    """c2 has the most capacity, so it is tried first."""
+    """Start a federation in which c2 has the most capacity, so that it is tried first."""
     made = Federation("c1", "c2", policy={"stuck-after": 5, "backoff": 2})
 
     async def start():
@@ -38,7 +38,7 @@ def waiting(reason, message=""):
 
 
 async def play(federation, cluster, namespace, phase="Pending", **state):
-    """Write the status of the delegate there, as a kubelet does, once it has a node."""
+    """Wait until the delegate has a node, and write its status as a kubelet does."""
     api, delegate = federation.planes[cluster].api, path(namespace, f"c1-{namespace}-p")
     found = await api.wait(delegate, lambda item: item["spec"].get("nodeName"))
     container = {"name": "main", "state": state, "image": "busybox", "imageID": ""}
@@ -49,7 +49,7 @@ async def play(federation, cluster, namespace, phase="Pending", **state):
 
 
 def shows(reason):
-    """Whether a proxy's container waits for this reason, as ``kubectl get pods`` prints it."""
+    """Return whether a proxy's container waits for this reason, as `kubectl get pods` prints it."""
 
     def shown(item):
         statuses = item["status"].get("containerStatuses") or ()
@@ -59,7 +59,7 @@ def shows(reason):
 
 
 async def is_open(federation, cluster):
-    """Whether the log says that the namespace takes delegates there."""
+    """Return whether, according to the log, the cluster's namespace accepts delegates."""
     opened = {"type": "object.observed", "kind": "Namespace", "name": "moves"}
     events = [each["event"] for each in await federation.events("--cluster", cluster)]
     return any(opened.items() <= event.items() for event in events)
@@ -82,7 +82,7 @@ async def test_a_pod_that_cannot_start_shows_why_and_moves(federation):
     assert left == f"leaves cluster c2: CreateContainerConfigError: {MISSING}"
 
 
-async def test_a_pod_with_nowhere_else_to_go_starts_once_the_cause_is_mended(federation):
+async def test_a_pod_without_another_eligible_cluster_starts_once_the_cause_is_fixed(federation):
     source, target = federation.planes["c1"], federation.planes["c2"]
     await opt_in(federation, "stays", "c1", "c2")
     await source.apply(pod("p", namespace="stays", cluster="c2", annotations=SLOW))
@@ -102,7 +102,8 @@ async def test_a_pod_with_nowhere_else_to_go_starts_once_the_cause_is_mended(fed
         path("stays", "p"), lambda item: MISSING in (condition(item) or {}).get("message", "")
     )
     assert shows("ContainerCreating")(proxy)
-    await asyncio.sleep(8)  # longer than a pod may be stuck where another cluster takes it
+    # Wait longer than a pod could stay stuck if another cluster accepted it.
+    await asyncio.sleep(8)
     await play(federation, "c2", "stays", "Running", running={"startedAt": "2026-01-01T00:00:00Z"})
     proxy = await source.api.wait_pod("p", "Running", namespace="stays")
     assert proxy["spec"]["nodeName"] == "mcs-c2"

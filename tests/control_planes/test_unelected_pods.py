@@ -1,4 +1,4 @@
-"""Pods that ask for a cluster and are not elected: ``kubectl describe`` shows why."""
+"""`kubectl describe` shows why a pod that requests a cluster was not elected."""
 
 import pytest
 
@@ -9,7 +9,7 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 
 
 async def described(federation, name, namespace):
-    """Wait until the pod's description has an Event of mcs; returns it."""
+    """Wait until the pod's description has an Event of mcs, and return it."""
     source = federation.planes["c1"]
 
     async def explained():
@@ -19,7 +19,7 @@ async def described(federation, name, namespace):
     return await federation.wait("the pod says why it is not elected", explained)
 
 
-async def test_a_pod_that_waits_for_the_scheduler_of_mcs_without_the_annotation(
+async def test_an_event_explains_a_pod_with_the_mcs_scheduler_name_but_no_annotation(
     federation, namespace
 ):
     await federation.planes["c1"].apply([plain("a", namespace, schedulerName="mcs")])
@@ -29,7 +29,7 @@ async def test_a_pod_that_waits_for_the_scheduler_of_mcs_without_the_annotation(
     assert "PodScheduled False" in text
 
 
-async def test_an_annotated_pod_in_a_namespace_without_the_label(federation, namespace):
+async def test_an_event_explains_an_annotated_pod_in_an_unlabelled_namespace(federation, namespace):
     source = federation.planes["c1"]
     await source.kubectl("label", "namespace", namespace, f"{NAMESPACE_LABEL}-")
     await source.apply([pod("a", namespace=namespace)])
@@ -37,7 +37,7 @@ async def test_an_annotated_pod_in_a_namespace_without_the_label(federation, nam
     assert "label the namespace" in await described(federation, "a", namespace)
 
 
-async def test_a_pod_that_is_annotated_after_its_creation(federation, namespace):
+async def test_an_event_explains_a_pod_that_was_annotated_after_its_creation(federation, namespace):
     source = federation.planes["c1"]
     await source.apply([plain("a", namespace)])
     await source.api.wait_pod("a", "Running", namespace=namespace)

@@ -1,7 +1,7 @@
-"""The previous version's processes work with this one's, while pods are created all the time.
+"""Processes of the previous and the current version work together under load.
 
-The previous version is the commit before this one, or ``MCS_PREVIOUS``. Of schema 1, what it left
-behind matters, too: delegates beside pods that run in their own cluster.
+The previous version is the parent commit, or `MCS_PREVIOUS`. One test also covers what schema 1
+left behind, which created separate delegates for local pods.
 """
 
 import asyncio
@@ -47,7 +47,7 @@ def schema_1(tmp_path_factory):
 
 
 def extracted(commit, tmp_path_factory):
-    """The environment in which `python -m mcs` runs this version."""
+    """Return the environment in which `python -m mcs` runs this version."""
     this = Path(__file__).relative_to(REPOSITORY)
     if git("cat-file", "-e", f"{commit}:{this}").returncode:
         pytest.fail(f"commit {commit} is not in this clone: run `git fetch --unshallow`")
@@ -68,7 +68,7 @@ async def change(process, version):
 
 
 async def change_agent(federation, cluster, version):
-    """Do what an administrator does: apply the manifests of a version, then start what they run."""
+    """Apply a version's manifests and then start its agent, as an administrator would."""
     federation.environment |= version
     await federation.apply_manifests(cluster)
     federation.environment |= THIS
@@ -78,7 +78,7 @@ async def change_agent(federation, cluster, version):
 
 @contextlib.asynccontextmanager
 async def run(version, *clusters):
-    """A federation whose processes are of this version; the commands are always those of today."""
+    """Run a federation whose processes have this version. Commands use the current version."""
     async with Federation(*clusters, environment=version) as federation:
         federation.environment |= THIS
         for name, plane in federation.planes.items():
@@ -89,7 +89,7 @@ async def run(version, *clusters):
 
 @contextlib.asynccontextmanager
 async def lasting(federation, recorder):
-    """One pod runs in its own cluster and one in another, all the time."""
+    """Start one local and one remote pod that run throughout the test."""
     home = federation.planes["c1"]
     await home.apply([pod("home", namespace=NAMESPACE, cluster="c1")])
     await home.apply([pod("away", namespace=NAMESPACE, cpu="8")])
@@ -114,7 +114,8 @@ async def load(federation):
         while True:
             name, cluster = f"pod-{len(names)}", ("c1", "c2")[len(names) % 2]
             body = pod(name, namespace=NAMESPACE, cluster=cluster, run_for="1s")
-            with contextlib.suppress(ApiError):  # while the only agent restarts
+            # Creating a pod fails while the only agent restarts.
+            with contextlib.suppress(ApiError):
                 await federation.planes["c1"].api.create(path(NAMESPACE), body)
                 names.append(name)
             await asyncio.sleep(INTERVAL_S)
@@ -155,8 +156,8 @@ async def works(federation, names):
         await api.wait_pod(name, "Succeeded", namespace=NAMESPACE, timeout_s=120)
 
 
-async def test_pods_run_on_while_a_process_is_of_the_previous_version_again(previous):
-    """Such an agent does not know pods that could have run in its own cluster."""
+async def test_pods_keep_running_while_a_process_is_rolled_back(previous):
+    """An agent of the previous version does not know pods that could have run locally."""
     async with run(THIS, "c1", "c2") as federation:
         recorder = PodRecorder(federation.planes)
         recorder.begin()
@@ -164,17 +165,18 @@ async def test_pods_run_on_while_a_process_is_of_the_previous_version_again(prev
             for version in (previous, THIS):
                 await change_agent(federation, "c1", version)
                 await works(federation, names)
-            await check_log(federation, skipped=None)  # what ended while that agent led
+            # Also check the pods that ended while that agent was the leader.
+            await check_log(federation, skipped=None)
             for version in (previous, THIS):
                 await change(federation.scheduler, version)
                 await works(federation, names)
         recorder.end()
-        # Partial, if the versions decide by other rules or know other events.
+        # The result is only partial if the versions have different rules or events.
         assert ": no gap up to" in await federation.mcs("verify", check=False)
 
 
-async def test_pods_that_ran_at_home_before_an_upgrade_run_on(schema_1):
-    """Their delegates and the companions of NetworkPolicies stay until the pods end."""
+async def test_local_pods_keep_running_after_an_upgrade(schema_1):
+    """Their delegates and the companion NetworkPolicies stay until the pods end."""
     async with run(schema_1, "c1") as federation:
         api = federation.planes["c1"].api
         await api.apply([policy("first"), pod("old", namespace=NAMESPACE)])
@@ -184,7 +186,8 @@ async def test_pods_that_ran_at_home_before_an_upgrade_run_on(schema_1):
 
         await change(federation.scheduler, THIS)
         await federation.apply_manifests("c1")
-        await api.apply([policy("second")])  # the old agent may write no companions for it
+        # The old agent must not create companion NetworkPolicies for this one.
+        await api.apply([policy("second")])
         await change_agent(federation, "c1", THIS)
         await api.apply([pod("new", namespace=NAMESPACE)])
         new = await api.wait_pod("new", "Running", namespace=NAMESPACE)
@@ -206,7 +209,7 @@ POLICIES = f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies"
 
 
 def policy(name):
-    """A NetworkPolicy that needs companions in schema 1: it selects pods by their labels."""
+    """Return a NetworkPolicy that needs companions in schema 1: it selects pods by their labels."""
     selector = {"podSelector": {"matchLabels": {"app": name}}}
     return {
         "apiVersion": "networking.k8s.io/v1",

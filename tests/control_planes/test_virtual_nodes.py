@@ -29,7 +29,7 @@ def survivor(federation):
     async def begin():
         await opt_in(federation, namespace)
         await source.apply([plain("control", namespace, nodeName="nowhere")])
-        # The virtual node has no such label: that must not matter once the pod is bound to it.
+        # The virtual node lacks this label, which must not matter once the pod is bound to it.
         linux = {"kubernetes.io/os": "linux"}
         await source.apply([pod("p", namespace=namespace, cluster="c2", nodeSelector=linux)])
         proxy = await source.api.wait_pod("p", "Running", namespace=namespace)
@@ -64,12 +64,13 @@ async def test_every_source_has_one_virtual_node_for_each_target(federation):
         assert names == ["mcs-c1", "mcs-c2", "node-0", "node-1", "node-2"]
 
 
-async def test_a_virtual_node_counts_for_nothing(federation):
-    """It has no capacity, and none of the labels that its target's nodes share."""
+async def test_a_virtual_node_has_no_capacity_and_no_labels_of_real_nodes(federation):
+    """Not even the labels that all nodes of its target share are copied."""
     source, target = federation.planes["c1"], federation.planes["c2"]
     ours = {"key": "virtual-kubelet.io/provider", "value": "mcs", "effect": "NoSchedule"}
 
-    def settled(node):  # Kubernetes taints a new node until it is ready
+    # Kubernetes taints a new node until it is ready.
+    def settled(node):
         return ready(node) and node["spec"]["taints"] == [ours]
 
     node = await source.api.wait(NODE, settled)

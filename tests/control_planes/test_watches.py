@@ -21,7 +21,7 @@ NAMESPACE = "default"
 
 @pytest.fixture(scope="module")
 def alone():
-    """One cluster, its own target, whose processes may be killed."""
+    """Start a single cluster that is its own target, and whose processes may be killed."""
     federation = Federation("c1", environment={"MCS_HEARTBEAT": "1"})
 
     async def start():
@@ -46,10 +46,10 @@ class Away:
 
 @contextlib.asynccontextmanager
 async def changed_behind(federation, tag):
-    """A cluster with a node and pods of the test; they change when the block ends.
+    """Prepare nodes and pods, and change them when the block ends.
 
-    One pod stays, one is deleted, one is created; the same with nodes; one proxy is deleted, one
-    created.
+    One pod stays, one is deleted and one is created. The same happens to nodes. One proxy is
+    deleted and one is created.
     """
     plane = federation.planes["c1"]
     old, gone = await plane.add_nodes(2, prefix=f"{tag}-old")
@@ -91,7 +91,7 @@ async def test_a_restarted_agent_sends_a_full_resync_in_a_new_epoch(alone):
             await log.read_to("the state before", lambda state: before(state, "epoch"))
             epoch = log.epoch("c1")
             agent.kill()
-        # a proxy that is deleted while its agent is down waits for its release
+        # A proxy that is deleted while its agent is down keeps its finalizer until it is released.
         await agent.start()
         await log.read_to("the state after", lambda state: after(state, "epoch"))
 
@@ -103,7 +103,7 @@ async def test_a_restarted_agent_sends_a_full_resync_in_a_new_epoch(alone):
 
 
 def _completed(state):
-    """The channels of c1, once the relevant ones have completed their resyncs."""
+    """Return the channels of c1, once the relevant ones have completed their resyncs."""
     channels = state.membership.members["c1"].channels
     whole = {name for name in channels if channels[name].completed}
     return channels if whole >= {"capacity", "proxy"} else None
@@ -149,7 +149,7 @@ async def test_an_expired_watch_is_replaced_by_a_new_list(alone):
 
 
 def _expired(agent):
-    """How many of this agent's watches had expired."""
+    """Return how many of this agent's watches had expired."""
     return len(re.findall(r"resourceVersion \d+ expired", agent.log.read_text()))
 
 

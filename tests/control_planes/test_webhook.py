@@ -71,7 +71,7 @@ async def test_a_pod_with_a_node_name_is_not_elected_but_gets_a_warning(plane, w
 
 
 def workload(kind, *, own=None, pods=None):
-    """A workload of this kind; ``own`` and ``pods``: its annotations, and those of its pods."""
+    """Return a workload with the annotations `own` on itself and `pods` on its pod template."""
     labels = {"app": "typed"}
     template = {**pod("x"), "metadata": {"labels": labels, "annotations": pods or {}}}
     spec = {"template": template}
@@ -112,7 +112,9 @@ def typed(*, annotations=None, labels=None):
         (typed(annotations={**ELECTED, f"{KEYS.domain}/cluster-name": "c2"}), "did you mean"),
     ],
 )
-async def test_who_annotates_nearly_right_is_told_by_kubectl(plane, webhook, written, hint):
+async def test_a_misspelled_or_misplaced_annotation_gives_a_kubectl_warning(
+    plane, webhook, written, hint
+):
     create = ("create", "-n", "elected", "-f", "-", "--dry-run=server")
 
     await plane.kubectl(*create, stdin=json.dumps(written))
@@ -125,7 +127,9 @@ async def test_who_annotates_nearly_right_is_told_by_kubectl(plane, webhook, wri
     [typed(annotations={"note": "elect"}), workload("Deployment"), typed(annotations=ELECTED)],
     ids=["pod", "deployment", "elected"],
 )
-async def test_nobody_else_is_asked_for_hints(plane, webhook, written):
+async def test_the_hint_webhook_is_not_called_for_correct_or_unrelated_objects(
+    plane, webhook, written
+):
     webhook.asked.clear()
     create = ("create", "-n", "elected", "-f", "-", "--dry-run=server", "--warnings-as-errors")
 
@@ -135,14 +139,14 @@ async def test_nobody_else_is_asked_for_hints(plane, webhook, written):
 
 
 @pytest.mark.parametrize("value", ["false", " No ", "off", "0"])
-async def test_an_annotation_that_says_no_means_no(plane, webhook, value):
+async def test_an_elect_annotation_with_a_false_value_does_not_elect_the_pod(plane, webhook, value):
     webhook.asked.clear()
 
     assert not is_proxy(await dry(plane, pod("declined", annotations={KEYS.elect: value})))
     assert webhook.asked == []
 
 
-async def test_a_pod_too_large_to_elect_is_rejected_by_name(plane, webhook):
+async def test_a_pod_too_large_to_elect_is_rejected_with_its_name_in_the_error(plane, webhook):
     selector = {f"example.org/label-{number}": "x" * 60 for number in range(10_000)}
     large = pod("large-", annotations=ELECTED, nodeSelector=selector, generate=True)
 
@@ -269,11 +273,11 @@ async def test_a_deleted_or_changed_registration_is_repaired(plane, webhook):
 
 
 def without_words(registration):
-    """Webhooks without the random end of their paths, which a new registration draws anew."""
+    """Return the webhooks without the random path suffix, which each registration regenerates."""
     return json.loads(re.sub(r"/[0-9a-f]{32}\b", "", json.dumps(registration["webhooks"])))
 
 
-async def test_a_pod_that_passes_for_a_proxy_is_rejected_in_other_namespaces(plane, webhook):
+async def test_a_forged_proxy_is_rejected_in_namespaces_that_did_not_opt_in(plane, webhook):
     with pytest.raises(ApiError, match="mcs is not enabled in its namespace"):
         await dry(plane, forged("x"), "default")
     waiting = await plane.api.create(pods("default"), pod("waiting", schedulerName="mcs"))

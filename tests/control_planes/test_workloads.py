@@ -26,7 +26,7 @@ def scaled(kind, namespace, replicas, made, **spec):
 
 
 async def pods_of(plane, namespace):
-    """The pods that their controller counts, by name."""
+    """Return the pods that their controller counts, by name."""
     found = await plane.api.items(f"{path(namespace)}?labelSelector=app%3Dtest")
     return {item["metadata"]["name"]: item for item in found}
 
@@ -95,7 +95,8 @@ async def test_a_jobs_pod_replacement_policy_is_respected(federation, namespace,
 
     await source.kubectl("delete", "pod", first, "-n", namespace, "--wait=false")
 
-    # the Job's own back-off follows, so its policy changes only when it counts the failure
+    # The Job backs off before it replaces the pod, so the policy only changes when the failure is
+    # counted.
     counted = await source.api.wait(
         path(namespace, "j", "jobs"), lambda item: item["status"].get("failed") == 1
     )
@@ -197,7 +198,7 @@ async def test_a_stateful_set_keeps_its_order_and_names(federation, namespace):
     )
 
 
-async def test_pods_that_stay_in_their_cluster_run_there_themselves(federation, namespace):
+async def test_local_pods_run_without_a_separate_delegate(federation, namespace):
     source = federation.planes["c1"]
     asked = scaled("Deployment", namespace, 3, template(cluster="c1"))
     await source.apply(asked)

@@ -1,1 +1,1 @@
-"""mcs beside the controllers of others, built by ``python -m tools.installation.parts NAME``."""
+"""Tests with third-party controllers, which `python -m tools.installation.parts NAME` builds."""

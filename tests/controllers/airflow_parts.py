@@ -1,7 +1,6 @@
 """Runs the parts of Airflow that handle pods, as its task runner and its scheduler do.
 
-They need no database, so this makes none. Airflow's log goes to the output; the last line is the
-result.
+These parts need no database. Airflow's log goes to stdout, and the last line is the result.
 """
 
 import json
@@ -16,7 +15,7 @@ from airflow.providers.cncf.kubernetes.executors.kubernetes_executor_types impor
 
 
 def run_operator(recipe, run, script, push):
-    """Run the page's task with this script in its container."""
+    """Run the task of the Airflow recipe with this script in its container."""
     names = {}
     exec(recipe, names)
     task = names["train"]
@@ -29,7 +28,7 @@ def run_operator(recipe, run, script, push):
 
 
 def ignore(key, value):
-    """The pod's name, which Airflow's page shows."""
+    """Ignore the pod name that the operator records for Airflow's web UI."""
 
 
 def run_executor(template):

@@ -13,7 +13,8 @@ from tools.cluster.kube_proxy import kube_proxy
 from tools.federation import Federation
 from tools.third_party.kueue import OPTIONS, Kueue
 
-READY_S = 15  # a workload whose pods are not ready for so long is evicted
+# Kueue evicts a workload whose pods are not ready for this long.
+READY_S = 15
 AT_HOME = {
     "manageJobsWithoutQueueName": True,
     "waitForPodsReady": {"timeout": f"{READY_S}s", "recoveryTimeout": f"{READY_S}s"},
@@ -45,7 +46,7 @@ def federation():
 
 @pytest.fixture
 def namespace(federation):
-    """A namespace in both clusters, with a queue of four cores at home."""
+    """Create a namespace in both clusters, with a queue of four cores in the source."""
     name = f"test-{next(_numbers)}"
 
     async def start():
@@ -59,9 +60,7 @@ def namespace(federation):
 
 @pytest.fixture(scope="module")
 def containers():
-    """`source`, and `target` with containers that find Services by their names. In both, the
-    addresses of Services lead to their pods.
-    """
+    """Start the clusters `source` and `target`, with working Services and DNS in containers."""
     with clusters() as started:
         added = {f"kube-proxy-{name}": kube_proxy(each) for name, each in started.planes.items()}
         added["dns"] = cluster_dns(started.planes["target"])

@@ -8,13 +8,14 @@ from jupyterhub.proxy import Proxy
 
 from tests.containers.python import with_python
 
-os.chdir(Path(os.environ["RECIPE"]).parent)  # for its database and secrets
+# JupyterHub writes its database and secrets to the working directory.
+os.chdir(Path(os.environ["RECIPE"]).parent)
 c = get_config()  # noqa: F821 (JupyterHub defines these names)
 load_subconfig(os.environ["RECIPE"])  # noqa: F821
 
 
 class Routes(Proxy):
-    """The table of a proxy without the proxy."""
+    """A stand-in for JupyterHub's proxy that only keeps the routing table."""
 
     should_start = False
     table = {}
@@ -31,17 +32,20 @@ class Routes(Proxy):
 
 c.JupyterHub.proxy_class = Routes
 c.JupyterHub.hub_bind_url = os.environ["HUB"]
-c.JupyterHub.cleanup_servers = False  # they outlive a restart of the hub
+# Notebook servers must survive a restart of the hub.
+c.JupyterHub.cleanup_servers = False
 c.JupyterHub.db_url = "sqlite:///hub.sqlite"
 c.JupyterHub.authenticator_class = "dummy"
-c.JupyterHub.tornado_settings = {"slow_spawn_timeout": 0}  # answer before the server is ready
+# Make the hub respond before the notebook server is ready.
+c.JupyterHub.tornado_settings = {"slow_spawn_timeout": 0}
 c.JupyterHub.services = [{"name": "test", "api_token": os.environ["TOKEN"]}]
 scopes = ["admin:users", "admin:servers", "access:servers"]
 c.JupyterHub.load_roles = [{"name": "test", "services": ["test"], "scopes": scopes}]
 
 [notebook] = with_python({"containers": [{}]}, sys.prefix)["containers"]
 c.KubeSpawner.port = int(os.environ["NOTEBOOK_PORT"])
-c.KubeSpawner.pod_connect_ip = "127.0.0.1"  # the test passes this port on to the Service
+# The test forwards this address to the server's Service.
+c.KubeSpawner.pod_connect_ip = "127.0.0.1"
 c.KubeSpawner.hub_connect_url = os.environ["HUB"]
 c.KubeSpawner.cmd = ["python", "-m", "jupyterhub.singleuser", "--allow-root"]
 c.KubeSpawner.environment = {each["name"]: each["value"] for each in notebook["env"]}
@@ -49,4 +53,5 @@ c.KubeSpawner.environment |= {"JUPYTERHUB_SINGLEUSER_APP": "jupyter-server", "HO
 c.KubeSpawner.volume_mounts = notebook["volumeMounts"]
 c.KubeSpawner.volumes = with_python({"containers": []}, sys.prefix)["volumes"]
 c.KubeSpawner.poll_interval = 1
-c.KubeSpawner.start_timeout = c.KubeSpawner.http_timeout = 300  # other tests share the cores
+# The timeouts are long because other tests share the CPU.
+c.KubeSpawner.start_timeout = c.KubeSpawner.http_timeout = 300

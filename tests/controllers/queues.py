@@ -1,4 +1,4 @@
-"""Kueue's objects for one namespace, and what it says of a workload."""
+"""Kueue's objects for one namespace, and helpers that read the status of Workloads."""
 
 import json
 
@@ -10,7 +10,7 @@ FLAVOR = {"apiVersion": API, "kind": "ResourceFlavor", "metadata": {"name": "any
 
 
 def queue(namespace, cpu, *, name="team", **spec):
-    """A LocalQueue with a ClusterQueue of its own, for so many cores."""
+    """Return a LocalQueue and its own ClusterQueue, with a quota of this many cores."""
     quota = {"name": "any", "resources": [{"name": "cpu", "nominalQuota": cpu}]}
     return [
         FLAVOR,
@@ -35,13 +35,13 @@ def queue(namespace, cpu, *, name="team", **spec):
 
 
 async def workloads(plane, namespace):
-    """Kueue's Workloads, by the name of what they are for."""
+    """Return Kueue's Workloads by the name of their owner."""
     found = await plane.api.items(f"/apis/{API}/namespaces/{namespace}/workloads")
     return {item["metadata"]["ownerReferences"][0]["name"]: item for item in found}
 
 
 async def statuses(plane, namespace):
-    """All that Kueue says of the workloads, for failure messages."""
+    """Return the statuses of all Workloads, for failure messages."""
     found = await workloads(plane, namespace)
     return json.dumps({name: item.get("status") for name, item in found.items()}, indent=1)
 

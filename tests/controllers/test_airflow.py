@@ -16,7 +16,8 @@ from tools.installation.python_tools import locate_python
 pytestmark = [pytest.mark.kubernetes, pytest.mark.needs("containerd", "coredns", "airflow")]
 
 PODS = path("default")
-BEGUN = "echo began; echo and works"  # Airflow logs a line once the next one has come
+# Airflow logs a line only when the next line has arrived.
+BEGUN = "echo began; echo and works"
 PARTS = Path(__file__).with_name("airflow_parts.py")
 
 
@@ -43,13 +44,13 @@ class Airflow:
         )
 
     async def task(self, run, script, push=""):
-        """A process of the page's task; the same run finds its pod again."""
+        """Start a process for the recipe's task. A process with the same run id reuses the pod."""
         [text] = blocks("recipes/airflow", "python")
         return await self.start("operator", text, run, script, push)
 
 
 async def end(process):
-    """The exit code of a process, its result and its log."""
+    """Return the exit code of a process, its result and its log."""
     async with asyncio.timeout(LIMIT_S):
         output, _ = await process.communicate()
     text = output.decode()
@@ -77,7 +78,9 @@ def airflow(containers, tmp_path):
     return Airflow(containers.planes["source"], tmp_path)
 
 
-async def test_a_task_elsewhere_outlives_a_restart_and_returns_its_result(containers, airflow):
+async def test_a_remote_task_survives_a_restart_of_airflow_and_returns_its_result(
+    containers, airflow
+):
     await allow_exec(containers.planes["target"])
     script = f"""{BEGUN}; sleep 3; echo '{{"loss": 0.5}}' >/airflow/xcom/return.json; echo ended"""
     first = await airflow.task("a-run", script, "push")
@@ -108,7 +111,7 @@ async def test_failed_and_cancelled_tasks_leave_no_pods(containers, airflow):
     await containers.wait("no pods", partial(has_no_pods, containers))
 
 
-async def test_a_worker_of_the_executor_runs_elsewhere(airflow, tmp_path):
+async def test_a_worker_of_the_kubernetes_executor_runs_remotely(airflow, tmp_path):
     [pod] = recipe("airflow")
     pod["spec"]["containers"][0]["command"] = ["sh", "-c", "echo instead of Airflow"]
     template = tmp_path / "worker.yaml"

@@ -19,7 +19,7 @@ JOBS = "/apis/kubernetes.dask.org/v1/namespaces/default/daskjobs"
 
 @pytest.fixture(scope="module")
 def federation(containers):
-    """With Dask's operator in the source."""
+    """Provide a federation with Dask's operator in the source."""
     plane, interpreter, lease = containers.planes["source"], locate_python("dask"), reserve_port()
     [packages] = interpreter.parents[1].glob("lib/python*/site-packages")
     for file in sorted((packages / CHART / "crds").glob("*.yaml")):

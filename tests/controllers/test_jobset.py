@@ -37,7 +37,7 @@ async def completed(plane, name):
     return await plane.api.wait(f"{JOB_SETS}/{name}", is_completed, LIMIT_S)
 
 
-async def test_the_processes_of_the_recipe_compute_their_sum(federation):
+async def test_the_jobset_recipe_computes_its_sum_in_another_cluster(federation):
     [job_set] = recipe("jobset")
     for each in job_set["spec"]["replicatedJobs"]:
         pod_template(each)["spec"] = with_python(pod_template(each)["spec"])
@@ -61,8 +61,8 @@ while True:
 """
 
 
-async def test_the_leader_starts_first_and_all_start_again_when_it_fails(federation):
-    """Its workers serve until it has finished."""
+async def test_the_leader_starts_first_and_all_jobs_restart_when_it_fails(federation):
+    """The workers keep serving until the leader has finished."""
     attempt = {"fieldRef": {"fieldPath": "metadata.labels['jobset.sigs.k8s.io/restart-attempt']"}}
     leader = {
         "name": "main",
@@ -99,7 +99,7 @@ async def test_the_leader_starts_first_and_all_start_again_when_it_fails(federat
 
 
 def replicated(name, spec):
-    """One of the Jobs of the set `again`, with one pod. The first of them makes the group."""
+    """Return a one-pod Job of the JobSet `again`. The first such Job creates the group."""
     group = {ELECT: "", f"{DOMAIN}/group": "again", f"{DOMAIN}/group-size": "1"}
     template = {"metadata": {"annotations": group}, "spec": {"restartPolicy": "Never", **spec}}
     return {"name": name, "template": {"spec": {"backoffLimit": 0, "template": template}}}

@@ -25,7 +25,7 @@ TOKEN = "a-token-of-the-test"
 
 
 class Hub:
-    """JupyterHub with the page's configuration."""
+    """JupyterHub with the configuration of the recipe."""
 
     def __init__(self, plane, folder):
         self._leases = [reserve_port(), reserve_port()]
@@ -56,7 +56,7 @@ class Hub:
         )
 
     def ask(self, method, path):
-        """The status and content of an answer; 0 if there is none."""
+        """Send a request, and return the status (0 without a response) and the body."""
         headers = {"Authorization": f"token {TOKEN}"}
         try:
             answer = urllib3.request(
@@ -67,8 +67,9 @@ class Hub:
         return answer.status, json.loads(answer.data or "null")
 
     async def shows(self, *ready):
-        """Whether the user has so many notebook servers, each ready or not. One that still stops is
-        not.
+        """Return whether the user's notebook servers have these readiness values.
+
+        A server that is still stopping is not ready.
         """
         _, user = await asyncio.to_thread(self.ask, "GET", "/hub/api/users/ann")
         return [server["ready"] for server in user["servers"].values()] == [*ready]
@@ -80,7 +81,7 @@ class Hub:
 
 
 async def forward(plane, reader, writer):
-    """Pass a connection on to the server's Service: the hub runs outside of the cluster."""
+    """Forward a connection to the server's Service, since the hub is outside the cluster."""
     found = await plane.api.wait(SLICE, lambda _: True)
     [address], [port] = found["endpoints"][0]["addresses"], found["ports"]
     there = await asyncio.open_connection(address, port["port"])
@@ -94,7 +95,7 @@ async def copy(reader, writer):
 
 
 async def opened(plane, page):
-    """What a node of the cluster gets at the address of the server's Service."""
+    """Return the response that a node gets from the address of the server's Service."""
     spec = (await plane.api.get("/api/v1/namespaces/default/services/jupyter-ann"))["spec"]
     url = f"http://{spec['clusterIP']}:{spec['ports'][0]['port']}{page}"
     curl = ["curl", "-sSf", "--retry", "5", "--retry-all-errors", "--max-time", "30", url]
@@ -102,7 +103,7 @@ async def opened(plane, page):
     return json.loads(await asyncio.to_thread(subprocess.check_output, command))
 
 
-async def test_a_notebook_server_elsewhere_opens_by_its_service(containers, tmp_path):
+async def test_a_remote_notebook_server_is_reachable_through_its_service(containers, tmp_path):
     source, target = containers.planes["source"], containers.planes["target"]
     await allow_exec(target)
     hub = Hub(source, tmp_path)

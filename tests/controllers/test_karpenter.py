@@ -1,4 +1,4 @@
-"""A real Karpenter grows a cluster from zero for an elected pod, and buys no machine twice."""
+"""A real Karpenter scales a cluster up from zero, and provisions no node twice."""
 
 import asyncio
 
@@ -16,7 +16,7 @@ WITH_GPU = {"resources": {"requests": {"cpu": "1"}, "limits": {GPU: "1"}}}
 
 @pytest.fixture(scope="module")
 def growing():
-    """c1 has a node and can grow by cores, c2 has none and can grow by GPUs."""
+    """Start c1 with one node and a CPU node pool, and c2 with no node and a GPU node pool."""
     made = Federation("c1", "c2")
     karpenters = []
 
@@ -50,7 +50,7 @@ async def machines(federation, cluster):
     return await federation.planes[cluster].api.items(NODE_CLAIMS_PATH)
 
 
-async def test_a_gpu_job_grows_a_cluster_from_zero_once(growing):
+async def test_a_gpu_job_scales_a_cluster_up_from_zero_once(growing):
     job = {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -66,7 +66,7 @@ async def test_a_gpu_job_grows_a_cluster_from_zero_once(growing):
     assert await machines(growing, "c1") == [], "its own Karpenter buys nothing for a proxy"
 
 
-async def test_a_node_that_came_for_another_pod_is_not_bought_again(growing):
+async def test_a_node_provisioned_for_another_pod_is_not_provisioned_again(growing):
     """Three pods need three GPUs, in whichever cluster they were created."""
     options = {"namespace": "default", "container": WITH_GPU}
     there = growing.planes["c2"]

@@ -19,11 +19,12 @@ pytestmark = [
 RAY_CLUSTER = "/apis/ray.io/v1/namespaces/default/rayclusters/ray"
 RAY_JOB = "/apis/ray.io/v1/namespaces/default/rayjobs/sum"
 SUM = f"sum: {sum(n * n for n in range(100))}"
-LIMIT_S = 600.0  # for Ray to start, which takes 40 s of CPU
+# Ray needs 40 s of CPU time to start.
+LIMIT_S = 600.0
 
 
 class Asking(KubeRay):
-    """Asks heads by Services with an address, which it looks up as in a pod."""
+    """A KubeRay operator that reaches heads by ClusterIP Services, using the cluster's DNS."""
 
     def environment(self):
         return {"ENABLE_RAY_HEAD_CLUSTER_IP_SERVICE": "true"}
@@ -37,7 +38,7 @@ class Asking(KubeRay):
 
 
 def recipe_with_ray():
-    """The recipe's RayCluster and Job, whose containers have this machine's Ray."""
+    """Return the recipe's RayCluster and Job, whose containers have this machine's Ray."""
     ray, job = recipe("kuberay")
     for each in (ray["spec"]["headGroupSpec"], *ray["spec"]["workerGroupSpecs"], job["spec"]):
         template = each["template"]
@@ -46,13 +47,13 @@ def recipe_with_ray():
 
 
 async def printed(plane, job):
-    """The lines of a Job's pod that succeeded; one may fail first (Ray's issue 63202)."""
+    """Return the output of a Job's successful pod. An earlier pod may fail (Ray issue 63202)."""
     selected = f"labelSelector=job-name={job}&fieldSelector=status.phase=Succeeded"
     [pod] = await plane.api.items(f"{path('default')}?{selected}")
     return (await plane.kubectl("logs", pod["metadata"]["name"])).splitlines()
 
 
-async def test_the_workers_of_the_recipe_compute_its_sum(containers):
+async def test_the_ray_recipe_computes_its_sum_on_remote_workers(containers):
     """The head computes nothing. Its dashboard, half of Ray's processes, is left out."""
     source = containers.planes["source"]
     ray, job = recipe_with_ray()
@@ -73,7 +74,7 @@ async def test_the_workers_of_the_recipe_compute_its_sum(containers):
     await source.kubectl("delete", "raycluster/ray", "job/squares", "--cascade=foreground")
 
 
-async def test_a_ray_job_ends_as_its_head_in_another_cluster_says(containers):
+async def test_a_ray_job_ends_with_the_result_of_its_remote_head(containers):
     source, target = containers.planes["source"], containers.planes["target"]
     await allow_exec(target)
     containers.extra["source-dns"] = cluster_dns(source)

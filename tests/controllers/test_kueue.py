@@ -1,4 +1,4 @@
-"""Kueue decides whose turn it is, mcs where: Kueue at home, and another one in the target."""
+"""Kueue admits workloads and mcs places them, with one Kueue in each cluster."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def job(name, namespace, *, labels=QUEUE, count=2, **fields):
 
 
 async def running(federation, namespace, cluster, count):
-    """The pods that run in a cluster, once there are so many."""
+    """Wait until this many pods run in a cluster, and return them."""
     plane = federation.planes[cluster]
 
     async def found():
@@ -81,10 +81,10 @@ async def test_pods_wait_for_their_quota(federation, namespace, cluster):
 
 
 @pytest.mark.parametrize("cluster", ["c1", "c2"])
-async def test_a_pod_without_a_queues_name_counts_in_the_default_queue(
+async def test_a_pod_without_a_queue_name_counts_in_the_default_queue(
     federation, namespace, cluster
 ):
-    """In each cluster by its own queue: neither waits for that of the other."""
+    """Each cluster counts the pod in its own queue, and neither queue waits for the other."""
     for plane in federation.planes.values():
         await plane.apply(queue(namespace, 1, name="default"))
     plane = federation.planes["c1"]
@@ -97,7 +97,7 @@ async def test_a_pod_without_a_queues_name_counts_in_the_default_queue(
     assert [admitted(each) for each in there.values()] == [True] * (cluster == "c2")
 
 
-async def test_a_pod_that_the_targets_queue_holds_goes_elsewhere(federation, namespace):
+async def test_a_pod_that_the_targets_queue_holds_moves_to_another_cluster(federation, namespace):
     """c2 is emptier, so it is tried first."""
     await federation.planes["c2"].apply(queue(namespace, 0, name="default"))
     await federation.planes["c2"].add_nodes(1, cpu="16", prefix="large")
@@ -113,7 +113,9 @@ async def test_a_pod_that_the_targets_queue_holds_goes_elsewhere(federation, nam
     assert "leaves cluster c2: held there by scheduling gate kueue.x-k8s.io/admission" in message
 
 
-async def test_an_urgent_job_ends_the_pods_of_another_in_every_cluster(federation, namespace):
+async def test_a_high_priority_job_preempts_another_jobs_pods_in_every_cluster(
+    federation, namespace
+):
     plane = federation.planes["c1"]
     await plane.apply(
         {
@@ -179,8 +181,8 @@ async def test_a_deployment_runs_within_its_quota(federation, namespace, cluster
     await running(federation, namespace, cluster, 1)
 
 
-async def test_a_job_elsewhere_runs_on_behind_a_service(federation, namespace):
-    """Kueue ends Jobs whose pods are not ready."""
+async def test_a_remote_job_behind_a_service_keeps_running(federation, namespace):
+    """Kueue would evict the Job if its pods were not ready."""
     plane = federation.planes["c1"]
     await plane.apply([job("a", namespace, cluster="c2", run_for=f"{3 * READY_S}s")])
     await running(federation, namespace, "c2", 2)

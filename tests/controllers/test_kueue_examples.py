@@ -21,13 +21,13 @@ JOBS = path(DEFAULT, resource="jobs")
 
 
 def example(heading):
-    """The objects of a section's YAML."""
+    """Return the objects of a section's YAML."""
     section = PAGE.split(f"\n## {heading}\n")[1].split("\n## ")[0] if heading else PAGE
     return list(yaml.safe_load_all(re.search(r"```yaml\n(.*?)```", section, re.DOTALL)[1]))
 
 
 def train(name, queue="research", *, count=4, cluster="", **labels):
-    """The page's first example, changed a little. On KWOK it never ends."""
+    """Return a variant of the first example in docs/kueue.md. It never ends on KWOK."""
     [job] = example("")
     job["metadata"] = {"name": name, "labels": {QUEUE: queue, **labels}}
     job["spec"] |= {"parallelism": count, "completions": count}
@@ -54,7 +54,7 @@ async def delete_jobs(federation):
 
 
 async def running(federation, **wanted):
-    """Wait until so many pods of each Job run; returns their number in each cluster."""
+    """Wait until so many pods of each Job run, and return their number in each cluster."""
 
     async def found():
         pods = [await running_pods(federation, name) for name in wanted]
@@ -70,7 +70,7 @@ async def running(federation, **wanted):
 
 
 async def running_pods(federation, job):
-    """How many pods of a Job run in each cluster."""
+    """Return how many pods of a Job run in each cluster."""
     found = Counter()
     for name, plane in federation.planes.items():
         for item in await plane.api.items(f"{path(DEFAULT)}?labelSelector=job-name%3D{job}"):
@@ -91,7 +91,7 @@ async def test_two_teams_share_all_clusters(federation):
     assert sorted(left) == [0, 4], "research has its half left"
 
 
-async def test_urgent_work_is_next(federation):
+async def test_a_high_priority_job_preempts_a_running_job(federation):
     plane = federation.planes["c1"]
     await plane.apply(example("Shares for teams"))
     await plane.apply(example("Urgent work first"))
@@ -105,8 +105,8 @@ async def test_urgent_work_is_next(federation):
     assert sorted(left) == [0, 4]
 
 
-async def test_a_flavor_is_a_quota_for_the_machines_with_its_labels(federation):
-    """c2 has the large ones."""
+async def test_a_resource_flavor_limits_the_nodes_with_its_labels(federation):
+    """The large nodes are in c2."""
     plane = federation.planes["c1"]
     await plane.apply(example("A quota for some machines"))
     await plane.apply([train("first", "machines", count=2)])
@@ -117,7 +117,7 @@ async def test_a_flavor_is_a_quota_for_the_machines_with_its_labels(federation):
     assert await running(federation, first=2, second=2) == {"c1": 2, "c2": 2}
 
 
-async def test_a_quota_follows_the_clusters(federation):
+async def test_a_kueue_quota_follows_the_capacity_of_the_clusters(federation):
     plane, [command] = federation.planes["c1"], re.findall(r"\$ mcs (.*) \| kubectl apply", PAGE)
     await plane.apply(await federation.mcs(*command.split()))
     assert await quota(plane) == "16"
@@ -155,7 +155,7 @@ async def test_kueues_own_examples_need_only_the_annotation(federation):
 
 
 async def quota(plane):
-    """The cores of the ClusterQueue that the command made."""
+    """Return the cores of the ClusterQueue that the command made."""
     queue = await plane.api.get("/apis/kueue.x-k8s.io/v1beta2/clusterqueues/ml")
     [group] = queue["spec"]["resourceGroups"]
     quotas = {each["name"]: each["nominalQuota"] for each in group["flavors"][0]["resources"]}

@@ -25,7 +25,7 @@ PLACES = {"scripts": "/scripts", "logs": "/logs", "repo": "/builds"}
 
 
 def job_pod(name, kubernetes):
-    """The pod of a job, made with this part of GitLab Runner's configuration."""
+    """Return the pod of a job, made with this part of GitLab Runner's configuration."""
     mounts = [{"name": volume, "mountPath": place} for volume, place in PLACES.items()]
     containers = [
         {"name": each, "image": "shell", "command": SHELL, "stdin": True, "volumeMounts": mounts}
@@ -49,7 +49,8 @@ def job_pod(name, kubernetes):
 
 async def test_a_job_of_gitlab_runs_its_script(containers, monkeypatch):
     source, target = containers.planes["source"], containers.planes["target"]
-    monkeypatch.setenv("KUBECTL_REMOTE_COMMAND_WEBSOCKETS", "false")  # the runner uses SPDY
+    # GitLab Runner uses SPDY, not WebSockets.
+    monkeypatch.setenv("KUBECTL_REMOTE_COMMAND_WEBSOCKETS", "false")
     await allow_exec(target)
     settings = tomllib.loads(*blocks("recipes/gitlab-runner", "toml"))
     kubernetes = settings["runners"][0]["kubernetes"]
@@ -67,13 +68,14 @@ async def test_a_job_of_gitlab_runs_its_script(containers, monkeypatch):
 
     assert log.endswith("built by job\nexit code 3\n")
     await source.kubectl("delete", "pod", "job")
-    with contextlib.suppress(KubectlFailed):  # its connection breaks with the pod
+    # kubectl's connection breaks when the pod ends.
+    with contextlib.suppress(KubectlFailed):
         await attached
     assert await target.api.items(pods) == []
 
 
 def _is_built(pod):
-    """Whether the runner sends its first script."""
+    """Return whether the pod is far enough for the runner to send its first script."""
     statuses = pod["status"].get("containerStatuses", ())
     return any(each["name"] == "build" and each["ready"] for each in statuses)
 

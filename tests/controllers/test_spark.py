@@ -29,7 +29,7 @@ SMALL = {
 
 @pytest.fixture(scope="module", autouse=True)
 def service_accounts(containers):
-    """Run the page's commands for each cluster."""
+    """Run the recipe's commands that create a ServiceAccount in each cluster."""
 
     async def create():
         for plane in containers.planes.values():
@@ -47,17 +47,19 @@ def installed():
     settings = [str(found) for found in Path("/etc").glob("java-*")]
     places = {"JAVA_HOME": java, "SPARK_HOME": spark, "PYSPARK_PYTHON": locate_python("spark")}
     variables = {name: str(place) for name, place in places.items()}
-    variables["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"  # half the CPU time
+    # These options halve Java's CPU time.
+    variables["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     return variables, [str(spark.parents[3]), "/usr", *settings]
 
 
 async def submit(containers, mode, folder, **settings):
-    """Run the page's command for this deploy mode; returns what it printed."""
+    """Run the recipe's command for this deploy mode, and return its output."""
     variables, folders = await asyncio.to_thread(installed)
     home, source = Path(variables["SPARK_HOME"]), containers.planes["source"]
     main = {"name": "main", "command": ["python3", "-c", ENTRYPOINT]}
     main["env"] = [{"name": name, "value": value} for name, value in variables.items()]
-    user = await source.kubeconfig_for("default/spark")  # Java cannot read the administrator's key
+    # Java cannot read the administrator's private key.
+    user = await source.kubeconfig_for("default/spark")
     template = folder / "template.yaml"
     template.write_text(yaml.safe_dump({"spec": with_python({"containers": [main]}, *folders)}))
     settings = {
@@ -83,7 +85,8 @@ async def submit(containers, mode, folder, **settings):
         stderr=asyncio.subprocess.STDOUT,
     )
     try:
-        async with asyncio.timeout(2 * LIMIT_S):  # four Java machines start, three after another
+        # Four JVMs start, three of them in sequence.
+        async with asyncio.timeout(2 * LIMIT_S):
             output, _ = await child.communicate()
     finally:
         if child.returncode is None:
@@ -92,7 +95,7 @@ async def submit(containers, mode, folder, **settings):
     return output.decode()
 
 
-async def test_an_application_runs_whole_in_another_cluster(containers, tmp_path):
+async def test_the_driver_and_the_executors_run_in_another_cluster(containers, tmp_path):
     printed = await submit(containers, "cluster", tmp_path)
 
     source = containers.planes["source"]

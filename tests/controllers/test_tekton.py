@@ -29,7 +29,7 @@ def federation():
 
 
 async def ended(plane, name):
-    """The condition in which a PipelineRun ended."""
+    """Return the condition in which a PipelineRun ended."""
 
     def has_ended(found):
         return condition(found, "Succeeded").get("status") in ("True", "False")
@@ -37,7 +37,7 @@ async def ended(plane, name):
     return condition(await plane.api.wait(f"{RUNS}/{name}", has_ended, LIMIT_S), "Succeeded")
 
 
-async def test_the_tasks_of_the_recipe_pass_on_what_a_sidecar_serves(federation):
+async def test_the_tekton_recipe_passes_a_sidecars_data_between_tasks(federation):
     source = federation.planes["source"]
     await source.apply(recipe("tekton"))
 
@@ -62,7 +62,7 @@ cancelled:
 """
 
 
-async def test_tasks_are_retried_stopped_in_time_and_cancelled(federation):
+async def test_tasks_can_be_retried_timed_out_and_cancelled(federation):
     source, target = federation.planes.values()
     for name, task in yaml.safe_load(TASKS).items():
         run = {

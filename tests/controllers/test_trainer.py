@@ -42,7 +42,7 @@ def source(containers):
             each.close()
 
 
-async def test_the_processes_of_the_recipe_compute_their_sum(source):
+async def test_the_trainer_recipe_computes_its_sum_in_another_cluster(source):
     await source.apply(recipe("trainer"))
 
     def is_complete(found):

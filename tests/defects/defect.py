@@ -1,8 +1,8 @@
-"""A deliberate defect: a line or two of mcs that are changed while a test runs.
+"""Planted defects, each of which changes a line or two of mcs while a test runs.
 
-The code object of the function is replaced, so the change is effective wherever the function was
-imported; also in the checkers, which share the folds and decisions of mcs. If the changed line no
-longer exists in mcs, that is an error.
+The function's code object is replaced, so the change applies wherever the function was imported.
+This includes the checkers, which share the fold and decision code of mcs. It is an error if the
+line to change is not in mcs.
 """
 
 import __future__
@@ -15,7 +15,7 @@ import pytest
 
 
 class Edit(NamedTuple):
-    """Replace ``old`` by ``new`` in ``function`` (or a property)."""
+    """Replace `old` by `new` in `function` (or a property)."""
 
     function: object
     old: str
@@ -23,9 +23,11 @@ class Edit(NamedTuple):
 
 
 class Defect(NamedTuple):
-    """``what``: a description; ``caught_by``: the invariants that a run with this defect may
-    violate, or ``crash`` (a process ends by an unexpected error), or ``determinism`` (a seed runs
-    differently in two processes).
+    """A planted defect with its description, `what`.
+
+    `caught_by` lists the invariants that a run with this defect may violate. It may also contain
+    `crash` for an unexpected error in a process, or `determinism` if one seed runs differently in
+    two processes.
     """
 
     what: str
@@ -41,8 +43,9 @@ class Defect(NamedTuple):
     def switched_on(self):
         changes = {}
         for edit in self.edits:
-            function = getattr(edit.function, "fget", edit.function)  # a property's
-            function = getattr(function, "__func__", function)  # a class method's
+            # Unwrap a property or a class method.
+            function = getattr(edit.function, "fget", edit.function)
+            function = getattr(function, "__func__", function)
             changes.setdefault(function, []).append(edit)
         with pytest.MonkeyPatch.context() as patch:
             for function, edits in changes.items():
@@ -51,14 +54,15 @@ class Defect(NamedTuple):
 
 
 def _edited(function, edits):
-    """The code of ``function`` with these edits."""
+    """Return the code of `function` with these edits."""
     source = inspect.getsource(function)
     for edit in edits:
         count = source.count(edit.old)
         assert count == 1, f"{function.__qualname__} has {count} times {edit.old!r}"
         source = source.replace(edit.old, edit.new)
     if source[0].isspace():
-        source = f"class _:\n{source}"  # a method is indented
+        # The source of a method is indented, so it needs a class around it to compile.
+        source = f"class _:\n{source}"
     flags = __future__.annotations.compiler_flag
     code = compile(source, function.__code__.co_filename, "exec", flags, dont_inherit=True)
     while code.co_name != function.__name__:

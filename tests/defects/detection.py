@@ -1,7 +1,7 @@
 """Finds a seed that catches each defect.
 
-``python -m tests.defects.detection [NAME…]`` searches from the first seed on, for all defects or
-these, and records the results. ``… run NAME SEED`` prints the result of one run.
+`python -m tests.defects.detection [NAME…]` searches from the first seed on, for all defects or
+these, and records the results. `… run NAME SEED` prints the result of one run.
 """
 
 import json
@@ -34,13 +34,13 @@ class Catch(NamedTuple):
 
 
 def found():
-    """The recorded catches."""
+    """Return the recorded catches."""
     entries = json.loads(FOUND.read_text()) if FOUND.exists() else {}
     return {name: Catch(*entry) for name, entry in entries.items()}
 
 
 def caught(defect, seed):
-    """The invariant that a run of ``seed`` with the defect violates, or nothing."""
+    """Run `seed` with the defect, and return the violated invariant, or "" if there is none."""
     if "determinism" in defect.caught_by:
         runs = {_in_process(defect.what, seed, hashes) for hashes in ("1", "4")}
         return "determinism" if len(runs) > 1 else ""
@@ -52,7 +52,7 @@ def caught(defect, seed):
 
 
 def first_catch(name, seeds=range(1, BUDGET + 1)):
-    """The first of the seeds that catches a defect, or None."""
+    """Return the first of the seeds that catches a defect, or None."""
     for seed in seeds:
         if invariant := caught(DEFECTS[name], seed):
             return Catch(seed, invariant)
@@ -60,7 +60,7 @@ def first_catch(name, seeds=range(1, BUDGET + 1)):
 
 
 def _in_process(name, seed, hashes):
-    """The result of a run in another process, in which strings have other hashes."""
+    """Return the result of a run in another process, in which strings have other hashes."""
     command = [sys.executable, "-m", "tests.defects.detection", "run", name, str(seed)]
     environment = {**os.environ, "PYTHONHASHSEED": hashes}
     root = Path(__file__).parents[2]

@@ -1,4 +1,4 @@
-"""Defects in what is done to clusters: pods created, bound, shown, deleted, let go."""
+"""Defects in how agents create, bind, update, delete and release pods."""
 
 from mcs.agent.copies.copy_collector import CopyCollector
 from mcs.agent.executor.creations import DelegateCreator

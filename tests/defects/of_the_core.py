@@ -1,4 +1,4 @@
-"""Defects in folding and deciding; the checkers that replay the log have them, too."""
+"""Defects in folding and deciding, which also affect the checkers that replay the log."""
 
 from mcs.decisions import (
     cycle,

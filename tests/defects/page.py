@@ -1,4 +1,4 @@
-"""Updates the table of planted defects in docs/tests.md: ``python -m tests.defects.page``."""
+"""Updates the table of planted defects in docs/tests.md: `python -m tests.defects.page`."""
 
 import re
 from pathlib import Path
@@ -20,7 +20,7 @@ TEXT = (
 
 
 def section():
-    """The whole section."""
+    """Return the whole section."""
     catches = found()
     rows = []
     for name, defect in DEFECTS.items():
@@ -30,7 +30,7 @@ def section():
 
 
 def _updated(page):
-    """The page with the current section."""
+    """Return the page with the current section."""
     before, _, rest = page.partition(TITLE)
     after = re.search(r"^## ", rest, re.MULTILINE)
     tail = "\n" + rest[after.start() :] if after else ""

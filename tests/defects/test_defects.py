@@ -14,7 +14,7 @@ FOUND = found()
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", DEFECTS)
-def test_the_simulator_catches(name):
+def test_the_simulator_catches_each_planted_defect(name):
     """The recorded seed is tried first; if the simulator has changed, another one may catch it."""
     defect = DEFECTS[name]
     seeds = [FOUND[name].seed] if name in FOUND else []
@@ -24,7 +24,7 @@ def test_the_simulator_catches(name):
 
 
 def test_seeds_that_catch_defects_succeed_without_them():
-    """``tests/seeds`` runs all seeds up to its own number, without defects."""
+    """`tests/seeds` runs all seeds up to its own number, without defects."""
     assert max(catch.seed for catch in FOUND.values()) < SEEDS
 
 
@@ -54,8 +54,8 @@ def test_every_invariant_has_a_defect():
     assert named == documented | {"crash", "determinism"}
 
 
-def test_the_page_has_the_current_table():
-    """``python -m tests.defects.page`` writes it."""
+def test_the_documented_table_of_defects_is_current():
+    """`python -m tests.defects.page` updates the table."""
     assert section() in PAGE.read_text()
 
 

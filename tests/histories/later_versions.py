@@ -1,4 +1,4 @@
-"""This version of mcs with raised numbers, as a later one has them."""
+"""Helpers that simulate a later version of mcs by raising its schema or rules number."""
 
 import importlib
 import pkgutil
@@ -9,7 +9,8 @@ import mcs
 
 def raise_number(monkeypatch, name, by):
     """Raise RULES or SCHEMA in every module that has it."""
-    # All at once: a module that is imported later would keep the raised number for other tests.
+    # Import every module first. One that is imported later would keep the raised number for other
+    # tests.
     for module in pkgutil.walk_packages(mcs.__path__, "mcs."):
         if not module.name.endswith("__main__"):
             importlib.import_module(module.name)

@@ -1,12 +1,17 @@
-"""Records the history of today's schema, and the states that today's rules fold from each history.
+"""Records a history with the current schema, and the states that the current rules fold.
 
-    python -m tests.histories.record            the state digests of today's RULES, where missing
-    python -m tests.histories.record --history  the history of today's SCHEMA and RULES, too
+To record the missing state digests for the current `RULES`, run:
 
-A committed history is never rewritten: it represents the logs that users have. A new schema gets a
-new file; add its new events to ``story`` below. New rules get one too, since a cycle can be derived
-again only by the rules that decided it, and a new file of states beside each history. Each history
-has a file of snapshots, one of each cycle, as the version that recorded it wrote them.
+    python -m tests.histories.record
+
+To also record the history for the current `SCHEMA` and `RULES`, add `--history`.
+
+A committed history is never rewritten, because it represents the logs that users have. A new schema
+gets a new history, so add its new events to `story` below. New rules get a new history too, because
+a cycle can be recomputed only with the rules that decided it. They also get a new file of states
+beside each history.
+
+Each history has a file with one snapshot per cycle, written by the version that recorded it.
 """
 
 import base64
@@ -63,7 +68,8 @@ class Recording(World):
     """A world that also records when each decision was stored."""
 
     def __init__(self, policy=None):
-        self.log = []  # (stream, Stored), as they were stored
+        # This holds a (stream, Stored) pair for each message, in the order of storage.
+        self.log = []
         super().__init__(policy)
 
     def store(self, subject, data):
@@ -78,7 +84,7 @@ class Recording(World):
             self.log.append((Stream.DECISIONS, Stored(sequence, subject, self.now_ns, data)))
 
     def term(self, number, policy):
-        """Another scheduler becomes active, with this policy."""
+        """Start the term of another scheduler, with this policy."""
         events = (
             SchedulerClaimed(term=number, id=f"claim-{number}", version="test"),
             PolicyActivated(rules=RULES, schema=SCHEMA, version="test", policy=policy),
@@ -98,12 +104,12 @@ class Recording(World):
         self.delegates(target, "c1", DelegateGone(end=end, **said))
 
     def read(self):
-        """The position of the last decision, for heartbeats."""
+        """Return the position of the last decision, for heartbeats."""
         return LogPosition(sequence=self.state.decided.sequence, digest=self.state.decided.digest)
 
 
 def story():
-    """Every kind of event, in the life of one federation."""
+    """Write a history of one federation that contains every kind of event."""
     world = Recording(Policy(cycle_frames=3))
     _join_and_place(world)
     _run_and_end(world)
@@ -151,14 +157,15 @@ def _join_and_place(world):
         proxy("u8", cpu=9000, group=Group(name="g", size=2, spread=True)),
         proxy("u11", problem="unreadable annotation"),
     )
-    for _ in range(4):  # three frames a cycle: the rest is decided in the next one
+    # A cycle has at most three frames here, so the rest is decided in the following cycles.
+    for _ in range(4):
         world.cycle()
     world.proxies("c1", proxy("u4"))
     world.cycle()
 
 
 def _compact(world):
-    """A day later the scheduler restates what is still needed."""
+    """Advance by a day, so that the scheduler compacts the log."""
     world.tick(90_000)
     while not world.state.compaction.completed:
         assert world.cycle()
@@ -171,7 +178,7 @@ def _change(world):
 
 
 def _grow(world):
-    """A pod waits for a new node, in vain; another one gets it."""
+    """Let one pod wait in vain for a scale-up, and another pod get its new node."""
     asked = {"cpu": 1000, "tpu": 4}
     world.proxies("c1", proxy("t1", requests=asked), proxy("t2", requests=asked))
     world.cycle()
@@ -182,7 +189,7 @@ def _grow(world):
 
 
 def _make_room(world):
-    """An urgent pod goes where a less important one has to leave."""
+    """Place a high-priority pod by preempting a lower-priority pod."""
     world.capacity("c2", node("n9", cpu=500, labels={"zone": "z"}), pod("p9", "n9", 400))
     now = Dependency(kind="PriorityClass", name="now")
     world.capacity("c2", ObjectObserved(kind=now.kind, name=now.name, value="1000"))
@@ -217,7 +224,8 @@ def _run_and_end(world):
     world.cycle()
     world.gone("u1")
     world.delegates(u2.target, "c1", delegate("u2.1", node=u2.node, deleting=True))
-    world.cycle()  # its delegate is deleted by others: evicted
+    # The delegate was deleted by someone else, so its proxy is evicted.
+    world.cycle()
     world.proxies("c1", deleted("u2"))
     world.ended("u2.1", u2.target, End.DELETED)
     world.cycle()
@@ -234,7 +242,8 @@ def _fail_and_mend(world):
     world.delegates("c2", "c1", rejected)
     world.cycle()
     world.store("mcs.obs.c2.capacity", b"\xff not JSON")
-    world.store("mcs.obs.c1.capacity", world.observations[-2][3])  # another's subject
+    # This frame is on another cluster's subject.
+    world.store("mcs.obs.c1.capacity", world.observations[-2][3])
     last, previous = world.channels["c2", subjects.CAPACITY]
     newer = (
         f'{{"schema":{SCHEMA + 1},"cluster":"c2","epoch":{world.epochs["c2"]},"channel":"capacity",'
@@ -246,13 +255,16 @@ def _fail_and_mend(world):
     world.capacity("c2", PodGone(uid="p1"))
     world.cycle()
     number = world.channels["c1", subjects.CAPACITY][0] + 3
-    world.observe("c1", subjects.CAPACITY, pod("p2", "n1", 100), number=number)  # a gap
+    # This frame leaves a gap in the numbering.
+    world.observe("c1", subjects.CAPACITY, pod("p2", "n1", 100), number=number)
     world.cycle()
     world.resync("c1", subjects.CAPACITY, node("n1", cpu=600), pod("p2", "n1", 100))
     _, subject, _, data = world.observations[-1]
-    world.store(subject, data)  # sent twice
+    # This frame is a duplicate.
+    world.store(subject, data)
     world.cycle()
-    world.join("c1", id="another", uid="another-cluster")  # a stranger, under a known name
+    # A different cluster joins under a known name.
+    world.join("c1", id="another", uid="another-cluster")
     member = world.state.membership.members["c1"]
     world.epochs["c1"] = member.epoch
     for name, channel in member.channels.items():
@@ -261,7 +273,8 @@ def _fail_and_mend(world):
 
 def _lose_and_remove(world):
     world.command(id="1", verb=Verb.CORDON, cluster="c1", by="alice")
-    world.command(id="1", verb=Verb.UNCORDON, cluster="c1", by="alice")  # same id: ignored
+    # This command repeats an id, so it is ignored.
+    world.command(id="1", verb=Verb.UNCORDON, cluster="c1", by="alice")
     world.command(id="2", verb=Verb.UNCORDON, cluster="c1", by="alice")
     world.proxies("c1", proxy("u11", cpu=10), proxy("u12", cpu=10, pinned_to="c2"))
     world.cycle()
@@ -271,7 +284,8 @@ def _lose_and_remove(world):
         world.tick(4)
         for name in ("c1", "c2", "c4"):
             world.heartbeat(name, decision=world.read())
-        world.cycle()  # c3 is silent; u11 found no node
+        # c3 is unresponsive, and u11 has found no node.
+        world.cycle()
     world.ended("u11.1", u11.target, End.NEVER_CREATED)
     world.cycle()
     world.observe("c4", subjects.CLUSTER, ClusterLeft(reason="stopped"))
@@ -295,7 +309,8 @@ def _lose_and_remove(world):
     world.cycle()
     world.command(id="5", verb=Verb.REMOVE, cluster="c2", by="bob")
     world.cycle()
-    world.join("c2", node("n1", cpu=1000), id="at once")  # before anything was released
+    # c2 rejoins before any of its proxies was released.
+    world.join("c2", node("n1", cpu=1000), id="at once")
     world.proxies("c1", proxy("u14", pinned_to="c2"))
     world.cycle()
     said = {"placement": "u14.1", "namespace": "default", "name": "d"}
@@ -304,7 +319,7 @@ def _lose_and_remove(world):
 
 
 def _leave_home(world):
-    """Two pods run in their own cluster themselves, until one of them finds no node there."""
+    """Place two pods locally, and move the one that finds no node to another cluster."""
     world.proxies(
         "c1",
         VirtualNodeObserved(target="c2", cordoned=True),
@@ -315,7 +330,8 @@ def _leave_home(world):
     world.proxies("c1", VirtualNodeObserved(target="c2"))
     running = delegate("u15.1", node="n1", phase=Phase.RUNNING)
     world.delegates("c1", "c1", running, delegate("u16.1", problem="0/1 nodes"))
-    for _ in range(6):  # c2 is tried again after a while
+    # c2 is retried after its back-off.
+    for _ in range(6):
         world.tick(4)
         for name in ("c1", "c2"):
             world.heartbeat(name, decision=world.read())
@@ -326,8 +342,9 @@ def _leave_home(world):
 
 
 def fold(history, before_cycle=None, state=None):
-    """A state folded from a history in its order, from the beginning or from ``state`` on;
-    ``before_cycle(state, stored, frame)`` sees it as each cycle was decided.
+    """Fold a history into a new state, or continue from `state`.
+
+    `before_cycle(state, stored, frame)` is called with the state in which each cycle was decided.
     """
     state = state or State()
     folded = {
@@ -349,21 +366,21 @@ def fold(history, before_cycle=None, state=None):
 
 
 def states(history):
-    """The digest of the state in which each cycle was decided, and of the last one."""
+    """Return the digest of the state in which each cycle was decided, and of the last one."""
     digests = {}
     state = fold(history, lambda s, _, frame: digests.update({str(frame.cycle): s.digest()}))
     return digests | {"end": state.digest()}
 
 
 def snapshots(history):
-    """A snapshot of the state in which each cycle was decided, two lines each."""
+    """Return a snapshot of the state in which each cycle was decided, two lines each."""
     packed = []
     fold(history, lambda state, _, __: packed.append(pack(state, {}, taken_s=0)))
     return b"\n".join(packed)
 
 
 def lines(log):
-    """A log as text, one message a line; data that is not UTF-8 in base64."""
+    """Format a log as one message per line, with base64 for data that is not UTF-8."""
     for stream, stored in log:
         try:
             data = {"data": stored.data.decode()}
@@ -381,7 +398,7 @@ def lines(log):
 
 
 def read(path):
-    """A recorded history: (stream, message, its digest when it was recorded)."""
+    """Return the stream, message and recorded digest for each message of a history."""
     for line in path.read_text().splitlines():
         message = json.loads(line)
         data = message["data"].encode() if "data" in message else None
@@ -395,12 +412,12 @@ def read(path):
 
 
 def histories():
-    """All histories, oldest first."""
+    """Return all histories, oldest first."""
     return sorted(FOLDER.glob("schema-*.jsonl"), key=numbers)
 
 
 def numbers(path):
-    """Schema and rules of a history, from its first claim."""
+    """Return the schema and rules numbers of a history, from its first claim."""
     claim = next(stored for stream, stored, _ in read(path) if stream is Stream.DECISIONS)
     frame, _ = codec.decode_decision(claim.subject, claim.data)
     (policy,) = (event for event in frame.events if isinstance(event, PolicyActivated))
@@ -408,12 +425,12 @@ def numbers(path):
 
 
 def states_of(path, rules=RULES):
-    """The file of the states that these rules fold from a history."""
+    """Return the file of the states that these rules fold from a history."""
     return path.with_name(f"{path.stem}.rules-{rules}.json")
 
 
 def snapshots_of(path):
-    """The file of a history's snapshots."""
+    """Return the file of a history's snapshots."""
     return path.with_suffix(".snapshots.gz")
 
 

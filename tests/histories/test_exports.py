@@ -1,7 +1,7 @@
-"""Exports of released versions open whole in every later one, and show what they showed then.
+"""Every later version reads the exports of released versions and shows the same content.
 
-``exports/<commit>`` has logs that ``mcs export`` of that commit wrote. Beside each log are the
-output of ``mcs status --json`` and a digest of all events.
+`exports/<commit>` holds logs that `mcs export` of that commit wrote. Beside each log are the output
+of `mcs status --json` and a digest of all events.
 """
 
 import hashlib
@@ -34,7 +34,7 @@ def run(*words):
 
 
 def holds(new, old):
-    """Whether JSON has everything that older JSON has; it may have more fields."""
+    """Return whether the JSON contains all of the older JSON. It may have more fields."""
     if isinstance(old, dict):
         return isinstance(new, dict) and all(k in new and holds(new[k], old[k]) for k in old)
     if isinstance(old, list):
@@ -44,7 +44,7 @@ def holds(new, old):
 
 @every
 @pytest.mark.parametrize(("name", "by"), [("RULES", 0), ("RULES", 1), ("RULES", 2), ("SCHEMA", 10)])
-def test_an_export_shows_in_every_later_version_what_it_showed(export, name, by, monkeypatch):
+def test_an_old_export_shows_the_same_status_as_when_it_was_written(export, name, by, monkeypatch):
     raise_number(monkeypatch, name, by)
 
     before = json.loads(export.with_name(f"{export.name}.status.json").read_text())
@@ -57,7 +57,7 @@ def test_an_export_shows_in_every_later_version_what_it_showed(export, name, by,
 
 
 @every
-def test_every_event_of_an_export_reads_as_it_did(export):
+def test_every_event_of_an_old_export_decodes_unchanged(export):
     digest = hashlib.sha256()
     for line in run("log", "--json", "--all", "--log", str(export)).stdout.splitlines():
         one = json.loads(line)
@@ -91,15 +91,16 @@ def test_the_first_commit_of_each_format_is_documented(stored, newest):
     assert re.findall(r"(\d+): [0-9a-f]{7}\b", row) == [str(n) for n in range(1, newest + 1)]
 
 
-def test_an_interrupted_export_is_neither_whole_nor_changed(tmp_path, caplog):
-    """A full disk may leave the observations, and none of the decisions that they name."""
+def test_an_interrupted_export_is_reported_as_incomplete_not_as_tampered(tmp_path, caplog):
+    """A full disk may leave the observations without the decisions that they refer to."""
     whole = EXPORTS[NAMES.index("5ecdc32-whole")]
     shutil.copytree(whole, tmp_path / "log")
     path = tmp_path / "log" / "manifest.json"
     manifest = json.loads(path.read_text())
     manifest["ends"] = {name: each["last"] for name, each in manifest["streams"].items()}
     path.write_text(json.dumps(manifest | {"version": 2}))
-    assert run("verify", "--log", str(tmp_path / "log")).exit_code in {0, 8}  # 8: of older rules
+    # Exit code 8 means that the log was decided by older rules.
+    assert run("verify", "--log", str(tmp_path / "log")).exit_code in {0, 8}
     assert not caplog.text
 
     manifest["checkpoint"] = ""

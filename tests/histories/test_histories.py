@@ -40,7 +40,7 @@ def log(path):
 
 
 def decoded(path):
-    """Each readable frame with its stream, its message, and what of it is not known."""
+    """Yield each readable frame with its stream, its message and its unknown parts."""
     for stream, stored in log(path):
         decode = codec.decode_decision if stream is Stream.DECISIONS else codec.decode_observation
         try:
@@ -55,13 +55,13 @@ def test_every_schema_has_a_history():
     assert not missing, f"record the history of schema {SCHEMA}: {HOW} --history"
 
 
-def test_what_todays_rules_decide_has_a_history():
+def test_the_current_rules_have_a_history():
     found = {numbers(path) for path in HISTORIES}
     assert (SCHEMA, RULES) in found, f"record it: {HOW} --history"
 
 
 @every
-def test_it_is_whole_and_each_frame_has_the_digest_it_had(path):
+def test_a_history_is_complete_and_each_frame_keeps_its_recorded_digest(path):
     last = dict.fromkeys(Stream, 0)
     for stream, stored, known in read(path):
         assert stored.sequence == last[stream] + 1
@@ -71,7 +71,7 @@ def test_it_is_whole_and_each_frame_has_the_digest_it_had(path):
 
 
 @every
-def test_frames_of_todays_schema_are_written_again_byte_for_byte(path):
+def test_frames_of_the_current_schema_are_reencoded_byte_for_byte(path):
     again = [
         codec.encode(frame) == stored.data
         for _, stored, frame, unknown in decoded(path)
@@ -83,7 +83,7 @@ def test_frames_of_todays_schema_are_written_again_byte_for_byte(path):
 
 
 @every
-def test_the_states_are_those_that_todays_rules_folded_when_they_were_recorded(path):
+def test_folding_a_history_gives_the_recorded_states(path):
     recorded = states_of(path)
     assert recorded.exists(), (
         f"nothing is recorded of what rules {RULES} fold from {path.name}: {HOW}, and commit "
@@ -122,7 +122,7 @@ def test_every_cycle_of_the_current_rules_is_derived_again_byte_for_byte_i4(path
 
 
 @every
-async def test_it_is_clean_and_derivable_where_its_rules_are_todays(path):
+async def test_every_history_verifies_and_is_recomputed_if_it_has_the_current_rules(path):
     history = log(path)
     streams = ([each for name, each in history if name is stream] for stream in Stream)
 
@@ -135,7 +135,7 @@ async def test_it_is_clean_and_derivable_where_its_rules_are_todays(path):
 
 
 @every
-def test_the_snapshots_of_its_version_are_read_by_every_later_one(path):
+def test_snapshots_of_every_earlier_version_can_be_read(path):
     """A trimmed log begins with such a snapshot, however old its version is."""
     history = log(path)
     lines = gzip.decompress(snapshots_of(path).read_bytes()).split(b"\n")

@@ -28,7 +28,7 @@ DOUBTED = {"type": "placement.doubted", "placement": "u1.1"}
 
 
 def wider(value):
-    """JSON with more fields in every object that may have them."""
+    """Return the JSON with an unknown field added to every object that allows one."""
     if isinstance(value, list):
         return [wider(item) for item in value]
     if not isinstance(value, dict):
@@ -42,7 +42,7 @@ def wider(value):
 
 
 def _is_map(key, item):
-    """Labels of a node are a map, those of a term a list of parts."""
+    """Return whether a field is a map. A node's labels are a map, but a term's are a list."""
     return key == "labels" and isinstance(item, dict)
 
 
@@ -85,9 +85,11 @@ class Newer:
         more = self._more[stream]
         frame["events"] = [*([more] if more else []), *[wider(each) for each in frame["events"]]]
         if more and frame["events"][1:] and "started" in str(frame["events"][1].get("type")):
-            frame["events"].append(frame["events"].pop(0))  # a resync's mark stands first
+            # Keep the marker of a resync first in its frame.
+            frame["events"].append(frame["events"].pop(0))
         if more and frame["events"][1:] and frame["events"][1].get("type") == "cluster.joined":
-            frame["events"].append(frame["events"].pop(0))  # and so does a join
+            # Keep a join first in its frame, too.
+            frame["events"].append(frame["events"].pop(0))
         return json.dumps(frame | NEW, separators=(",", ":")).encode()
 
     def broker(self):
@@ -103,7 +105,7 @@ def history():
 
 
 def facts(state):
-    """What was understood; members hold digests of messages, which differ."""
+    """Return the comparable parts of a state, without the message digests that members hold."""
     members = {
         name: (member.epoch, member.uid, member.lost, member.removed, member.cordons, member.roles)
         for name, member in state.membership.members.items()
@@ -128,7 +130,7 @@ def test_a_tag_of_a_newer_version_is_skipped_and_the_rest_of_its_frame_folded(hi
     assert skipped.subject.startswith("mcs.obs.")
 
 
-async def test_the_chains_hold_over_what_is_not_understood(history):
+async def test_digest_chains_stay_valid_across_unknown_events(history):
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     reading = MergedStreams(newer.broker().connect(), State(), strict=True)
     await reading.open()
@@ -143,7 +145,7 @@ async def test_the_chains_hold_over_what_is_not_understood(history):
 
 @pytest.mark.virtual_time
 @pytest.mark.parametrize("decision", [None, DOUBTED])
-async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so(
+async def test_a_standby_that_reads_an_unknown_decision_never_takes_over_and_logs_why(
     history, decision, caplog
 ):
     broker = Newer(history, decision=decision).broker()
@@ -170,7 +172,7 @@ async def test_a_standby_that_meets_an_unknown_decision_never_claims_and_says_so
         (PlacementLedger.for_source, "c1"),
     ],
 )
-async def test_executors_and_feedback_go_on(history, make, cluster):
+async def test_executors_and_feedback_continue_after_unknown_events(history, make, cluster):
     ledgers = []
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     for broker in Newer([]).broker(), newer.broker():
@@ -189,7 +191,7 @@ async def test_executors_and_feedback_go_on(history, make, cluster):
     assert after.decisions.last.sequence == before.decisions.last.sequence
 
 
-def test_views_show_the_rest(history):
+def test_the_formatted_log_shows_all_known_events_beside_unknown_ones(history):
     newer = Newer(history, decision=DOUBTED, observation=MELTED)
     teller, before = LogFormatter(), LogFormatter()
 

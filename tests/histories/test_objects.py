@@ -1,7 +1,7 @@
-"""What released versions wrote into clusters and folders is understood by every later one.
+"""Later versions understand what released versions wrote into clusters and folders.
 
-``objects-<commit>.json`` has the objects of one running pod, and what the agents of that version
-reported about it: with other reports, an upgrade would change every running pod.
+`objects-<commit>.json` holds the objects of one running pod, and what that version's agents
+reported about it. If the reports differed, an upgrade would change every running pod.
 """
 
 import json
@@ -55,7 +55,7 @@ def test_agents_report_the_same_about_a_pod_of_an_earlier_version(path):
 
 
 @every
-def test_copies_and_delegate_sets_of_an_earlier_version_are_known(path):
+def test_copies_and_delegate_sets_of_an_earlier_version_are_recognized(path):
     found = objects(path)
     named = copies.decode_copies_annotation(
         found["delegate"]["metadata"]["annotations"][KEYS.copies]
@@ -92,7 +92,7 @@ FOLDERS = sorted(Path(__file__).parent.glob("credentials-*.json"))
 
 @pytest.mark.parametrize("path", FOLDERS, ids=lambda path: path.stem)
 def test_members_keep_the_credentials_of_an_earlier_version(path, tmp_path):
-    """The sample has no keys, which a folder may lack for all but the authority."""
+    """The sample has no private keys. A real folder may lack all of them except the CA's."""
     for name, text in json.loads(path.read_text()).items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)

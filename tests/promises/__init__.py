@@ -1,7 +1,7 @@
-"""What released versions offered to users and their programs: each later version offers it, too.
+"""Tests that every later version keeps the public interface of released versions.
 
-    COMMIT.json               what that commit offered (``offers``)
-    program_of_5ecdc32.py     a program as a user could have written it then
+- `COMMIT.json` describes the interface of that commit (see `offers.py`).
+- `program_of_5ecdc32.py` is a program that a user could have written for that commit.
 
-At a release: ``python -m tests.promises.offers > tests/promises/COMMIT.json``.
+At a release, run `python -m tests.promises.offers > tests/promises/COMMIT.json`.
 """

@@ -1,7 +1,7 @@
-"""What this version offers, as JSON: ``python -m tests.promises.offers``.
+"""Prints this version's public interface as JSON (`python -m tests.promises.offers`).
 
-Commands with their options; Python names with their parameters; JSON fields that commands print of
-recorded logs; exit codes; metrics; annotations and labels; Helm values.
+The interface consists of commands and their options, Python names and their parameters, the JSON
+fields that commands print, exit codes, metrics, annotations, labels and Helm values.
 """
 
 import ast
@@ -33,7 +33,7 @@ PRINTED = (
 
 
 def commands(command=mcs_group, path=""):
-    """Each command, hidden ones too, with its options and their environment variables."""
+    """Return each command, hidden ones too, with its options and their environment variables."""
     context = click.Context(command)
     options = [each for each in command.params if isinstance(each, click.Option)]
     flags = {flag for each in options for flag in (*each.opts, *each.secondary_opts)}
@@ -68,7 +68,7 @@ def defined(module):
 
 
 def parameters(value):
-    """The parameters of a function or class, required ones with an exclamation mark."""
+    """Return the parameters of a function or class, required ones with an exclamation mark."""
     try:
         found = inspect.signature(value).parameters.values()
     except (TypeError, ValueError):
@@ -81,13 +81,13 @@ def parameters(value):
 
 
 def members(value):
-    """The public methods and properties that a class defines."""
+    """Return the public methods and properties that a class defines."""
     own = vars(value).items() if inspect.isclass(value) else ()
     return [name for name, of in own if name[0] != "_" and (callable(of) or type(of) is property)]
 
 
 def python():
-    """``module:name`` of each public name and ``module:name.member``, with their parameters."""
+    """Return the parameters of each public `module:name` and `module:name.member`."""
     found = {}
     for module in modules():
         for name in defined(module):
@@ -99,7 +99,7 @@ def python():
 
 
 def fields(value, path=""):
-    """The paths of all fields in JSON."""
+    """Return the paths of all fields in JSON."""
     if isinstance(value, list):
         return set().union(*(fields(each, f"{path}[]") for each in value))
     if not isinstance(value, dict):
@@ -108,7 +108,7 @@ def fields(value, path=""):
 
 
 def printed():
-    """The fields of what commands print with ``--json`` about recorded logs."""
+    """Return the fields of what commands print with `--json` about recorded logs."""
     found = {}
     for words, log in PRINTED:
         arguments = [*words.split(), "--json", "--log", str(LOGS / log)]
@@ -119,7 +119,7 @@ def printed():
 
 
 def exit_codes():
-    """The exit code of each error."""
+    """Return the exit code of each error."""
     kinds = [each for each in vars(errors).values() if inspect.isclass(each)]
     return {each.__name__: exit_code(each.__new__(each)) for each in kinds}
 
@@ -132,7 +132,7 @@ def metrics():
 
 
 def keys():
-    """Annotations, labels and finalizers."""
+    """Return the keys of all annotations, labels and finalizers."""
     own = names.Keys()
     found = {
         getattr(own, name) for name, of in vars(names.Keys).items() if isinstance(of, property)
@@ -144,7 +144,7 @@ def keys():
 
 
 def helm_values():
-    """The paths of all values of the charts."""
+    """Return the paths of all values of the charts."""
 
     def paths(schema, path):
         yield path
@@ -156,7 +156,7 @@ def helm_values():
 
 
 def offers():
-    """Everything."""
+    """Return the whole public interface of this version."""
     return {
         "commands": commands(),
         "python": python(),

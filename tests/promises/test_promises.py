@@ -1,4 +1,4 @@
-"""What worked with a released version works with this one."""
+"""Everything that worked with a released version still works with this version."""
 
 import json
 import pkgutil
@@ -27,13 +27,13 @@ def promised(release, kind):
 
 @every
 @pytest.mark.parametrize("kind", ["keys", "helm_values"])
-def test_no_name_is_gone(release, kind):
+def test_no_promised_name_was_removed(release, kind):
     assert set(promised(release, kind)) - set(now()[kind]) == set()
 
 
 @every
 @pytest.mark.parametrize("kind", ["commands", "printed", "metrics"])
-def test_no_option_field_or_label_is_gone(release, kind):
+def test_no_promised_option_field_or_label_was_removed(release, kind):
     gone = {
         name: set(parts) - set(now()[kind].get(name, ()))
         for name, parts in promised(release, kind).items()
@@ -44,7 +44,7 @@ def test_no_option_field_or_label_is_gone(release, kind):
 
 
 @every
-def test_exit_codes_mean_what_they_meant(release):
+def test_exit_codes_keep_their_meaning(release):
     assert promised(release, "exit_codes").items() <= now()["exit_codes"].items()
 
 
@@ -67,7 +67,7 @@ def test_every_python_name_can_be_imported_and_called_as_before(release):
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda path: path.stem)
-def test_a_users_program_runs(program):
+def test_a_program_written_for_a_released_version_still_runs(program):
     environment = {"PYTHONPATH": str(offers.ROOT), "PYTHONWARNINGS": "error"}
     done = subprocess.run(
         [sys.executable, program], env=environment, capture_output=True, text=True, check=False

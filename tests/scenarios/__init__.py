@@ -1,6 +1,6 @@
 """Golden files: inputs to a small federation, and every event and API call that follows.
 
-A file ``<name>.txt`` has blocks: comments (``#``), inputs, a line ``----``, and the output until
+A file `<name>.txt` has blocks: comments (`#`), inputs, a line `----`, and the output until
 nothing happened for three seconds:
 
      0s  obs c1.proxy         an observation, as stored under mcs.obs.c1.proxy
@@ -14,7 +14,7 @@ the capacity of virtual nodes are left out, as are the actions of users, kubelet
 kube-schedulers: only what mcs observes of them appears.
 
 The services run unchanged over the in-memory adapters, on virtual time, so each run of a file gives
-the same text. ``interpreter.py`` has the sentences that are allowed as inputs.
+the same text. `interpreter.py` has the sentences that are allowed as inputs.
 
     pytest tests/scenarios              compares
     pytest tests/scenarios --rewrite    writes the current output; review it with git diff

@@ -1,6 +1,6 @@
-"""The connections of a process: requests take a moment, are recorded, and fail when it is dead.
+"""Connections that delay and record a process's requests, and fail once it is killed.
 
-Because requests take time, the recorded order is that of cause and effect.
+Because requests take time, causes are always recorded before their effects.
 """
 
 import asyncio
@@ -22,14 +22,17 @@ LOG_S = 0.001
 
 
 class Instance:
-    """One instance of a process; after ``kill`` its clean-up has no effect."""
+    """One run of a process. After `kill`, its clean-up has no effect."""
 
     def __init__(self, name, record):
         self.name, self.record = name, record
         self.dead = False
-        self.at_create = None  # called once a pod was created, before the answer
-        self.at_append = None  # (text in the frame, fate, whether it dies then)
-        self.connections = ()  # cut when it is killed
+        # This hook is called after a pod was created, before the response.
+        self.at_create = None
+        # This fault is (text in the frame, outcome of the append, whether the process dies).
+        self.at_append = None
+        # These connections are closed when the process is killed.
+        self.connections = ()
 
     def kill(self):
         self.dead = True
@@ -43,15 +46,19 @@ class Instance:
 
 
 class LogConnection:
-    """``EventLog`` and ``Requests`` over a connection of its own."""
+    """`EventLog` and `Requests` over a connection of its own."""
 
     def __init__(self, broker, instance):
         self.connection = broker.connect()
         self._instance = instance
-        self._garbled = None  # a channel
-        self._adds = {}  # by channel: tags of unknown events
-        self._digests = {}  # by channel, of changed frames
-        self._written = {}  # by sequence: the original bytes of changed observations
+        # The next frame of this channel is made unreadable.
+        self._garbled = None
+        # These are the tags of unknown events to add, by channel.
+        self._adds = {}
+        # These are the digests of changed frames, by channel.
+        self._digests = {}
+        # These are the original bytes of changed observations, by sequence.
+        self._written = {}
 
     def garble(self, channel):
         """Make the next frame of a channel unreadable."""
@@ -104,7 +111,8 @@ class LogConnection:
     async def ask(self, subject, data=b"", *, timeout_s=2.0):
         self._instance.check()
         _, _, asked, asker, what = subject.split(".")
-        plain = what == "resync"  # all others are sealed
+        # All other requests are encrypted.
+        plain = what == "resync"
         about = f"{asker} asks for {what}{f' of {data.decode()}' if plain else ''}"
         try:
             answer = await self.connection.ask(subject, data, timeout_s=timeout_s)
@@ -145,7 +153,7 @@ class LogConnection:
 
 
 class ClusterConnection(Intercepted):
-    """``ports.Cluster``; records its writes."""
+    """A `ports.Cluster` that records its writes."""
 
     def __init__(self, cluster, instance):
         super().__init__(cluster)
@@ -195,7 +203,7 @@ class ClusterConnection(Intercepted):
 
 
 def _description(call):
-    """A write in a few words."""
+    """Describe a write to the API server in a few words."""
     (kind, *rest), options = call.arguments, call.options
     namespace, subresource = options.get("namespace", ""), options.get("subresource", "")
     match call.method:

@@ -1,4 +1,4 @@
-"""Short descriptions of events, writes and pods; None for regular signs of life."""
+"""Short descriptions of events, writes and pods. Periodic heartbeats are described as None."""
 
 import msgspec
 
@@ -49,7 +49,10 @@ RESYNCS = (ResyncStarted, ResyncCompleted)
 
 
 def event_text(event, names, *, resyncs=False):
-    """An event; ``names`` remembers pods by uid. ``resyncs``: also their begin and end."""
+    """Describe an event, and the start and end of a resync only if `resyncs` is true.
+
+    `names` caches the names of pods by uid.
+    """
     if isinstance(event, NOISE) or (isinstance(event, RESYNCS) and not resyncs):
         return None
     if hasattr(event, "namespace"):
@@ -59,7 +62,7 @@ def event_text(event, names, *, resyncs=False):
 
 
 def _observed(event, names):
-    """The content of an observation."""
+    """Return the content of an observation."""
     parts = ()
     match event:
         case ClusterJoined():
@@ -105,7 +108,7 @@ def _observed(event, names):
 
 
 def _decided(event):
-    """The content of a decision, or of a short event."""
+    """Return the content of a decision, or of a short event."""
     parts = (getattr(event, "cluster", "") or (_named(event) if hasattr(event, "name") else ""),)
     match event:
         case SchedulerClaimed():
@@ -178,7 +181,7 @@ def _delegate(event):
 
 
 def _containers(status):
-    """``main running`` …, in the order of their start."""
+    """Describe each container's state, such as `main running`, in start order."""
     groups = ("initContainerStatuses", "containerStatuses")
     found = [item for group in groups for item in status.get(group) or ()]
     return [f"{item['name']} {_state(item['state'])}" for item in found if "name" in item]
@@ -195,7 +198,7 @@ def _state(state):
 
 
 def write_text(verb, kind, namespace, name, subresource, body):
-    """A write to an API server."""
+    """Return a write to an API server."""
     path = f"{namespace}/{name}" if namespace else name
     word = f"{verb} {kind.name.lower()} {path}"
     if kind is LEASES or (kind is NODES and subresource and "conditions" not in body["status"]):
@@ -215,7 +218,8 @@ def write_text(verb, kind, namespace, name, subresource, body):
     if verb == "patch" and kind is NODES:
         found = body.get("status") or body.get("metadata") or body.get("spec") or {}
         parts = _conditions(found) if subresource else sorted(found)
-        return f"{word}: {parts[0]}"  # the other conditions follow Ready
+        # The other conditions change together with Ready.
+        return f"{word}: {parts[0]}"
     return word
 
 
@@ -247,7 +251,7 @@ def _conditions(status):
 
 
 def pod_text(found):
-    """A pod as its user sees it."""
+    """Return a pod as its user sees it."""
     status = msgspec.to_builtins(found["status"])
     metadata = found["metadata"]
     node = found["spec"].get("nodeName")

@@ -1,4 +1,4 @@
-"""The form of a scenario file: comments, inputs, ``----``, outputs, an empty line."""
+"""The form of a scenario file: comments, inputs, `----`, outputs, an empty line."""
 
 from dataclasses import dataclass, replace
 
@@ -7,7 +7,7 @@ RULE = "----"
 
 @dataclass(frozen=True)
 class Block:
-    """Inputs and their outputs; ``comments`` come first, with their empty lines."""
+    """Inputs and their outputs; `comments` come first, with their empty lines."""
 
     comments: tuple[str, ...]
     inputs: tuple[str, ...]
@@ -18,7 +18,7 @@ class Block:
 
 
 def parse(text):
-    """The blocks of a file. Raises ValueError: inputs without a rule."""
+    """Parse a scenario file into blocks, and raise ValueError if inputs lack a `----` line."""
     blocks, comments, inputs, outputs = [], [], [], None
     for line in [*text.splitlines(), ""]:
         if outputs is not None and line:
@@ -38,6 +38,6 @@ def parse(text):
 
 
 def render(blocks):
-    """The text of a file."""
+    """Return the text of a file."""
     texts = ["\n".join((*b.comments, *b.inputs, RULE, *b.outputs)) + "\n" for b in blocks]
     return "\n".join(texts)

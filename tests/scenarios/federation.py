@@ -23,7 +23,8 @@ from mcs.testing.webhook import admission
 from tests.scenarios import descriptions
 from tests.scenarios.connections import ClusterConnection, Instance, LogConnection
 
-QUIET_S = 3.0  # a block ends after this time without a record
+# A block ends when nothing was recorded for this long.
+QUIET_S = 3.0
 BOUND_S = 900.0
 
 
@@ -34,8 +35,10 @@ class ClusterInMemory:
         self.api = MemoryCluster(name, clock)
         self.api.mutators.append(admission(Keys(), home=name))
         self.nodes = []
-        self.driven = []  # nodes with a kubelet
-        self.machines = None  # what its autoscaler can add
+        # These nodes have a kubelet.
+        self.driven = []
+        # These are the machines that the cluster's autoscaler can add.
+        self.machines = None
         self.kube_scheduler = KubeScheduler(self.api, clock)
         self._clock = clock
 
@@ -132,7 +135,7 @@ class _Cancels:
 
 
 class Federation:
-    """Clusters, processes and a broker; ``recorded``: columns of the output, with their time."""
+    """Clusters, processes and a broker. `recorded` holds the output rows with their times."""
 
     def __init__(self):
         self.clock = VirtualClock()
@@ -164,7 +167,7 @@ class Federation:
         self.recorded.append((self.clock.monotonic(), columns))
 
     def stored(self, _stream, message):
-        """See ``mcs.testing.event_log.Observer``."""
+        """Record the events of a message that the broker has stored."""
         _, word, about = message.subject.split(".", 2)
         decode = codec.decode_decision if word == "dec" else codec.decode_observation
         try:
@@ -196,7 +199,7 @@ class Federation:
         raise AssertionError(f"it never became quiet: {self.recorded[-6:]}")
 
     def forget(self, task):
-        """Ignore how the task of a killed process ended: it noticed its death in many places."""
+        """Discard the exception of a killed process's task, which can fail in many places."""
         self._tasks.remove(task)
         if not task.cancelled():
             task.exception()

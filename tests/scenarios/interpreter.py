@@ -1,6 +1,6 @@
 """Carries out the inputs of a scenario; each method has the pattern of its input.
 
-``python -m tests.scenarios.interpreter FILE…`` prints the current output.
+`python -m tests.scenarios.interpreter FILE…` prints the current output.
 """
 
 import logging
@@ -30,7 +30,7 @@ FATES = {"is lost": Fate.LOST, "gets no answer": Fate.ANSWER_LOST}
 
 
 def sentence(pattern):
-    """Register a method for an input; ``<name>`` matches a word, ``...`` the rest."""
+    """Register a method for an input; `<name>` matches a word, `...` the rest."""
     words = re.sub(r"(?<!P)<(\w+)>", r"(?P<\1>\\S+)", pattern).replace("...", r"(?P<rest>.*)")
 
     def keep(method):
@@ -49,7 +49,7 @@ class Interpreter:
         self._muted = False
 
     async def play(self, block):
-        """Carry out the inputs of a block; returns the lines of its output."""
+        """Carry out the inputs of a block, and return the lines of its output."""
         federation = self.federation
         self._muted = False
         begun = federation.clock.monotonic()
@@ -165,7 +165,7 @@ class Interpreter:
 
     @sentence(r"skipped")
     async def _parked(self):
-        """Frames and events that the active scheduler skipped."""
+        """Report the frames and events that the active scheduler skipped."""
         for name, process in self.federation.processes.items():
             if name.startswith("scheduler") and process.service.active:
                 for kind, skipped in sorted(process.service.state.skipped.items()):
@@ -235,7 +235,7 @@ class Interpreter:
 
     @sentence(r"kubelet <cluster> <pod>: <phase>(?P<rest>( \S+)*)")
     async def _kubelet(self, cluster, pod, phase, rest):
-        """``setup=exit:0 main=running helper=waiting:PodInitializing``."""
+        """Set container states, like `setup=exit:0 main=running helper=waiting:PodInitializing`."""
         namespace, name = pod.split("/")
         cluster = self._api(cluster)
         found = await cluster.read(PODS, name, namespace=namespace)
@@ -253,7 +253,7 @@ class Interpreter:
 
     @sentence(r"event <cluster> <pod>: (?P<type>Normal|Warning) (?P<reason>\w+) (?P<message>.*)")
     async def _event(self, cluster, pod, type, reason, message):
-        """A component of Kubernetes reports something about a pod."""
+        """Create an Event about a pod, as a Kubernetes component would."""
         namespace, name = pod.split("/")
         uid = (await self._api(cluster).get(PODS, name, namespace=namespace)).metadata.uid
         event = {
@@ -323,7 +323,7 @@ class Interpreter:
 
 
 def _manifest(name, options):
-    """A user's pod; removes the options that it uses."""
+    """Return a user's pod; removes the options that it uses."""
     annotations = {KEYS.elect: ""} if options.pop("elected", "yes") == "yes" else {}
     if "only" in options:
         annotations[KEYS.clustername] = options.pop("only")
@@ -346,7 +346,7 @@ def _manifest(name, options):
 
 
 def _container(name):
-    """An init container; with a ``+`` after its name, a sidecar."""
+    """Return an init container; with a `+` after its name, a sidecar."""
     sidecar = {"restartPolicy": "Always"} if name.endswith("+") else {}
     return {"name": name.rstrip("+"), "image": "busybox", **sidecar}
 
@@ -378,7 +378,7 @@ def _container_status(name, state):
 
 
 def _lines(recorded, begun):
-    """Aligned columns, with the time in seconds where it changed."""
+    """Format the output as aligned columns, and show the time only where it changes."""
     width = max((len(columns[1]) for _, columns in recorded), default=0)
     shown = None
     for at_s, (word, about, text) in recorded:
@@ -389,7 +389,7 @@ def _lines(recorded, begun):
 
 
 def play(text):
-    """A scenario with its current output. Raises AssertionError if its log is not clean."""
+    """Return a scenario with its current output. Raises AssertionError if its log is not clean."""
     blocks = dialogue.parse(text)
 
     async def scenario():
@@ -407,6 +407,7 @@ def play(text):
 
 
 if __name__ == "__main__":
-    logging.disable()  # the output is enough
+    # The scenario's output already shows everything that is logged.
+    logging.disable()
     for name in sys.argv[1:]:
         sys.stdout.write(play(Path(name).read_text()))

@@ -13,11 +13,12 @@ from tests.scenarios.interpreter import play
 
 ROOT = Path(__file__).parents[2]
 FILES = sorted(Path(__file__).parent.glob("*.txt"))
-LIVELY = {"joining", "burst", "removed", "restarted", "uncertain"}  # with many events
+# These scenarios have many events.
+LIVELY = {"joining", "burst", "removed", "restarted", "uncertain"}
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_the_output_equals_the_file(path, request):
+def test_each_scenario_gives_the_output_in_its_file(path, request):
     written = path.read_text()
 
     played = play(written)

@@ -35,7 +35,8 @@ class Live(World):
         super().__init__()
 
     def _append(self, events):
-        pass  # the schedulers decide
+        # The real schedulers decide instead.
+        pass
 
     def store(self, subject, data):
         self.queued.append((subject, data))
@@ -43,13 +44,13 @@ class Live(World):
         return self.number
 
     async def send(self):
-        """Append the queued frames. Ticks take sequences in between, see ``joins``."""
+        """Append the queued frames. Ticks use up sequences in between (see `joins`)."""
         for message in self.queued:
             await self.log.append([message])
         self.queued.clear()
 
     async def joins(self, cluster, *nodes):
-        """Like ``join``, from the sequence that the log has reached."""
+        """Join a cluster like `join`, but continue from the real log's last sequence."""
         self.number = (await self.log.info(Stream.OBSERVATIONS)).last
         self.join(cluster, *nodes)
         await self.send()
@@ -57,7 +58,7 @@ class Live(World):
 
 
 class Schedulers:
-    """Several processes of ``mcs scheduler``."""
+    """Several processes of `mcs scheduler`."""
 
     def __init__(self, folder, url, *flags):
         self.folder, self.url, self.flags = folder, url, flags
@@ -72,7 +73,7 @@ class Schedulers:
         return process
 
     async def active(self):
-        """The active scheduler; None during a takeover."""
+        """Return the active scheduler; None during a takeover."""
         found = [process for process in self.processes.values() if is_active(process)]
         return found[0] if len(found) == 1 else None
 
@@ -95,7 +96,7 @@ async def decided(log, kind):
 
 
 async def verified(log):
-    """Fold the whole log: each cycle was decided in the state it names (I3), each pod once (I1)."""
+    """Fold the whole log, and check the state digests (I3) and that no pod is placed twice (I1)."""
     cycles = []
 
     def before_cycle(state, frame):
@@ -151,7 +152,7 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_pa
             sys.stdout.write(
                 f"\n  kill -9 to the next decision: {took_s:.2f} s ({gap_s:.2f} s of silence)\n"
             )
-        # On a busy machine an active scheduler may pause for two seconds without this test.
+        # On a busy machine, the active scheduler may stall for two seconds by itself.
         assert one_after_the_other(await terms(), at_least=2)
 
         second = await eventually(schedulers.active)
@@ -164,7 +165,8 @@ async def test_a_killed_scheduler_is_replaced_and_a_paused_one_steps_down(tmp_pa
         third = await eventually(schedulers.active)
         assert one_after_the_other(await terms(), at_least=3)
 
-        third.kill()  # the former leader has rebuilt its state, and takes over again
+        # The former leader has rebuilt its state, so it can take over again.
+        third.kill()
         agents.proxies("c1", proxy("u4"))
         await agents.send()
         await eventually(lambda: placed(4))
@@ -188,13 +190,13 @@ def one_after_the_other(terms, *, at_least):
 
 
 async def silence(log, sequence):
-    """Seconds between a decision and the one before it, by the server's clock."""
+    """Return the seconds between a decision and the one before it, by the server's clock."""
     after, before = [await log.get(Stream.DECISIONS, sequence - back) for back in (0, 1)]
     return (after.time_ns - before.time_ns) / 1e9
 
 
 def is_active(process):
-    """Whether a scheduler runs, and its log has no lost leadership after the last claim."""
+    """Return whether a scheduler runs, and its log has no lost leadership after the last claim."""
     changes = re.findall(r"active: term|leadership lost:", process.log.read_text())
     return bool(changes) and process.running and changes[-1] != "leadership lost:"
 

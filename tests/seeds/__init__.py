@@ -1,1 +1,1 @@
-"""Seeds of the simulator: those that once found a defect, and a thousand others."""
+"""Simulator runs with the seeds that once found a defect, and with many others."""

@@ -1,6 +1,6 @@
 """The simulator on many seeds.
 
-``make sim SEEDS=…`` runs more; a seed that fails there goes into ``found.txt`` with its defect.
+`make sim SEEDS=…` runs more; a seed that fails there goes into `found.txt` with its defect.
 """
 
 from pathlib import Path
@@ -15,26 +15,27 @@ FOUND = [
     if line and not line.startswith("#")
 ]
 BLOCK = 25
-SEEDS = 500  # each planted defect is caught by an earlier one
+# Every planted defect is caught by a seed below this number.
+SEEDS = 500
 
 
 def told(failures):
     return [f"python -m simulator --seed {failure.seed}: {failure.text}" for failure in failures]
 
 
-def test_a_few_seeds():
+def test_the_first_few_seeds_violate_no_invariant():
     assert told(run_block(1, 6).failures) == []
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("seed", [seed for seed in FOUND if seed >= SEEDS])
-def test_a_later_seed_that_found_a_defect(seed):
+def test_a_seed_that_once_found_a_defect_passes(seed):
     assert told(run_block(seed, seed + 1).failures) == []
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("begin", range(0, SEEDS, BLOCK))
-def test_many_seeds(begin):
+def test_hundreds_of_seeds_violate_no_invariant(begin):
     block = run_block(begin, begin + BLOCK)
     assert told(block.failures) == []
     assert block.pods > 5 * BLOCK

@@ -25,7 +25,7 @@ class LeapingClock:
 
 
 class HandClock:
-    """Time advances only by ``advance``; sleeping tasks wake in the order of their timers."""
+    """Time advances only by `advance`; sleeping tasks wake in the order of their timers."""
 
     def __init__(self):
         self.elapsed_s = 0.0

@@ -1,4 +1,4 @@
-"""A World's log in memory as it happened: both streams, each message at its own time."""
+"""An in-memory log with the messages of a `World`, each stored at its own time."""
 
 from mcs.ports import Stream
 from mcs.testing.event_log import MemoryBroker
@@ -6,7 +6,7 @@ from tests.support.clocks import LeapingClock
 
 
 class WorldLog:
-    """A World's messages; those of a cycle are stored a little after what it was based on."""
+    """The messages of a `World`. Each cycle is stored shortly after its last observation."""
 
     def __init__(self, world):
         self.broker = MemoryBroker(LeapingClock())

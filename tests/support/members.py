@@ -1,4 +1,4 @@
-"""An agent's services on in-memory twins: its cluster, its log, its informers."""
+"""An agent's services on an in-memory cluster and log, for tests."""
 
 import asyncio
 import contextlib
@@ -33,7 +33,8 @@ from mcs.testing.sealing import PlainSealing
 
 KEYS = Keys()
 _ids = itertools.count()
-BOUND_S = 60.0  # a test that waits so long has failed
+# A test fails if it waits this long.
+BOUND_S = 60.0
 USER_POD = {
     "apiVersion": "v1",
     "kind": "Pod",
@@ -43,7 +44,7 @@ USER_POD = {
 
 
 async def settled():
-    """Let virtual time pass for longer than any delay that ``tests.support.quick`` sets."""
+    """Let virtual time pass for longer than any delay that `tests.support.quick` sets."""
     await asyncio.sleep(0.25)
 
 
@@ -100,13 +101,13 @@ class Log:
         return self.broker.store([(subject, codec.encode(frame))])
 
     def join(self, cluster, event):
-        """A join, whose sequence is the epoch."""
+        """Return a join, whose sequence is the epoch."""
         frame = ObservationFrame(cluster=cluster, channel="cluster", events=(event,))
         self._numbers[cluster, "cluster"] = 1
         return self.broker.store([(subjects.observation(cluster, "cluster"), codec.encode(frame))])
 
     def published(self, cluster, channel):
-        """Events that ``cluster`` published on a channel, in order."""
+        """Events that `cluster` published on a channel, in order."""
         subject = subjects.observation(cluster, channel)
         return [
             event
@@ -117,7 +118,7 @@ class Log:
 
 
 class SlowLog:
-    """A connection on which reads of ``stream`` begin only once ``gate`` is set."""
+    """A connection on which reads of `stream` begin only once `gate` is set."""
 
     def __init__(self, connection, stream, subject=""):
         self.gate = asyncio.Event()
@@ -155,7 +156,7 @@ class Member:
         )
 
     def context(self, publish_now=lambda _: None, **more):
-        """What its controllers share, as an ``AgentContext`` has it."""
+        """Return the services that the controllers share, like an `AgentContext`."""
         proxies = SimpleNamespace(publish_now=publish_now)
         shared = {
             "name": self.name,
@@ -179,7 +180,7 @@ class Member:
         return SimpleNamespace(**shared | more)
 
     def join(self):
-        """Publish the key to which answers for this cluster are sealed."""
+        """Publish the public key with which responses to this cluster are encrypted."""
         event = ClusterJoined(id=self.name, uid=self.name, key=self.sealing.renew())
         self.log.join(self.name, event)
 
@@ -193,7 +194,7 @@ class Member:
         await self.cluster.patch(NAMESPACES, namespace, labels)
 
     async def pod(self, name, namespace="default"):
-        """The pod, or None."""
+        """Return the pod, or None."""
         listed = await self.cluster.list(PODS, namespace=namespace, fields=f"metadata.name={name}")
         return listed.items[0] if listed.items else None
 
@@ -205,7 +206,7 @@ class Member:
         return await self.cluster.create(PODS, manifest, namespace="default")
 
     async def create_proxy(self, name="a", **annotations):
-        """An elected pod, as the webhook admits it."""
+        """Return an elected pod, as the webhook admits it."""
         annotations |= {KEYS.elect: ""}
         return await self.create_pod(name=name, annotations=annotations)
 
@@ -226,7 +227,7 @@ class Member:
         )
 
     async def node(self, name):
-        """The node, or None."""
+        """Return the node, or None."""
         listed = await self.cluster.list(NODES)
         found = [item for item in listed.items if item.metadata.name == name]
         return found[0] if found else None
@@ -237,8 +238,10 @@ async def webhook(pod, _namespace):
 
 
 class Home:
-    """Sends ``pod`` whenever a target asks for one, or that in ``pods`` with this uid, unless it is
-    ``silent``.
+    """A fake source agent that sends pod manifests to targets.
+
+    It sends the pod with the requested uid from `pods`, or else `pod`. If `silent` is true, it does
+    not respond.
     """
 
     pods: ClassVar = {}
@@ -265,7 +268,7 @@ class Home:
 
 
 def manifest(source="c1", name="a", uid="proxy-uid", attempt=1):
-    """A delegate as an executor creates it."""
+    """Return a delegate as an executor creates it."""
     pod = PodKey("default", name)
     made = build_delegate_manifest(
         msgspec.json.encode(USER_POD).decode(),

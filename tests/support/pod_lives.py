@@ -1,4 +1,4 @@
-"""Logs with the life of a pod, and their lines."""
+"""Helpers that build logs with the lifecycle of a pod, and format their lines."""
 
 from mcs.events.observations import DelegateGone, End, Phase, ProxyGone
 from mcs.text.log_lines import LogFormatter
@@ -6,11 +6,12 @@ from tests.log_builder import World, delegate, deleted, node, proxy
 from tests.support.logs import WorldLog
 
 NAMED = {"namespace": "default", "name": "d"}
-BORN_NS = 1_767_225_600_000_000_000  # when `tests.log_builder` creates proxies
+# `tests.log_builder` uses this as the creation time of proxies.
+BORN_NS = 1_767_225_600_000_000_000
 
 
 def born(*proxies, cpu=1000, later_s=2):
-    """A world in which c1 sees its proxies some seconds after their creation."""
+    """Return a world in which c1 sees its proxies some seconds after their creation."""
     world = World()
     world.now_ns = BORN_NS - 60_000_000_000
     world.join("c1", node("n1", cpu=cpu))
@@ -29,7 +30,11 @@ def lines_in_time(world):
 
 
 def whole_life():
-    """2 s until it is seen, 1 s to be placed, 3 to start, 10 to run, 60 kept, 4 to go."""
+    """Build the log of a pod's whole lifecycle.
+
+    The pod is observed after 2 s, placed after 1 s more, starts in 3 s, runs for 10 s, is kept for
+    60 s and is deleted in 4 s.
+    """
     world = born()
     world.tick(1)
     world.cycle()

@@ -1,4 +1,4 @@
-"""Shorter times for controllers, for the tests in a folder whose ``conftest`` has this fixture."""
+"""A fixture that shortens the controllers' delays. A folder's `conftest` imports it."""
 
 import pytest
 
@@ -28,7 +28,7 @@ TIMES = (
 
 @pytest.fixture(autouse=True)
 def quick(monkeypatch):
-    """Set them for each test."""
+    """Shorten the controllers' delays for each test."""
     for module, times in TIMES:
         for name, seconds in times.items():
             monkeypatch.setattr(module, name, seconds)

@@ -1,1 +1,1 @@
-"""A package for its fixtures: see ``tests``."""
+"""Tests that mcs does not disturb other workloads. A package, so its fixtures end with it."""

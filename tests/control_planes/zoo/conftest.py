@@ -1,7 +1,7 @@
-"""Two clusters with the same nodes: ``alone`` never heard of mcs, ``joined`` is in a federation.
+"""Two clusters with the same nodes, `alone` without mcs and `joined` in a federation.
 
-Whatever others run must behave the same in both. The federation's other cluster is in another zone
-and region. Nodes have the labels that clouds give them, and a cloud's controllers have seen them.
+Other workloads must behave the same in both. The federation's other cluster is in another zone and
+region. Nodes have the labels that clouds give them, and cloud controllers have processed them.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ def labels(region, zone):
 
 @dataclass(frozen=True)
 class Zoo:
-    """``joined`` has a virtual node for itself and one for ``c2``."""
+    """The two clusters to compare. `joined` has a virtual node for itself and one for `c2`."""
 
     alone: ControlPlane
     federation: Federation
@@ -43,7 +43,7 @@ class Zoo:
         return self.federation.planes["c1"]
 
     async def compare(self, behaviour):
-        """Run ``behaviour(plane, namespace)`` in both clusters; it must return the same."""
+        """Run `behaviour(plane, namespace)` in both clusters; it must return the same."""
         namespace = f"zoo-{next(_numbers)}"
         expected, found = await asyncio.gather(
             *(_isolated(plane, namespace, behaviour) for plane in (self.alone, self.joined))

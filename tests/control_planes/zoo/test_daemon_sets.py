@@ -19,10 +19,12 @@ pytestmark = [pytest.mark.kubernetes, pytest.mark.soak]
 LINUX = {"kubernetes.io/os": "linux"}
 PLACES = {
     "everywhere": {"tolerations": [EVERYTHING]},
-    "on linux": {"tolerations": [EVERYTHING], "nodeSelector": LINUX},  # kube-proxy
+    # kube-proxy is deployed like this.
+    "on linux": {"tolerations": [EVERYTHING], "nodeSelector": LINUX},
     "on untainted nodes": {},
 }
-NETWORK = {  # a CNI: on each node's network, with all that a container may have
+# This resembles a CNI plugin, with the host network and every optional container field.
+NETWORK = {
     "tolerations": [EVERYTHING],
     "hostNetwork": True,
     "priorityClassName": "system-node-critical",
@@ -48,12 +50,12 @@ async def test_a_network_plugin_is_updated(zoo):
     assert await updated(zoo, NETWORK) == ["v2"] * 3
 
 
-async def test_an_update_waits_until_each_pod_was_ready_for_some_seconds(zoo):
+async def test_a_daemon_set_update_respects_min_ready_seconds(zoo):
     assert await updated(zoo, PLACES["everywhere"], minReadySeconds=2) == ["v2"] * 3
 
 
 async def updated(zoo, pod, **spec):
-    """The images on real nodes after an update, equal in both clusters."""
+    """Return the images on real nodes after an update, equal in both clusters."""
 
     async def behaviour(plane, namespace):
         await plane.apply(workload("DaemonSet", namespace, pod=pod, **spec))
@@ -67,7 +69,7 @@ async def updated(zoo, pod, **spec):
     return [image for _node, image, _phase in pods]
 
 
-async def test_pods_are_replaced_only_when_they_are_deleted_if_the_owner_wants_that(zoo):
+async def test_the_on_delete_strategy_replaces_pods_only_when_they_are_deleted(zoo):
     async def behaviour(plane, namespace):
         strategy = {"type": "OnDelete"}
         await plane.apply(

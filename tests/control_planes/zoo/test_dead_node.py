@@ -1,7 +1,7 @@
-"""The pods of a dead node move, also if the agent died with it.
+"""The pods of a dead node are evicted even if the agent died with that node.
 
-Then all virtual nodes are not ready either, and Kubernetes evicts nothing in a zone where most
-nodes are not. Nodes outside of clouds mostly have no zone.
+All virtual nodes are then not ready either, and Kubernetes stops evicting in a zone where most
+nodes are not ready. Nodes outside of clouds usually have no zone.
 """
 
 import asyncio

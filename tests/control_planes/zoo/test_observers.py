@@ -1,6 +1,6 @@
-"""Programs that read all nodes count and reach what they would without mcs.
+"""Programs that read all nodes get the same result as without mcs.
 
-Each function does with Nodes what that program's source does.
+Each function imitates how one such program's source code processes Nodes.
 """
 
 import pytest
@@ -18,19 +18,19 @@ def cores(node, amounts):
 
 
 def proportional_autoscaler(nodes):
-    """Cluster-proportional-autoscaler scales DNS by the cores of schedulable nodes."""
+    """Imitate cluster-proportional-autoscaler, which scales DNS by schedulable cores."""
     return sum(
         cores(node, "allocatable") for node in nodes if not node["spec"].get("unschedulable")
     )
 
 
 def proportional_autoscaler_on_linux(nodes):
-    """The same by the number of nodes, with its option ``--nodelabels``."""
+    """Imitate the proportional autoscaler that counts the nodes selected by `--nodelabels`."""
     return sum(node["metadata"]["labels"].get("kubernetes.io/os") == "linux" for node in nodes)
 
 
 def descheduler(nodes):
-    """Its strategy LowNodeUtilization moves pods if others have room for them."""
+    """Imitate the descheduler's LowNodeUtilization, which moves pods to underused nodes."""
     return [
         sum(int(node["status"]["allocatable"].get("pods", 0)) for node in nodes),
         sum(cores(node, "allocatable") for node in nodes),
@@ -38,20 +38,20 @@ def descheduler(nodes):
 
 
 def cluster_autoscaler(nodes):
-    """On GCE it stops at a node whose id has not three parts, and scales those of its groups."""
+    """Imitate Cluster Autoscaler on GCE, which fails on a providerID without three parts."""
     ids = [node["spec"]["providerID"] for node in nodes if "providerID" in node["spec"]]
     assert all(len(each[6:].split("/")) == 3 for each in ids)
     return [each for each in ids if each.startswith("gce://")]
 
 
 def too_many_pods(nodes):
-    """An alert of kube-prometheus, for nodes with another capacity than one pod."""
+    """Imitate kube-prometheus' alert on full nodes, which ignores a capacity of one pod."""
     capacities = [int(node["status"]["capacity"]["pods"]) for node in nodes]
     return [each for each in capacities if each != 1]
 
 
 def load_balancers(nodes):
-    """The service controller sends a load balancer's traffic to these nodes."""
+    """Return the service controller sends a load balancer's traffic to these nodes."""
     excluded = "node.kubernetes.io/exclude-from-external-load-balancers"
     return [
         node["metadata"]["name"] for node in nodes if excluded not in node["metadata"]["labels"]
@@ -59,12 +59,12 @@ def load_balancers(nodes):
 
 
 def cost_report(nodes):
-    """Reports and dashboards sum up capacity."""
+    """Imitate a cost report or dashboard, which sums the capacity of all nodes."""
     return sum(cores(node, "capacity") for node in nodes)
 
 
 def metrics_server(nodes):
-    """It scrapes nodes at their addresses."""
+    """Imitate metrics-server, which scrapes nodes at their addresses."""
     return [node["status"]["addresses"] for node in nodes if node["status"].get("addresses")]
 
 
@@ -98,7 +98,7 @@ def service(namespace, annotations=None, **spec):
 
 
 async def endpoints(plane, namespace, count, *, hinted):
-    """The nodes and zone hints of a Service's ready endpoints."""
+    """Return the nodes and zone hints of a Service's ready endpoints."""
     kind = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
 
     def ready(answer):

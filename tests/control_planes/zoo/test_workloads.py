@@ -43,9 +43,10 @@ DEPLOYMENTS = {
 
 
 @pytest.mark.parametrize("pod", DEPLOYMENTS.values(), ids=DEPLOYMENTS)
-async def test_a_deployment_is_complete_and_its_pods_are_where_they_would_be(zoo, pod):
+async def test_a_deployment_rolls_out_to_the_same_nodes_as_without_mcs(zoo, pod):
     async def behaviour(plane, namespace):
-        replicas = 3 if "affinity" in pod else 6  # two for each node
+        # Without anti-affinity, each node gets two replicas.
+        replicas = 3 if "affinity" in pod else 6
         await plane.apply(workload("Deployment", namespace, pod=pod, replicas=replicas))
         said = await rollout(plane, namespace, "deployment")
         nodes = {node for node, _image, _phase in await on_real_nodes(plane, namespace)}
@@ -115,7 +116,8 @@ async def test_a_drained_nodes_pods_move_within_their_disruption_budget(zoo):
         finally:
             await plane.kubectl("uncordon", "node-a-0")
         allowed = seen["status"]["disruptionsAllowed"], seen["status"]["expectedPods"]
-        nodes = {node for node, _image, _phase in left}  # which of the two gets two is chance
+        # Compare only the set of nodes, because it is random which node gets two pods.
+        nodes = {node for node, _image, _phase in left}
         return allowed, said, len(left), nodes
 
     allowed, _, count, nodes = await zoo.compare(behaviour)

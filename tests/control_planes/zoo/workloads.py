@@ -1,15 +1,16 @@
-"""Manifests of workloads that know nothing of mcs, and what people see of them."""
+"""Manifests of workloads that do not use mcs, and helpers that read their status."""
 
 from tests.control_planes.pods import path, pods_of
 from tools.cluster.controlplane import KubectlFailed
 
-EVERYTHING = {"operator": "Exists"}  # the toleration of all taints
+# This toleration matches every taint.
+EVERYTHING = {"operator": "Exists"}
 PATIENCE = "--timeout=40s"
 APP = {"matchLabels": {"app": "test"}}
 
 
 def workload(kind, namespace, *, name="w", pod=None, metadata=None, **spec):
-    """A workload with a template of one small container; ``pod`` has fields of the pod's spec."""
+    """A workload with a template of one small container; `pod` has fields of the pod's spec."""
     container = {"name": "main", "image": "v1", "resources": {"requests": {"cpu": "50m"}}}
     template = {
         "metadata": {"labels": {"app": "test"}, **(metadata or {})},
@@ -25,13 +26,13 @@ def workload(kind, namespace, *, name="w", pod=None, metadata=None, **spec):
 
 
 def spread(key, **fields):
-    """A hard spread over the values of a node label."""
+    """Return a hard spread over the values of a node label."""
     rule = {"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule"}
     return {"topologySpreadConstraints": [{**rule, "labelSelector": APP, **fields}]}
 
 
 async def rollout(plane, namespace, kind, name="w"):
-    """The last line of ``kubectl rollout status``."""
+    """Return the last line of `kubectl rollout status`."""
     try:
         said = await plane.kubectl("rollout", "status", f"{kind}/{name}", "-n", namespace, PATIENCE)
     except KubectlFailed as error:
@@ -40,7 +41,7 @@ async def rollout(plane, namespace, kind, name="w"):
 
 
 async def on_real_nodes(plane, namespace):
-    """The pods on nodes with a kubelet: node, image and phase of each."""
+    """Return the pods on nodes with a kubelet: node, image and phase of each."""
     found = await pods_of(plane, namespace)
     return sorted(
         (item["spec"]["nodeName"], item["spec"]["containers"][0]["image"], item["status"]["phase"])
@@ -51,5 +52,5 @@ async def on_real_nodes(plane, namespace):
 
 
 async def unbound(plane, namespace):
-    """How many pods have no node."""
+    """Return how many pods have no node."""
     return sum("nodeName" not in item["spec"] for item in await plane.api.items(path(namespace)))
